@@ -1,5 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
+import { encodeAccessChange } from '../kv/access/access-change.ts';
 import { leavesNothing, readsBack } from '../kv/operations.ts';
+import type { KeyRange, Transaction } from '../kv/transactions/transaction.ts';
 import type { Principal } from './access/principal.ts';
 import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
 
@@ -61,8 +63,29 @@ export function callOf(
   return call;
 }
 
-const opBytes = (op: WriteOp): number =>
-  ('key' in op ? op.key.length : 0) + ('value' in op ? op.value.length : 0);
+/** The approximate size of an operation in the log. */
+function opBytes(op: WriteOp): number {
+  if ('key' in op) return op.key.length + ('value' in op ? op.value.length : 0);
+  if (op.op === 'transaction' && op.transaction !== null) return transactionBytes(op.transaction);
+  return op.op === 'access' && op.change !== null ? encodeAccessChange(op.change).length : 0;
+}
+
+/** The approximate size of a condition or step, apart from its keys and values. */
+const STEP_BYTES = 16;
+
+function transactionBytes({ conditions, ifHeld, otherwise }: Transaction): number {
+  let bytes = STEP_BYTES * (conditions.length + ifHeld.length + otherwise.length);
+  for (const { range, operand } of conditions)
+    bytes += rangeBytes(range) + (typeof operand === 'number' ? 0 : operand.length);
+  for (const step of [...ifHeld, ...otherwise]) {
+    if (step.step === 'put') bytes += step.key.length + (step.value?.length ?? 0);
+    else if (step.step === 'transaction') bytes += transactionBytes(step.transaction);
+    else bytes += rangeBytes(step.step === 'get' ? step.selection.range : step.range);
+  }
+  return bytes;
+}
+
+const rangeBytes = ({ start, end }: KeyRange): number => start.length + (end?.length ?? 0);
 
 /** The operations of all calls, in order. */
 export function opsOf(calls: readonly Call[]): readonly WriteOp[] {

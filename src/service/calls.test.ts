@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KvraftError } from '../base/errors.ts';
+import { append, set } from '../kv/kv.test-support.ts';
+import type { Op } from '../kv/ops.ts';
+import { oneKey, type Transaction } from '../kv/transactions/transaction.ts';
+import { ManualClock } from '../protocols/text/connection.test-support.ts';
+import { GuardedStore } from './access/guarded-store.test-support.ts';
+import type { WriteOutcome } from './requests.ts';
+
+const KIB = 1_024;
+const value = Buffer.alloc(100 * KIB);
+const long = 'k'.repeat(1_000);
+const hundred = <T>(item: T): T[] => Array.from({ length: 100 }, () => item);
+const transaction = (parts: Partial<Transaction>): Transaction => ({
+  ...{ conditions: [], ifHeld: [], otherwise: [] },
+  ...parts,
+});
+const run = (parts: Partial<Transaction>): Op => ({ op: 'transaction', transaction: transaction(parts) });
+const put = { step: 'put', key: 'k', value, lease: 0, withPrevious: false } as const;
+
+/** Operations of about 100 KiB. */
+const largeOps: Readonly<Record<string, Op>> = {
+  values: set('k', value.toString()),
+  puts: run({ ifHeld: [put] }),
+  'nested puts': run({ otherwise: [{ step: 'transaction', transaction: transaction({ ifHeld: [put] }) }] }),
+  operands: run({ conditions: [{ range: oneKey('k'), by: 'value', relation: 'equal', operand: value }] }),
+  bounds: run({ ifHeld: hundred({ step: 'delete', range: { start: long, end: null }, withPrevious: false }) }),
+  roles: {
+    op: 'access',
+    change: { action: 'set-role', role: 'r', grants: { read: hundred(long), write: [], manage: [] } },
+  },
+};
+
+for (const [name, op] of Object.entries(largeOps)) {
+  test(`the size limit of a batch includes ${name}`, () => {
+    const clock = new ManualClock();
+    const store = new GuardedStore(clock);
+    store.machine.upgrade(2, store.logTimeMs);
+    const propose = store.propose.bind(store);
+    let largest = 0;
+    store.propose = (command, ...rest) => {
+      largest = Math.max(largest, command.length);
+      propose(command, ...rest);
+    };
+    const outcomes: boolean[] = [];
+    for (let i = 0; i < 4; i++) store.service.write([op], 1_000, ({ ok }) => outcomes.push(ok));
+    while (outcomes.length < 4) clock.advance(1);
+    assert.deepEqual(outcomes, [true, true, true, true]);
+    assert.ok(largest < 128 * KIB, `a batch has ${largest} bytes`);
+  });
+}
+
+test('a partly executed call that loses a permission is never reported as not applied', () => {
+  const clock = new ManualClock();
+  const store = new GuardedStore(clock, { longValueBytes: 100, rewrittenBytesMax: 1_000 });
+  store.machine.upgrade(2, store.logTimeMs);
+  const allow = (...write: string[]): void =>
+    store.change({ action: 'set-role', role: 'app', grants: { read: [], write, manage: [] } });
+  const write = (...ops: Op[]): WriteOutcome => {
+    const outcomes: WriteOutcome[] = [];
+    const app = store.gate.principal({ address: '', certificate: 'app' });
+    store.service.write(ops, 1_000, (outcome) => outcomes.push(outcome), app);
+    while (outcomes.length === 0) clock.advance(1);
+    return outcomes[0] as WriteOutcome;
+  };
+  allow('a', 'b');
+  write(set('a', 'x'.repeat(400)));
+  const propose = store.propose.bind(store);
+  // The first batch defers some appends. The second one, without the write to `b`, fails.
+  store.propose = (command, deadlineMs, done) => {
+    const error = new KvraftError('OVERLOADED', 'overloaded');
+    store.propose = (_command, _deadlineMs, done) => clock.defer(() => done({ ok: false, error }));
+    propose(command, deadlineMs, (outcome) => {
+      allow('a');
+      done(outcome);
+    });
+  };
+  const outcome = write(...Array.from({ length: 5 }, () => append('a', 'y')), set('b', 'v'));
+  assert.match(store.valueOf('a') ?? '', /y$/);
+  assert.deepEqual(outcome.ok || [outcome.error.code, outcome.error.outcome], ['OVERLOADED', 'unknown']);
+});
