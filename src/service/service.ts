@@ -263,7 +263,8 @@ export class Service {
       if (error !== null) return fail(call, error);
       const { ops, principal, terms } = call;
       const denial = this.#policy.denial(principal, call);
-      const isDivisible = ops.length > 1 && terms === undefined;
+      // A check belongs to the write that follows it.
+      const isDivisible = ops.length > 1 && terms === undefined && !ops.some(({ op }) => op === 'check');
       if (
         isDivisible &&
         (denial === null || denial.code === 'PERMISSION_DENIED' || denial.code === 'TOO_LARGE')
@@ -276,7 +277,8 @@ export class Service {
   }
 
   /** The pipelined requests of a connection form one call, and one refusal is no reason to refuse the others. */
-  #admitEach({ ops, results: earlier, deadlineMs, done, principal, beganMs }: Call): void {
+  #admitEach(call: Call): void {
+    const { ops, results: earlier, deadlineMs, done, principal, beganMs } = call;
     const refusals = new Map<number, KvraftError>();
     const admitted = ops.filter((op, at) => {
       const refusal = this.check(principal, { type: 'write', ops: [op] });
@@ -284,7 +286,7 @@ export class Service {
       return refusal === null;
     });
     const answer = (outcome: WriteOutcome): void => {
-      if (!outcome.ok) return done(outcome);
+      if (!outcome.ok) return fail(call, outcome.error);
       let next = 0;
       const results = ops.map((_op, at) => {
         if (refusals.has(earlier.length + at)) return NOT_APPLIED;

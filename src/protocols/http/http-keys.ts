@@ -43,7 +43,9 @@ export class HttpKeys {
     if (!exchange.bringsWholeValue()) return;
     exchange.receive(this.#options.valueBytesMax, (value) => {
       const set = (when: When): WriteOp => ({ op: 'set', ...put, value, when });
-      if (conditions.isEmpty) this.#write([{ op: 'check', key, version: null }, set('always')], exchange);
+      const check = { op: 'check', key, version: null } as const;
+      if (conditions.isEmpty)
+        this.#write(exchange.principal.can('read', key) ? [check, set('always')] : [set('always')], exchange);
       else if (conditions.isPresence) this.#write([set('present')], exchange);
       else {
         this.#writeIf(conditions, exchange, (state) =>

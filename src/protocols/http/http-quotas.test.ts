@@ -55,3 +55,36 @@ test('a lease or lock above the limit of leases gets 503', async (t) => {
   }
   assert.equal(store.machine.keyCount, 0);
 });
+
+test('a PUT that is refused consumes no rate quota and stores nothing', async (t) => {
+  let nowMs = 0;
+  let stepMs = 0;
+  const store = new GuardedStore({ ...nodeClock, monotonicMs: () => (nowMs += stepMs) });
+  store.change({ action: 'set-quota', prefix: '', requests: 1 });
+  const { ask } = await start(t, { store });
+  const headers = { authorization: `Bearer ${store.addToken('app').text}` };
+  const statusOf = async (method: string, key: string): Promise<number> => {
+    const response = await ask(method, `/v1/keys/${key}`, { headers, ...(method === 'PUT' && { body: 'x' }) });
+    await response.arrayBuffer();
+    return response.status;
+  };
+  assert.deepEqual([await statusOf('PUT', 'config/1'), await statusOf('GET', 'config/1')], [403, 404]);
+  // The quota refills in the middle of some requests.
+  const statuses = new Set<number>();
+  for (stepMs = 10; stepMs < 50; stepMs++) {
+    const status = await statusOf('PUT', `app/${stepMs}`);
+    assert.equal(store.valueOf(`app/${stepMs}`), status === 201 ? 'x' : null, `status ${status}`);
+    statuses.add(status);
+  }
+  assert.deepEqual(statuses, new Set([201, 429]));
+});
+
+test('a PUT to a write-only key succeeds, and does not reveal whether the key existed', async (t) => {
+  const store = new GuardedStore(nodeClock);
+  const ranges = [{ right: 'write', start: 'a', end: 'b' } as const];
+  store.change({ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: [], ranges } });
+  const { ask } = await start(t, { store });
+  const headers = { authorization: `Bearer ${store.addToken('app').text}` };
+  const { status } = await ask('PUT', '/v1/keys/a', { headers, body: 'x' });
+  assert.deepEqual([status, store.valueOf('a')], [204, 'x']);
+});
