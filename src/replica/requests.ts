@@ -287,4 +287,7 @@ export const stoppedError = (): KvraftError =>
 const tooLarge = ({ length }: Uint8Array): KvraftError | null =>
   length <= limits.entryBytesMax
     ? null
-    : new KvraftError('TOO_LARGE', `a command of ${length} bytes exceeds the limit of ${limits.entryBytesMax}`);
+    : new KvraftError(
+        'TOO_LARGE',
+        `a command of ${length} bytes exceeds the limit of ${limits.entryBytesMax}`,
+      );

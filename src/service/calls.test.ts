@@ -25,7 +25,9 @@ const largeOps: Readonly<Record<string, Op>> = {
   puts: run({ ifHeld: [put] }),
   'nested puts': run({ otherwise: [{ step: 'transaction', transaction: transaction({ ifHeld: [put] }) }] }),
   operands: run({ conditions: [{ range: oneKey('k'), by: 'value', relation: 'equal', operand: value }] }),
-  bounds: run({ ifHeld: hundred({ step: 'delete', range: { start: long, end: null }, withPrevious: false }) }),
+  bounds: run({
+    ifHeld: hundred({ step: 'delete', range: { start: long, end: null }, withPrevious: false }),
+  }),
   roles: {
     op: 'access',
     change: { action: 'set-role', role: 'r', grants: { read: hundred(long), write: [], manage: [] } },

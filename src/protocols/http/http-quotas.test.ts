@@ -64,7 +64,10 @@ test('a PUT that is refused consumes no rate quota and stores nothing', async (t
   const { ask } = await start(t, { store });
   const headers = { authorization: `Bearer ${store.addToken('app').text}` };
   const statusOf = async (method: string, key: string): Promise<number> => {
-    const response = await ask(method, `/v1/keys/${key}`, { headers, ...(method === 'PUT' && { body: 'x' }) });
+    const response = await ask(method, `/v1/keys/${key}`, {
+      headers,
+      ...(method === 'PUT' && { body: 'x' }),
+    });
     await response.arrayBuffer();
     return response.status;
   };

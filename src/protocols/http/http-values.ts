@@ -1,7 +1,7 @@
 /** The encoding of values in JSON. The field name (`value` or `base64`) identifies the encoding. */
 import { isUtf8 } from 'node:buffer';
 import { invalid } from './http-key-requests.ts';
-import { made, oneOf, optional, text, type Schema } from './http-shapes.ts';
+import { made, optional, text, type Schema } from './http-shapes.ts';
 
 export type ValueStyle = 'text' | 'base64';
 
@@ -56,5 +56,3 @@ export function givenValue(
     throw invalid(`${path} must have exactly one of value and base64`);
   return base64 ?? Buffer.from(value ?? '', 'utf8');
 }
-
-export const valueStyle = optional(oneOf('text', 'base64'));
