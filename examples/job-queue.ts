@@ -62,11 +62,11 @@ class JobQueue implements StateMachine<Job | null> {
 }
 
 /** A worker process, which holds a replica of the queue and runs jobs. */
-async function work(id: number, folder: string): Promise<void> {
+async function work(id: number, directory: string): Promise<void> {
   const replica = await openReplica({
     id,
     servers: [0, 1, 2].map((server) => ({ id: server, port: PORTS_FROM + server })),
-    dataDir: join(folder, String(id)),
+    dataDir: join(directory, String(id)),
     stateMachine: new JobQueue(),
   });
   const propose = (command: Command): Promise<Job | null> => replica.propose(JSON.stringify(command));
@@ -83,8 +83,8 @@ async function work(id: number, folder: string): Promise<void> {
 
 /** Starts three workers, kills the last one in the middle of a job, and exits when all jobs are done. */
 function watch(): void {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-example-'));
-  const workers = [0, 1, 2].map((id) => fork(import.meta.filename, [String(id), folder]));
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-example-'));
+  const workers = [0, 1, 2].map((id) => fork(import.meta.filename, [String(id), directory]));
   const done = new Set<string>();
   for (const [id, worker] of workers.entries()) {
     worker.on('message', ([what, task]: [string, string]) => {
@@ -93,11 +93,11 @@ function watch(): void {
       else if (id === 2 && done.size > 2 && worker.kill('SIGKILL')) console.log('process 2 was killed');
       if (done.size < JOBS) return;
       for (const other of workers) other.kill('SIGKILL');
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     });
   }
 }
 
-const [id, folder] = process.argv.slice(2);
-if (id === undefined || folder === undefined) watch();
-else await work(Number(id), folder);
+const [id, directory] = process.argv.slice(2);
+if (id === undefined || directory === undefined) watch();
+else await work(Number(id), directory);

@@ -13,8 +13,8 @@ import { connect, type Client } from 'kvraft/client';
 const root = dirname(fileURLToPath(import.meta.resolve('kvraft/package.json')));
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 const PORTS_FROM = Number(process.env['EXAMPLE_PORTS_FROM'] ?? 8_300);
-const folder = mkdtempSync(join(tmpdir(), 'kvraft-example-'));
-const config = join(folder, 'config.json');
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-example-'));
+const config = join(directory, 'config.json');
 const running = new Map<string, ChildProcess>();
 /** An unexpected failure, such as a port that is already in use. */
 let broken: string | null = null;
@@ -130,5 +130,5 @@ try {
 } finally {
   await client?.close();
   for (const child of running.values()) child.kill('SIGKILL');
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }

@@ -3,13 +3,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const BUSY_MS = 150_000;
 
-/** Returns a `ConsoleWorld` (see `test/support/browser.ts`), which the caller must close. */
+/** Returns a `ConsoleFixture` (see `test/support/browser.ts`), which the caller must close. */
 export async function busyCluster() {
-  const { ConsoleWorld } = await import('../dist/test/support/browser.js');
-  const world = await ConsoleWorld.open(3);
-  await fill(world.client);
-  await work(world.client, performance.now() + BUSY_MS);
-  return world;
+  const { ConsoleFixture } = await import('../dist/test/support/browser.js');
+  const fixture = await ConsoleFixture.open(3);
+  await fill(fixture.client);
+  await work(fixture.client, performance.now() + BUSY_MS);
+  return fixture;
 }
 
 async function fill(client) {

@@ -11,9 +11,9 @@ const root = join(import.meta.dirname, '..');
 let servers = null;
 
 /** Opens the console of a demo cluster, which is started on first use. */
-async function openConsole(page, place) {
+async function openConsole(page, route) {
   servers ??= await busyCluster();
-  await page.goto(servers.address(0) + place);
+  await page.goto(servers.address(0) + route);
   // Wait for the initial requests to complete and the page to render.
   await sleep(3_000);
 }

@@ -55,18 +55,18 @@ class Browser {
 
 /** Starts a request that loads its session and then pauses. The returned function lets it finish. */
 async function slowly(browser: Browser, work: Work): Promise<() => Promise<unknown>> {
-  let goOn = (): void => undefined;
-  const told = new Promise<void>((resolve) => (goOn = resolve));
+  let resume = (): void => undefined;
+  const resumed = new Promise<void>((resolve) => (resume = resolve));
   let hasBegun = (): void => undefined;
   const begun = new Promise<void>((resolve) => (hasBegun = resolve));
   const answer = browser.request(async (session) => {
     hasBegun();
-    await told;
+    await resumed;
     return work(session);
   });
   await begun;
   return () => {
-    goOn();
+    resume();
     return answer;
   };
 }

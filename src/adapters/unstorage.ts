@@ -108,14 +108,14 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
       const stopped = new AbortController();
       watches.add(stopped);
       const watch = client.watch({ prefix, signal: stopped.signal });
-      const tell = async (): Promise<void> => {
+      const forward = async (): Promise<void> => {
         for await (const event of watch) {
           // A flush removes all keys, so its event has no key.
           const key = event.type === 'flush' ? '' : event.key.slice(prefix.length);
           callback(event.type === 'put' ? 'update' : 'remove', key);
         }
       };
-      void tell().catch((error: Error) => {
+      void forward().catch((error: Error) => {
         const isEnd = stopped.signal.aborted || (error instanceof KvraftError && error.code === 'CLOSED');
         if (!isEnd) (options.onWatchError ?? throwLater)(error);
       });

@@ -3,9 +3,9 @@ import { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcWelcome } from '../protocols/rpc/wire/rpc-handshake.ts';
 import type { ServerAddress } from './address.ts';
-import type { BringCredentials } from './credentials.ts';
+import type { CredentialsProvider } from './credentials.ts';
 import type { Dial } from './dial.ts';
-import type { Tell } from './events.ts';
+import type { EmitEvent } from './events.ts';
 import { Link, type LinkHandler } from './link.ts';
 import { ServerList, type FinalError, type KnownServer } from './server-list.ts';
 import { timings } from './timings.ts';
@@ -15,11 +15,11 @@ export interface ConnectorOptions {
   readonly learnServers: boolean;
   /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
   readonly clusterId: string;
-  readonly credentials: BringCredentials | null;
+  readonly credentials: CredentialsProvider | null;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly dial: Dial;
-  readonly tell: Tell;
+  readonly emit: EmitEvent;
   /** Called when a new connection becomes the current one. */
   readonly onLink: (link: Link) => void;
   /** Called when every known server has permanently rejected this client. `ServerList` has the reasons. */
@@ -52,8 +52,8 @@ export class Connector implements LinkHandler {
   constructor(options: ConnectorOptions) {
     this.#options = options;
     this.#clusterId = options.clusterId;
-    const { servers, prng, learnServers: learns, tell } = options;
-    this.servers = new ServerList(servers, { prng, learns, onLeader: (id) => tell('leader', id) });
+    const { servers, prng, learnServers: learns, emit } = options;
+    this.servers = new ServerList(servers, { prng, learns, onLeader: (id) => emit('leader', id) });
   }
 
   /** Empty until the first server has responded. */
@@ -124,14 +124,14 @@ export class Connector implements LinkHandler {
     this.#links.delete(link);
     if (this.#isClosed) return;
     if (link !== this.#candidate && link !== this.link) return;
-    if (link === this.link && link.ageMs >= timings.stoodMsMin) this.servers.succeeded(link.server);
+    if (link === this.link && link.ageMs >= timings.stableMsMin) this.servers.succeeded(link.server);
     this.servers.failed(link.server, error, this.#nowMs());
     if (link === this.#candidate) {
       this.#candidate = null;
-      this.#options.tell('retry', error);
+      this.#options.emit('retry', error);
     } else {
       this.link = null;
-      this.#options.tell('disconnect', error);
+      this.#options.emit('disconnect', error);
     }
     if (this.link !== null) return this.seekLeader();
     this.#rejection = isRejection(error) ? error : null;
@@ -150,7 +150,7 @@ export class Connector implements LinkHandler {
     const former = this.link;
     this.link = link;
     this.#rejection = null;
-    this.#options.tell('connect', { id: link.welcome.serverId, ...link.server.address });
+    this.#options.emit('connect', { id: link.welcome.serverId, ...link.server.address });
     this.#options.onLink(link);
     if (former !== null && former.leaderlessTicks > 0) former.close(leaderless());
     else former?.retire();

@@ -34,7 +34,7 @@ test('cutting the connection at any byte in either direction neither loses nor d
   const toServer = Math.max(...pipes.map(({ toServerBytes }) => toServerBytes));
   const toClient = Math.max(...pipes.map(({ toClientBytes }) => toClientBytes));
   assert(toServer > 100 && toClient > 100, `${toServer} and ${toClient} bytes were sent`);
-  for (const [way, bytes] of [
+  for (const [direction, bytes] of [
     ['toServerBytesMax', toServer],
     ['toClientBytesMax', toClient],
   ] as const) {
@@ -42,9 +42,9 @@ test('cutting the connection at any byte in either direction neither loses nor d
       const cluster = new FakeCluster(cut + 1);
       let pipes = 0;
       cluster.onPipe = (pipe) => {
-        if (pipes++ === 0) pipe[way] = cut;
+        if (pipes++ === 0) pipe[direction] = cut;
       };
-      assert.equal(converse(cluster, cluster.connected()), 'abc', `${way} ${cut}`);
+      assert.equal(converse(cluster, cluster.connected()), 'abc', `${direction} ${cut}`);
     }
   }
 });
@@ -65,7 +65,7 @@ test('calls from one event-loop iteration share a batch and keep their order', (
 });
 
 /** Sets up a client and a 400-character key `k`, so that only two appends to it fit in one log entry. */
-function withLongValue(seed: number): { cluster: FakeCluster; core: ClientCore; script: Script } {
+function withLargeValue(seed: number): { cluster: FakeCluster; core: ClientCore; script: Script } {
   const cluster = new FakeCluster(seed, 3, { longValueBytes: 100, rewrittenBytesMax: 1_000 });
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -75,7 +75,7 @@ function withLongValue(seed: number): { cluster: FakeCluster; core: ClientCore; 
 }
 
 test('appends to a large value that do not fit in one log entry continue in order in the next entries', () => {
-  const { script } = withLongValue(2);
+  const { script } = withLargeValue(2);
   for (let i = 0; i < 10; i++) script.append('k', String(i));
   script.settle();
   const read = script.get('k');
@@ -85,7 +85,7 @@ test('appends to a large value that do not fit in one log entry continue in orde
 
 test('deferred appends to a large value are not overtaken when other calls complete', () => {
   for (let seed = 0; seed < 10; seed++) {
-    const { cluster, script } = withLongValue(seed);
+    const { cluster, script } = withLargeValue(seed);
     const letters = 'abcdefghijklmnopqrstuvwxyz'.split('');
     for (const letter of letters.slice(0, 10)) script.append('k', letter);
     cluster.scheduler.runFor(5);
@@ -104,7 +104,7 @@ test('deferred appends to a large value are not overtaken when other calls compl
 });
 
 test('a lease keep-alive overtakes deferred appends to large values', () => {
-  const { cluster, core, script } = withLongValue(2);
+  const { cluster, core, script } = withLargeValue(2);
   const appends = Array.from({ length: 200 }, () => script.append('k', '.'));
   cluster.scheduler.runFor(50);
   let isAnswered = false;

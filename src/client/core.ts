@@ -7,9 +7,9 @@ import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import { addressText, type ServerAddress } from './address.ts';
 import { Calls, type CallDone, type CallRequest } from './calls.ts';
 import { Connector } from './connector.ts';
-import type { BringCredentials } from './credentials.ts';
+import type { CredentialsProvider } from './credentials.ts';
 import type { Dial } from './dial.ts';
-import type { Tell } from './events.ts';
+import type { EmitEvent } from './events.ts';
 import type { Link } from './link.ts';
 import type { PendingCall } from './pending-call.ts';
 import { Session } from './session.ts';
@@ -30,8 +30,8 @@ export interface CoreOptions extends ClientEnvironment {
   readonly clusterId: string;
   readonly connectTimeoutMs: number;
   /** The source of the client's credentials, or null for an anonymous client. */
-  readonly credentials: BringCredentials | null;
-  readonly tell: Tell;
+  readonly credentials: CredentialsProvider | null;
+  readonly emit: EmitEvent;
 }
 
 /**
@@ -51,7 +51,7 @@ export class ClientCore {
   #isClosed = false;
 
   constructor(options: CoreOptions) {
-    const { servers, learnServers, clusterId, credentials, clock, prng, dial, tell } = options;
+    const { servers, learnServers, clusterId, credentials, clock, prng, dial, emit } = options;
     this.#options = options;
     this.#connector = new Connector({
       servers,
@@ -61,13 +61,13 @@ export class ClientCore {
       clock,
       prng,
       dial,
-      tell,
+      emit,
       onLink: () => this.#linked(),
       onRefused: () => this.#connected(this.#unreachable()),
     });
     const link = (): Link | null => this.#connector.link;
     const onRefusal = (error: KvraftError): void => {
-      tell('retry', error);
+      emit('retry', error);
       if (error.code === 'NOT_LEADER') this.#connector.seekLeader();
     };
     this.#session = new Session({ clock, prng, link, onRefusal });
@@ -156,11 +156,11 @@ export class ClientCore {
     const finish = (): void => {
       if (isOver) return;
       isOver = true;
-      patience.cancel();
+      timeout.cancel();
       this.#connector.close(new KvraftError('CLOSED', 'the client was closed'));
       done();
     };
-    const patience = clock.setTimer(timings.closeMsMax, finish);
+    const timeout = clock.setTimer(timings.closeMsMax, finish);
     this.#session.close(finish);
   }
 

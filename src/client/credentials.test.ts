@@ -3,15 +3,15 @@ import { test } from 'node:test';
 import { credentialsOf, type Credentials } from './credentials.ts';
 import type { ConnectOptions } from './options.ts';
 
-const brought = (options: Partial<ConnectOptions>): Promise<Credentials | Error> =>
+const resolveCredentials = (options: Partial<ConnectOptions>): Promise<Credentials | Error> =>
   new Promise((resolve) => credentialsOf(options)?.(resolve));
 
 test('credentials are passed on unchanged, except for a trailing newline', async () => {
   assert.equal(credentialsOf({}), null);
   const ada = { user: 'ada', password: ' a word ' };
-  assert.deepEqual(await brought(ada), ada);
-  assert.deepEqual(await brought({ ...ada, password: ' a word \n' }), ada);
-  assert.deepEqual(await brought({ credentials: async () => ({ token: 'kvraft_1_x\r\n' }) }), {
+  assert.deepEqual(await resolveCredentials(ada), ada);
+  assert.deepEqual(await resolveCredentials({ ...ada, password: ' a word \n' }), ada);
+  assert.deepEqual(await resolveCredentials({ credentials: async () => ({ token: 'kvraft_1_x\r\n' }) }), {
     token: 'kvraft_1_x',
   });
 });
@@ -30,7 +30,7 @@ test('malformed credentials and a failing credentials function are reported as e
     assert.throws(() => credentialsOf(options as ConnectOptions), { code: 'INVALID_ARGUMENT' });
   const failing = () => Promise.reject(new Error('no such file'));
   for (const credentials of [failing, () => ({ user: 'ada' }) as never]) {
-    const error = await brought({ credentials });
+    const error = await resolveCredentials({ credentials });
     assert.ok(
       error instanceof Error && 'retryable' in error && error.retryable === true,
       'the error is retryable',

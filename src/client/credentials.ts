@@ -6,7 +6,7 @@ import type { ConnectOptions } from './options.ts';
 export type { Credentials } from '../protocols/rpc/wire/rpc-requests.ts';
 
 /** Calls back with the credentials, or with the reason why they are unavailable. Called for every login. */
-export type BringCredentials = (done: (credentials: Credentials | KvraftError) => void) => void;
+export type CredentialsProvider = (done: (credentials: Credentials | KvraftError) => void) => void;
 
 const forms = [new Set(['user', 'password']), new Set(['token'])];
 
@@ -16,7 +16,7 @@ export function credentialsOf({
   password,
   token,
   credentials,
-}: Partial<ConnectOptions>): BringCredentials | null {
+}: Partial<ConnectOptions>): CredentialsProvider | null {
   const given = {
     ...(user !== undefined && { user }),
     ...(password !== undefined && { password }),
@@ -34,13 +34,13 @@ export function credentialsOf({
       'credentials must be a function that returns { user, password } or { token }, or a promise of either',
     );
   return (done) => {
-    void brought(credentials).then(done);
+    void resolveCredentials(credentials).then(done);
   };
 }
 
-async function brought(bring: () => unknown): Promise<Credentials | KvraftError> {
+async function resolveCredentials(provide: () => unknown): Promise<Credentials | KvraftError> {
   try {
-    return checkedCredentials(await bring());
+    return checkedCredentials(await provide());
   } catch (cause) {
     const message = `the credentials function failed: ${messageOf(cause)}`;
     return new KvraftError('UNAUTHENTICATED', message, { retryable: true, cause });

@@ -23,7 +23,7 @@ export interface ClientEvents {
 }
 
 /** Emits a client event. Listeners run asynchronously. */
-export type Tell = <Name extends keyof ClientEvents>(name: Name, ...what: ClientEvents[Name]) => void;
+export type EmitEvent = <Name extends keyof ClientEvents>(name: Name, ...what: ClientEvents[Name]) => void;
 
 export function logEvents(client: EventEmitter<ClientEvents>, logger: Logger): void {
   client.on('connect', (server) => logger.info({ server }, 'connected'));

@@ -38,7 +38,7 @@ export class FakeCluster {
   readonly machine: KvStateMachine;
   readonly servers: FakeServer[];
   /** The addresses that the servers advertise. */
-  readonly places: RpcServerAddress[];
+  readonly advertised: RpcServerAddress[];
   /** The maximum commit latency. */
   commitMsMax = 20;
   leaderId: number | null = 0;
@@ -53,11 +53,11 @@ export class FakeCluster {
   constructor(seed: number, size = 3, options: Partial<KvOptions> = {}) {
     this.prng = createPrng(seed);
     this.machine = new KvStateMachine(new MemoryStorage(), options);
-    this.places = Array.from({ length: size }, (_, id) => ({ id, host: 'fake', port: FIRST_PORT + id }));
+    this.advertised = Array.from({ length: size }, (_, id) => ({ id, host: 'fake', port: FIRST_PORT + id }));
     // Each server overwrites the shared state machine's callbacks, so collect them and call them all.
     const { machine } = this;
     const callbacks: Pick<KvStateMachine, 'onChange' | 'onKeyChange'>[] = [];
-    this.servers = this.places.map(({ id }) => {
+    this.servers = this.advertised.map(({ id }) => {
       const server = new FakeServer(this, id);
       callbacks.push({ onChange: machine.onChange, onKeyChange: machine.onKeyChange });
       return server;
@@ -71,7 +71,7 @@ export class FakeCluster {
   }
 
   get addresses(): ServerAddress[] {
-    return this.places.map(({ host, port }) => ({ host, port }));
+    return this.advertised.map(({ host, port }) => ({ host, port }));
   }
 
   get nowMs(): number {
@@ -95,7 +95,7 @@ export class FakeCluster {
       clusterId: '',
       connectTimeoutMs: 10_000,
       credentials: null,
-      tell: () => undefined,
+      emit: () => undefined,
       ...options,
     });
   }
@@ -112,8 +112,8 @@ export class FakeCluster {
 
   readonly dial: Dial = (address, handler) => {
     this.dials.push(address.port);
-    const place = this.places.find(({ port }) => port === address.port);
-    const server = place === undefined ? undefined : this.server(place.id);
+    const known = this.advertised.find(({ port }) => port === address.port);
+    const server = known === undefined ? undefined : this.server(known.id);
     return server === undefined || !server.isUp ? this.#refuse(handler) : server.accept(handler);
   };
 
@@ -151,7 +151,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
       clock,
       admission: this.#admission,
       serverId: id,
-      servers: () => cluster.places,
+      servers: () => cluster.advertised,
       keyBytesMax: 250,
       valueBytesMax: 1_000_000,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
@@ -173,13 +173,13 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
   /** Restarts the server at a new address, which all servers know. */
   move(): void {
     this.crash();
-    const { places } = this.#cluster;
-    places[this.id] = { id: this.id, host: 'fake', port: Math.max(...places.map(({ port }) => port)) + 1 };
+    const { advertised } = this.#cluster;
+    advertised[this.id] = { id: this.id, host: 'fake', port: Math.max(...advertised.map(({ port }) => port)) + 1 };
     this.isUp = true;
   }
 
   /** Announces the servers' addresses to connected clients. */
-  tellPlaces(): void {
+  announceAddresses(): void {
     this.#service.serversChanged();
   }
 

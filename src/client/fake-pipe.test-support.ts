@@ -51,8 +51,8 @@ export class FakePipe implements ClientStream {
   }
 
   write(bytes: Uint8Array): void {
-    for (const piece of this.#pieces(Buffer.from(bytes))) {
-      this.#later('toServer', () => this.#arriveAtServer(piece));
+    for (const part of this.#split(Buffer.from(bytes))) {
+      this.#later('toServer', () => this.#arriveAtServer(part));
     }
   }
 
@@ -66,21 +66,21 @@ export class FakePipe implements ClientStream {
   }
 
   #toClient(bytes: Buffer): void {
-    for (const piece of this.#pieces(bytes)) this.#later('toClient', () => this.#arriveAtClient(piece));
+    for (const part of this.#split(bytes)) this.#later('toClient', () => this.#arriveAtClient(part));
   }
 
-  #arriveAtServer(piece: Buffer): void {
-    const chunk = piece.subarray(0, this.toServerBytesMax - this.toServerBytes);
+  #arriveAtServer(part: Buffer): void {
+    const chunk = part.subarray(0, this.toServerBytesMax - this.toServerBytes);
     this.toServerBytes += chunk.length;
     if (chunk.length > 0) this.#server?.received(Buffer.from(chunk));
-    if (chunk.length < piece.length) this.#end(new Error('connection cut'));
+    if (chunk.length < part.length) this.#end(new Error('connection cut'));
   }
 
-  #arriveAtClient(piece: Buffer): void {
-    const chunk = piece.subarray(0, this.toClientBytesMax - this.toClientBytes);
+  #arriveAtClient(part: Buffer): void {
+    const chunk = part.subarray(0, this.toClientBytesMax - this.toClientBytes);
     this.toClientBytes += chunk.length;
     if (chunk.length > 0) this.#options.handler.received(Buffer.from(chunk));
-    if (chunk.length < piece.length) this.#end(new Error('connection cut'));
+    if (chunk.length < part.length) this.#end(new Error('connection cut'));
   }
 
   #later(direction: 'toServer' | 'toClient', callback: () => void): void {
@@ -94,7 +94,7 @@ export class FakePipe implements ClientStream {
     });
   }
 
-  #pieces(bytes: Buffer): Buffer[] {
+  #split(bytes: Buffer): Buffer[] {
     const { prng } = this.#options;
     if (bytes.length < 2 || prng.chance(0.7)) return [bytes];
     const at = 1 + prng.below(bytes.length - 1);

@@ -125,9 +125,9 @@ export class LeaseKeeper {
 
   #lose(reason: string): void {
     if (this.#state !== 'held') return;
-    const wasToldOf = this.#id !== 0 && this.#keepAliveTimer !== null;
+    const wasReported = this.#id !== 0 && this.#keepAliveTimer !== null;
     this.#end();
-    if (wasToldOf) this.#options.onLost(lost(reason));
+    if (wasReported) this.#options.onLost(lost(reason));
   }
 
   #end(): void {

@@ -5,22 +5,22 @@ import { nodeClock } from '../base/node-clock.ts';
 import { allFeatures, encodeWelcome } from '../protocols/rpc/wire/rpc-handshake.ts';
 import { encodeReply, parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
 import { encodeRequest } from '../protocols/rpc/wire/rpc-requests.ts';
-import type { BringCredentials } from './credentials.ts';
+import type { CredentialsProvider } from './credentials.ts';
 import type { StreamHandler } from './dial.ts';
 import { Link } from './link.ts';
 
 /** A link under test, with its stream, the events it reported and the bytes it wrote. */
 class Opened {
-  readonly told: string[] = [];
+  readonly events: string[] = [];
   readonly written: Uint8Array[] = [];
   stream: StreamHandler | null = null;
   readonly link: Link;
 
-  constructor(credentials: BringCredentials | null = null) {
+  constructor(credentials: CredentialsProvider | null = null) {
     this.link = this.#open(credentials);
   }
 
-  readonly #open = (credentials: BringCredentials | null) =>
+  readonly #open = (credentials: CredentialsProvider | null) =>
     new Link({
       server: {
         address: { host: 'far', port: 8000 },
@@ -38,8 +38,8 @@ class Opened {
       clusterId: '',
       credentials,
       handler: {
-        welcomed: () => this.told.push('welcome'),
-        closed: (_link, { message }) => this.told.push(message),
+        welcomed: () => this.events.push('welcome'),
+        closed: (_link, { message }) => this.events.push(message),
         leaderHint: () => undefined,
         serversChanged: () => undefined,
       },
@@ -52,10 +52,10 @@ const welcome = (features: number, leaderId: number | null = 0): Buffer => {
 };
 
 test('the error for an unreachable host includes the reason for each of its addresses', () => {
-  const { link, stream, told } = new Opened();
+  const { link, stream, events } = new Opened();
   const faults = ['connect ETIMEDOUT 192.0.2.1:8000', 'connect ENETUNREACH 2001:db8::1:8000'];
   stream?.closed(new AggregateError(faults.map((fault) => new Error(fault))));
-  assert.deepEqual(told, [`server far:8000 is unreachable: ${faults.join(', ')}`]);
+  assert.deepEqual(events, [`server far:8000 is unreachable: ${faults.join(', ')}`]);
   assert.ok(link.isIdle);
 });
 
@@ -74,29 +74,29 @@ test('the link logs in before it is ready, if the server supports login', async 
   const token = { token: 'kvraft_1_x' };
   const old = new Opened((done) => done(token));
   old.stream?.received(welcome(0));
-  assert.deepEqual(old.told, ['welcome']);
+  assert.deepEqual(old.events, ['welcome']);
 
-  const { stream, told, written } = new Opened((done) => done(token));
+  const { stream, events, written } = new Opened((done) => done(token));
   stream?.received(welcome(allFeatures));
   await setImmediate();
   assert.deepEqual(written.at(-1), encodeRequest(1, { type: 'login', ...token }));
-  assert.deepEqual(told, []);
+  assert.deepEqual(events, []);
   stream?.received(encodeReply.done(1));
-  assert.deepEqual(told, ['welcome']);
+  assert.deepEqual(events, ['welcome']);
 });
 
 test('a stalled login closes the connection with the reason', () => {
-  for (const [bring, why] of [
+  for (const [provide, why] of [
     [(done) => done({ token: 'kvraft_1_x' }), /has no leader/],
     [() => undefined, /the credentials function timed out/],
-  ] satisfies [BringCredentials, RegExp][]) {
-    const { link, stream, told } = new Opened(bring);
+  ] satisfies [CredentialsProvider, RegExp][]) {
+    const { link, stream, events } = new Opened(provide);
     stream?.received(welcome(allFeatures, null));
-    for (let tick = 0; tick < 200 && told.length === 0; tick++) {
+    for (let tick = 0; tick < 200 && events.length === 0; tick++) {
       link.tick();
       // Reply to the ping, without a leader.
       stream?.received(encodeReply.ping(tick + 2, null));
     }
-    assert.match(told.join(), why);
+    assert.match(events.join(), why);
   }
 });

@@ -20,13 +20,13 @@ import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
 import { decodeReply, parseReply, type RpcError } from '../protocols/rpc/wire/rpc-replies.ts';
 import { encodeRequest, type RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
 import { addressText } from './address.ts';
-import type { BringCredentials } from './credentials.ts';
+import type { CredentialsProvider } from './credentials.ts';
 import type { ClientStream, Dial } from './dial.ts';
 import { Login } from './login.ts';
 import { PendingRequests, type PendingRequest } from './pending-requests.ts';
 import type { KnownServer } from './server-list.ts';
 import { timings } from './timings.ts';
-import { VitalSigns } from './vital-signs.ts';
+import { Liveness } from './liveness.ts';
 
 export interface LinkHandler {
   /** Called when the handshake has completed, including the login if the client has credentials. */
@@ -45,7 +45,7 @@ export interface LinkOptions {
   readonly clock: Clock;
   readonly clusterId: string;
   /** Null if the client is anonymous or authenticates with its certificate. */
-  readonly credentials: BringCredentials | null;
+  readonly credentials: CredentialsProvider | null;
   readonly handler: LinkHandler;
 }
 
@@ -70,7 +70,7 @@ export class Link {
   /** Null if the client has no credentials or the server does not support login. */
   #login: Login | null = null;
   /** Null until the server's welcome message has arrived. */
-  #vitalSigns: VitalSigns | null = null;
+  #liveness: Liveness | null = null;
   #ticks = 0;
   readonly #openedMs: number;
 
@@ -96,7 +96,7 @@ export class Link {
 
   /** How long the server has had no leader, in ticks. */
   get leaderlessTicks(): number {
-    return this.#vitalSigns?.leaderlessTicks ?? 0;
+    return this.#liveness?.leaderlessTicks ?? 0;
   }
 
   get ageMs(): number {
@@ -170,11 +170,11 @@ export class Link {
   /** Checks timeouts and liveness. Called every `tickMs`. */
   tick(): void {
     if (this.#isClosed || this.#error !== null) return;
-    if (this.#vitalSigns === null) {
+    if (this.#liveness === null) {
       if (++this.#ticks > timings.welcomeTicksMax) this.#giveUp('did not complete the handshake in time');
       return;
     }
-    const diagnosis = this.#vitalSigns.tick(this.#pending);
+    const diagnosis = this.#liveness.tick(this.#pending);
     if (diagnosis === 'ask') this.#ping();
     else if (diagnosis === 'dead') this.#giveUp('is not responding');
     this.#login?.tick(this.leaderlessTicks);
@@ -190,7 +190,7 @@ export class Link {
   }
 
   #onPong(leaderId: number | null): void {
-    this.#vitalSigns?.answered(leaderId !== null);
+    this.#liveness?.answered(leaderId !== null);
     if (leaderId !== null) this.#options.handler.leaderHint(leaderId);
   }
 
@@ -214,7 +214,7 @@ export class Link {
 
   #received(chunk: Buffer): void {
     if (this.#error !== null) return;
-    if (this.#vitalSigns !== null) this.#vitalSigns.silentTicks = 0;
+    if (this.#liveness !== null) this.#liveness.silentTicks = 0;
     if (this.#welcome === null && isTextRefusal(chunk)) {
       this.#fail('OVERLOADED', 'has reached its connection limit', true);
       return;
@@ -251,7 +251,7 @@ export class Link {
     } else {
       const { welcome } = answer;
       this.#welcome = welcome;
-      this.#vitalSigns = new VitalSigns(welcome.leaderId !== null);
+      this.#liveness = new Liveness(welcome.leaderId !== null);
       const done = (): void => this.#options.handler.welcomed(this, welcome);
       this.#login = this.#loginTo(welcome);
       if (this.#login === null) done();
@@ -298,7 +298,7 @@ export class Link {
     return `server ${addressText(this.server.address)}`;
   }
 
-  get #farewell(): string {
+  get #closeReason(): string {
     if (this.#welcome !== null) return 'closed the connection';
     return (
       'closed the connection without responding: it may be at its connection limit, this may be its peer port (LogPort), or it ' +
@@ -328,7 +328,7 @@ export class Link {
   }
 
   #lossOf(cause: Error | null): KvraftError {
-    const reason = cause === null ? this.#farewell : `is unreachable: ${messageOf(cause)}`;
+    const reason = cause === null ? this.#closeReason : `is unreachable: ${messageOf(cause)}`;
     const options = { retryable: tlsFault(cause) === null, ...(cause === null ? {} : { cause }) };
     return new KvraftError('UNREACHABLE', `${this.#name} ${reason}`, options);
   }

@@ -110,8 +110,8 @@ test('a live map emits an error when it fails, but not when it is disposed of, c
   await ended[0]?.[Symbol.asyncDispose]();
   await client.close();
   stop.abort();
-  await using witness = await db.live('end');
-  const { until } = follow(witness);
+  await using observer = await db.live('end');
+  const { until } = follow(observer);
   await until((await db.put('end', 'x')).version);
   assert.deepEqual(changes, []);
 });

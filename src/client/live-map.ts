@@ -10,9 +10,9 @@ type Reading = Pick<Client, 'range' | 'watch'>;
 type Condition = (error: KvraftError) => boolean;
 
 /** True if the servers no longer have the snapshot being read or the next changes. */
-const isOutrun: Condition = ({ code }) => code === 'COMPACTED' || code === 'SNAPSHOT_EXPIRED';
+const isBehind: Condition = ({ code }) => code === 'COMPACTED' || code === 'SNAPSHOT_EXPIRED';
 
-const isPassing: Condition = (error) => isOutrun(error) || error.retryable;
+const isTransient: Condition = (error) => isBehind(error) || error.retryable;
 
 /** True if the application closed the client or aborted the map. */
 const isEnd: Condition = ({ code }) => code === 'CLOSED' || code === 'ABORTED';
@@ -42,7 +42,7 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
   /** Resolves once all keys are loaded. */
   static async open(client: Reading, prefix: Bytes, options: CallOptions): Promise<FollowedKeys> {
     const keys = new FollowedKeys(client, prefix, options);
-    await keys.#readAll(isOutrun);
+    await keys.#readAll(isBehind);
     void keys.#follow();
     return keys;
   }
@@ -99,8 +99,8 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
         try {
           await this.#watch();
         } catch (error) {
-          if (!is(error, isPassing)) throw error;
-          await this.#readAll(isPassing);
+          if (!is(error, isTransient)) throw error;
+          await this.#readAll(isTransient);
         }
       }
     } catch (error) {

@@ -15,7 +15,7 @@ const ada = { user: 'ada', password: 'secret' };
 /** A cluster with one user, who is an administrator. */
 class Guarded extends FakeCluster {
   readonly access = new AccessScript(this.machine);
-  readonly told: string[] = [];
+  readonly events: string[] = [];
 
   constructor({ isOn = true } = {}) {
     super(1);
@@ -28,11 +28,11 @@ class Guarded extends FakeCluster {
   }
 
   /** Connects a client that calls `bring` for every login. */
-  clientWith(bring: () => Credentials | KvraftError): ClientCore {
+  clientWith(provide: () => Credentials | KvraftError): ClientCore {
     return this.connected({
-      credentials: (done) => done(bring()),
-      tell: (name, what) => {
-        if (what instanceof KvraftError) this.told.push(`${name} ${what.code}`);
+      credentials: (done) => done(provide()),
+      emit: (name, what) => {
+        if (what instanceof KvraftError) this.events.push(`${name} ${what.code}`);
       },
     });
   }
@@ -90,7 +90,7 @@ test('a logged-in client keeps its session when authentication is enabled', () =
   assert.equal(call.error, null);
   assert.ok(ms < 100, `${ms} ms`);
   assert.equal(cluster.machine.sessionCount, sessionCount);
-  assert.deepEqual(cluster.told, []);
+  assert.deepEqual(cluster.events, []);
 });
 
 test('a client logs in again with new credentials when the old ones are rejected', () => {
@@ -120,7 +120,7 @@ test('after a password change, calls fail immediately until the credentials are 
     assert.equal(call.error.outcome, 'not-applied');
     assert.ok(ms < 1_000, `${ms} ms`);
   }
-  assert.ok(cluster.told.includes('disconnect UNAUTHENTICATED'), cluster.told.join());
+  assert.ok(cluster.events.includes('disconnect UNAUTHENTICATED'), cluster.events.join());
   const dials = cluster.dials.length;
   cluster.scheduler.runFor(60_000);
   assert.ok(cluster.dials.length - dials <= 6, 'the client backs off between login attempts');

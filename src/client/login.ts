@@ -1,7 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
 import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { LoginRequest } from '../protocols/rpc/wire/rpc-requests.ts';
-import type { BringCredentials } from './credentials.ts';
+import type { CredentialsProvider } from './credentials.ts';
 import type { PendingRequest } from './pending-requests.ts';
 import { timings } from './timings.ts';
 
@@ -15,13 +15,13 @@ export interface LoginHost {
 
 /** Authenticates a connection when it opens, and again whenever the server stops accepting the credentials. */
 export class Login {
-  readonly #bring: BringCredentials;
+  readonly #provide: CredentialsProvider;
   readonly #host: LoginHost;
   #state: 'idle' | 'awaiting-credentials' | 'awaiting-server' = 'idle';
   #ticks = 0;
 
-  constructor(bring: BringCredentials, host: LoginHost) {
-    this.#bring = bring;
+  constructor(provide: CredentialsProvider, host: LoginHost) {
+    this.#provide = provide;
     this.#host = host;
   }
 
@@ -30,7 +30,7 @@ export class Login {
     if (this.#state !== 'idle') return;
     this.#state = 'awaiting-credentials';
     this.#ticks = 0;
-    this.#bring((credentials) => {
+    this.#provide((credentials) => {
       if (credentials instanceof KvraftError) return this.#host.close(credentials);
       this.#state = 'awaiting-server';
       const request = { type: 'login', ...credentials } as const;

@@ -100,7 +100,7 @@ test('a client that stays connected to one server learns the new addresses of th
   const [leader, ...others] = cluster.servers.toSorted((a, b) => b.pipes.size - a.pipes.size);
   for (const server of others) {
     server.move();
-    leader?.tellPlaces();
+    leader?.announceAddresses();
     cluster.scheduler.runFor(1_000);
   }
   assert.equal(leader?.pipes.size, 1, 'the client has not reconnected');

@@ -32,7 +32,7 @@ export async function openClient(
     clusterId: clusterIdOf(options.clusterId),
     credentials: credentialsOf(options),
     connectTimeoutMs: timeoutMs(options.connectTimeout ?? DEFAULT_TIMEOUT_MS, 'connectTimeout'),
-    tell: (name, ...what) => queueMicrotask(() => client.emit<keyof ClientEvents>(name, ...what)),
+    emit: (name, ...what) => queueMicrotask(() => client.emit<keyof ClientEvents>(name, ...what)),
   });
   const client = new KvClient({
     core,

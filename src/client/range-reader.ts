@@ -105,12 +105,12 @@ export class RangeReader<Item> implements Range<Item> {
     } catch (error) {
       const isLost = error instanceof KvraftError && error.code === 'SNAPSHOT_EXPIRED';
       if (!isLost || this.#options.past === undefined) throw error;
-      return this.#goOn();
+      return this.#resume();
     }
   }
 
   /** Resumes a range at a past version, on any server, after the last key received. */
-  async #goOn(): Promise<RpcRangePage> {
+  async #resume(): Promise<RpcRangePage> {
     this.#release();
     const { start, end, reverse } = this.#options;
     const { version } = await this.#open();

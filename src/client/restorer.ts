@@ -6,7 +6,7 @@ import type { ClientCore } from './core.ts';
 import type { CallOutcome } from './pending-call.ts';
 
 /** The delay before resending a block that arrived out of order. */
-const AGAIN_MS = 5;
+const RETRY_MS = 5;
 
 /**
  * The gap between a backup's versions and those of the restored cluster, which must cover everything written
@@ -69,9 +69,9 @@ export class Restorer {
   send(number: number, block: Uint8Array, done: (outcome: CallOutcome<null>) => void): void {
     this.#ask({ type: 'restore-block', backup: this.#backup.id, number, block }, (outcome) => {
       if (!outcome.ok) return done(outcome);
-      if (outcome.value.isOver) return done({ ok: false, error: givenUp() });
+      if (outcome.value.isOver) return done({ ok: false, error: aborted() });
       if (outcome.value.next > number) return done({ ok: true, value: null });
-      this.#clock.setTimer(AGAIN_MS, () => this.send(number, block, done));
+      this.#clock.setTimer(RETRY_MS, () => this.send(number, block, done));
     });
   }
 
@@ -80,7 +80,7 @@ export class Restorer {
     this.#ask({ type: 'restore-end', backup: this.#backup.id, blocks }, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const { next, isOver } = outcome.value;
-      done(isOver && next === blocks ? { ok: true, value: null } : { ok: false, error: givenUp() });
+      done(isOver && next === blocks ? { ok: true, value: null } : { ok: false, error: aborted() });
     });
   }
 
@@ -90,7 +90,7 @@ export class Restorer {
   }
 }
 
-const givenUp = (): KvraftError =>
+const aborted = (): KvraftError =>
   new KvraftError(
     'NOT_FOUND',
     'another client aborted this restore, and the data restored so far was removed',

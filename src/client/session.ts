@@ -80,7 +80,7 @@ export class Session implements WriteSource {
   write(request: WriteRequest, done: WriteDone): WriteCall {
     const call = new WriteCall(request, this, done);
     const { bytes } = this.#queue;
-    if (!call.isPressing && bytes > 0 && bytes + call.bytes > WAITING_BYTES_MAX) {
+    if (!call.isUrgent && bytes > 0 && bytes + call.bytes > WAITING_BYTES_MAX) {
       const message = `too many pending writes (${bytes} bytes): await some of them before starting more`;
       const error = new KvraftError('OVERLOADED', message, { retryable: true });
       this.#options.clock.defer(() => call.settle({ ok: false, error }));
@@ -130,7 +130,7 @@ export class Session implements WriteSource {
     const window = this.#window;
     if (window === null) return this.#register();
     if (window.isEmpty && this.#idle.elapsedMs >= window.ttlMs) return this.#askWhetherAlive(window);
-    const mayGo = (): boolean => !this.#isDeferred || this.#batches.size === 0 || this.#queue.isPressing;
+    const mayGo = (): boolean => !this.#isDeferred || this.#batches.size === 0 || this.#queue.isUrgent;
     while (window.hasCapacity && !this.#queue.isEmpty && mayGo()) {
       const batch = new WriteBatch(window, this.#queue.take());
       this.#batches.add(batch);
@@ -238,7 +238,7 @@ export class Session implements WriteSource {
       );
     }
     this.#remove(batch);
-    this.#isDeferred = results.at(-1)?.status === 'deferred' || (this.#isDeferred && this.#queue.goesAgain);
+    this.#isDeferred = results.at(-1)?.status === 'deferred' || (this.#isDeferred && this.#queue.hasRetries);
     let at = 0;
     for (const call of batch.calls) {
       const own = results.slice(at, at + call.request.ops.length);
@@ -278,8 +278,8 @@ export class Session implements WriteSource {
   #fail(batch: WriteBatch, cause: KvraftError): void {
     const outcome = batch.mayBeApplied ? 'unknown' : cause.outcome;
     // Only an atomic batch has a single call, so only there does the index refer to the caller's operations.
-    const place = batch.atomic && cause.index !== undefined ? { index: cause.index } : {};
-    const error = new KvraftError(cause.code, cause.message, { outcome, cause, ...place });
+    const index = batch.atomic && cause.index !== undefined ? { index: cause.index } : {};
+    const error = new KvraftError(cause.code, cause.message, { outcome, cause, ...index });
     this.#remove(batch);
     for (const call of batch.calls) call.settle({ ok: false, error });
   }

@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { hostOptions } from '../base/host-options.ts';
 import type { Tls } from '../tls/tls.ts';
-import { AddressTurns } from './address-turns.ts';
+import { AddressRotation } from './address-rotation.ts';
 import type { Dial } from './dial.ts';
 
 const socketOptions = {
@@ -13,16 +13,16 @@ const socketOptions = {
 
 /** Connects over TCP, or TLS if `tls` is given. `lookup` resolves host names. */
 export function tcpDial(tls: Tls | null, lookup = hostOptions.lookup): Dial {
-  const turns = new AddressTurns(lookup);
+  const rotation = new AddressRotation(lookup);
   return ({ host, port }, handler) => {
-    const options = { host, port, ...socketOptions, ...hostOptions, lookup: turns.lookup };
+    const options = { host, port, ...socketOptions, ...hostOptions, lookup: rotation.lookup };
     const socket = tls === null ? connect(options) : tls.connect(options);
     let failure: Error | null = null;
-    socket.on('connectionAttempt', (address) => turns.tried(host, address));
+    socket.on('connectionAttempt', (address) => rotation.tried(host, address));
     socket.on('connect', () => handler.opened());
     socket.on('data', (chunk) => handler.received(chunk));
     socket.on('error', (error) => (failure = error));
-    socket.on('close', () => handler.closed(failure, turns.hasOthers(host)));
+    socket.on('close', () => handler.closed(failure, rotation.hasOthers(host)));
     return {
       write: (bytes) => {
         socket.write(bytes);

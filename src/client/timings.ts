@@ -21,7 +21,7 @@ export const timings = {
   /** The delay before retrying a server that belongs to another cluster or speaks another protocol. */
   refusedMs: 10_000,
   /** A connection that lasted this long counts as successful and resets the backoff. */
-  stoodMsMin: 1_000,
+  stableMsMin: 1_000,
   /** How long `close` waits for the server to acknowledge the end of the session. */
   closeMsMax: 1_000,
 } as const;

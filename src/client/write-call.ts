@@ -39,7 +39,7 @@ export class WriteCall implements PendingCall {
   readonly request: WriteRequest;
   readonly bytes: number;
   /** True for lease operations, which skip the queue because a late keep-alive would lose the lease. */
-  readonly isPressing: boolean;
+  readonly isUrgent: boolean;
   /** True if the call must not share a batch with other calls. */
   isAlone: boolean;
   /** The batch in which the call was sent, or null while it is queued. */
@@ -55,7 +55,7 @@ export class WriteCall implements PendingCall {
     this.request = request;
     this.#done = done;
     this.#source = source;
-    this.isPressing = request.ops.every(isUrgent);
+    this.isUrgent = request.ops.every(isUrgent);
     this.isAlone = request.atomic;
     this.bytes = request.ops.reduce((bytes, op) => bytes + opBytes(op), 0);
   }

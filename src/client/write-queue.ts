@@ -9,11 +9,11 @@ const VALUE_OPS_MAX = 8;
 
 /** The unsent calls, in order: urgent calls first, then retries, then new calls. */
 export class WriteQueue {
-  readonly #pressing = new Set<WriteCall>();
-  readonly #again = new Set<WriteCall>();
+  readonly #urgent = new Set<WriteCall>();
+  readonly #retries = new Set<WriteCall>();
   readonly #waiting = new Set<WriteCall>();
   /** The queues in priority order. */
-  readonly #queues = [this.#pressing, this.#again, this.#waiting];
+  readonly #queues = [this.#urgent, this.#retries, this.#waiting];
   #bytes = 0;
 
   /** The total size of the queued calls. */
@@ -26,13 +26,13 @@ export class WriteQueue {
   }
 
   /** True if urgent calls are queued, which must not wait for batches in flight. */
-  get isPressing(): boolean {
-    return this.#pressing.size > 0;
+  get isUrgent(): boolean {
+    return this.#urgent.size > 0;
   }
 
   /** True if retries are queued. */
-  get goesAgain(): boolean {
-    return this.#again.size > 0;
+  get hasRetries(): boolean {
+    return this.#retries.size > 0;
   }
 
   push(call: WriteCall): void {
@@ -42,7 +42,7 @@ export class WriteQueue {
   /** Requeues a call that was definitely not applied, unless it has been settled meanwhile. */
   putBack(call: WriteCall): void {
     call.batch = null;
-    if (!call.isSettled) this.#add(call, this.#again);
+    if (!call.isSettled) this.#add(call, this.#retries);
   }
 
   /** Removes a call from whichever queue it is in. */
@@ -75,14 +75,14 @@ export class WriteQueue {
   }
 
   #add(call: WriteCall, queue: Set<WriteCall>): void {
-    (call.isPressing ? this.#pressing : queue).add(call);
+    (call.isUrgent ? this.#urgent : queue).add(call);
     this.#bytes += call.bytes;
   }
 }
 
 function goTogether(first: WriteCall | undefined, next: WriteCall): boolean {
   if (first === undefined || first.isAlone || next.isAlone) return false;
-  if (first.isPressing !== next.isPressing) return false;
+  if (first.isUrgent !== next.isUrgent) return false;
   if (first.request.bringsBack !== next.request.bringsBack) return false;
   const { fence: a } = first.request;
   const { fence: b } = next.request;

@@ -14,14 +14,14 @@ import { root } from '../support/root.ts';
 
 test('commands are applied once on all replicas while leaders are killed and restarted', async () => {
   await using cluster = await LedgerCluster.create();
-  const places = new Map<string, number>();
+  const indexes = new Map<string, number>();
   const unknown: string[] = [];
   let isOver = false;
   const work = async (id: number): Promise<void> => {
     for (let number = 0; !isOver; number++) {
       const line = `${id}.${number}`;
       try {
-        places.set(line, await cluster.replica(id).call('propose', line));
+        indexes.set(line, await cluster.replica(id).call('propose', line));
       } catch (error) {
         // A proposal to a killed process has an unknown outcome.
         assert.equal((error as { outcome?: string }).outcome, 'unknown', JSON.stringify(error));
@@ -32,24 +32,24 @@ test('commands are applied once on all replicas while leaders are killed and res
   };
   const workers = [0, 1, 2].map(work);
   for (const round of [1, 2]) {
-    await until('many lines were written', async () => places.size > 100 * round);
+    await until('many lines were written', async () => indexes.size > 100 * round);
     const leader = await until('a leader is known', async () => {
       const id = await cluster.replica(0).call('leader');
       return id === null ? null : { id };
     });
     await cluster.replica(leader.id).kill();
-    const written = places.size;
-    await until('the other replicas make progress', async () => places.size > written + 20);
+    const written = indexes.size;
+    await until('the other replicas make progress', async () => indexes.size > written + 20);
     cluster.start(leader.id);
   }
-  await until('many lines were written', async () => places.size > 300);
+  await until('many lines were written', async () => indexes.size > 300);
   isOver = true;
   await Promise.all(workers);
   const lines = await cluster.lines();
-  for (const [line, place] of places) assert.equal(lines[place], line);
+  for (const [line, index] of indexes) assert.equal(lines[index], line);
   assert.equal(new Set(lines).size, lines.length, 'no command was applied twice');
   for (const line of lines)
-    assert.ok(places.has(line) || unknown.includes(line), `${line} was never proposed`);
+    assert.ok(indexes.has(line) || unknown.includes(line), `${line} was never proposed`);
 });
 
 test(
@@ -141,13 +141,13 @@ test(
 );
 
 test('a fatal replica error terminates the process unless the application handles it', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const [port] = await freePorts(1);
   const run = async (onClosed: string): Promise<{ code: number; output: string }> => {
     const program = `
       import { openReplica } from 'kvraft/raft';
       const replica = await openReplica({
-        ...${JSON.stringify({ id: 0, servers: [{ id: 0, port }], dataDir: folder })},
+        ...${JSON.stringify({ id: 0, servers: [{ id: 0, port }], dataDir: directory })},
         stateMachine: { apply: async () => {}, snapshot: () => '', restore: () => {} },
       });
       ${onClosed}
@@ -169,7 +169,7 @@ test('a fatal replica error terminates the process unless the application handle
     assert.match(unhandled.output, /KvraftError: apply returned a promise/);
     assert.equal(unhandled.code, 1);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 });
 

@@ -32,7 +32,7 @@ function resolving(names: readonly string[]): string[] {
 }
 
 /** A test fixture with a cluster that serves the console, a client and a browser. */
-export class ConsoleWorld implements AsyncDisposable {
+export class ConsoleFixture implements AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly client: Client;
   readonly #ports: readonly number[];
@@ -47,7 +47,7 @@ export class ConsoleWorld implements AsyncDisposable {
     this.#browser = browser;
   }
 
-  static async open(size: number, extra: object = {}): Promise<ConsoleWorld> {
+  static async open(size: number, extra: object = {}): Promise<ConsoleFixture> {
     const ports = await freePorts(size);
     const cluster = await ProcessCluster.create(size, extra, (id) => ({ HttpPort: ports[id] }));
     cluster.startAll();
@@ -64,7 +64,7 @@ export class ConsoleWorld implements AsyncDisposable {
       ),
     );
     const servers = cluster.servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
-    return new ConsoleWorld(cluster, ports, await connect({ servers }), await openBrowser());
+    return new ConsoleFixture(cluster, ports, await connect({ servers }), await openBrowser());
   }
 
   address(id: number): string {
@@ -72,7 +72,7 @@ export class ConsoleWorld implements AsyncDisposable {
   }
 
   /** Opens a server's console at a route such as `#/keys`. */
-  async page(id: number, place = '', options: BrowserContextOptions = {}): Promise<Page> {
+  async page(id: number, route = '', options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext(options);
     const page = await context.newPage();
     const fail = (text: string): void => void this.#faults.push(text);
@@ -90,7 +90,7 @@ export class ConsoleWorld implements AsyncDisposable {
       if (!servers.some((address) => url.startsWith(address)) && !url.startsWith('blob:'))
         fail(`unexpected request: ${url}`);
     });
-    await page.goto(this.address(id) + place);
+    await page.goto(this.address(id) + route);
     return page;
   }
 

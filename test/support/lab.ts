@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
 import type { Browser, Page } from 'playwright-core';
-import type { News, Order } from '#dist/web/lab/protocol.js';
+import type { WorkerMessage, WorkerCommand } from '#dist/web/lab/protocol.js';
 import { labPage } from '#dist/cli/lab-page.js';
 
 /** Use a small viewport, because without a GPU the cost of a frame grows with its size. */
 const SMALL = { width: 640, height: 560 };
 
 /** Playback is slow on a busy machine. */
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 /** The `file:` URL of the lab page. */
 export const labFile = pathToFileURL(labPage).href;
@@ -18,7 +18,7 @@ export const labFile = pathToFileURL(labPage).href;
 /** Opens the lab with the given URL fragment. A page error fails the test. */
 export async function openLab(browser: Browser, text: string): Promise<Page> {
   const page = await browser.newPage({ viewport: SMALL });
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', (error) => {
     throw error;
   });
@@ -31,19 +31,19 @@ export function eventsInNode(text: string): string[] {
   const html = readFileSync(labPage, 'utf8');
   const engine = /<script type="text\/plain" id="engine">([^]*?)<\/script>/.exec(html)?.[1] ?? '';
   const lines: string[] = [];
-  let give: (event: { readonly data: Order }) => void = () => undefined;
+  let give: (event: { readonly data: WorkerCommand }) => void = () => undefined;
   const self = {
     addEventListener: (_type: string, listener: typeof give) => (give = listener),
-    postMessage: (news: News) => void lines.push(...linesOf(news)),
+    postMessage: (message: WorkerMessage) => void lines.push(...linesOf(message)),
   };
   compileFunction(engine, ['self'])(self);
   give({ data: { type: 'open', run: 1, text } });
   return lines;
 }
 
-const linesOf = (news: News): string[] =>
-  news.type === 'changes'
-    ? news.changes.flatMap((change) => (change.type === 'line' ? [change.text] : []))
+const linesOf = (message: WorkerMessage): string[] =>
+  message.type === 'changes'
+    ? message.changes.flatMap((change) => (change.type === 'line' ? [change.text] : []))
     : [];
 
 /** A script for the page that runs a play in the worker and collects the trace. */

@@ -33,8 +33,8 @@ test('any server reports the state of the whole cluster, with or without a leade
   const put = await fetch(`http://127.0.0.1:${ports[asked]}/v1/keys/a%2Fb`, { method: 'PUT', body: '1' });
   assert.equal(put.status, 201);
   const { requests } = await until('the write is listed', async () => {
-    const told = await read<{ requests: readonly ExplainedRequest[] }>(asked, `/slow?server=${asked}`);
-    return told.requests.some(({ key }) => key === 'a%2Fb') && told;
+    const listed = await read<{ requests: readonly ExplainedRequest[] }>(asked, `/slow?server=${asked}`);
+    return listed.requests.some(({ key }) => key === 'a%2Fb') && listed;
   });
   assert.ok(requests.every(({ server }) => server === asked));
   const { everyMs, series } = await read<Series>(asked, `/series?server=${leader}`);

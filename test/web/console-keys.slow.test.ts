@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ConsoleWorld, noBrowser, seen } from '../support/browser.ts';
+import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { kvraft } from '../support/command.ts';
 import { full } from '../support/full.ts';
 
 const options = { skip: noBrowser };
 
 test('keys and values are displayed literally and never executed', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   const evil = '<img src=x onerror=alert(1)>';
   const svg = '<svg xmlns="http://www.w3.org/2000/svg" onload="alert(1)"><script>alert(1)</script></svg>';
   const odd = [evil, 'a&b=c#d?e', '%41', 'back\\slash', 'tab\there', 'ünï ☕', '\u202ereversed', ' '];
@@ -18,7 +18,7 @@ test('keys and values are displayed literally and never executed', options, asyn
   await client.put(Buffer.from([0xff, 0x00, 0x41]), Buffer.from([0, 1, 0xfe]));
   await client.put('picture', Buffer.from(PNG, 'base64'));
 
-  const page = await world.page(0, '#/keys');
+  const page = await fixture.page(0, '#/keys');
   const shown = [
     ...[evil, 'a&b=c#d?e', '%41', 'back\\\\slash', 'tab\\there', 'ünï ☕'],
     ...['\\xe2\\x80\\xaereversed', '\\xff\\x00A'],
@@ -44,10 +44,10 @@ const PNG =
   'iVBORw0KGgoAAAANSUhEUgAAAAoAAAAKCAYAAACNMs+9AAAAFUlEQVR42mNk+M9Qz0AEYBxVSF+FABJADveWkH6oAAAAAElFTkSuQmCC';
 
 test('saving detects a concurrent change and offers to merge it', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   await client.put('motd', 'Welcome.\n\nThe sale ends on Friday.\n', { ttl: 3_600_000 });
-  const page = await world.page(0, '#/keys?key=motd');
+  const page = await fixture.page(0, '#/keys?key=motd');
   const button = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
   await button('Edit');
   const value = page.getByRole('textbox', { name: 'Value' });
@@ -92,12 +92,12 @@ test('saving detects a concurrent change and offers to merge it', options, async
 });
 
 test('keys can be created, exported, imported and deleted', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client, cluster } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client, cluster } = fixture;
   const server = `127.0.0.1:${cluster.address(0).ClientPort}`;
   for (let i = 0; i < 150; i++) await client.put(`app/${i}`, `value ${i}`);
   await client.put(Buffer.from('app/\xff', 'latin1'), Buffer.from([0xff]), { ttl: 900_000 });
-  const page = await world.page(0, '#/keys?in=app%2F');
+  const page = await fixture.page(0, '#/keys?in=app%2F');
   const button = (name: string | RegExp): Promise<void> => page.getByRole('button', { name }).click();
 
   await button('New key');
@@ -149,8 +149,8 @@ test('keys can be created, exported, imported and deleted', options, async () =>
 const many = full ? 1_000_000 : 5_000;
 
 test(`a folder of ${many} keys opens quickly and renders only the visible rows`, options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   const nameOf = (i: number): string => `m/${String(i).padStart(7, '0')}`;
   const BATCH = 1_000;
   for (let from = 0; from < many; from += 10 * BATCH) {
@@ -164,7 +164,7 @@ test(`a folder of ${many} keys opens quickly and renders only the visible rows`,
       ),
     );
   }
-  const page = await world.page(0, '#/keys');
+  const page = await fixture.page(0, '#/keys');
   const startedMs = performance.now();
   await page.getByRole('link', { name: 'm/' }).click();
   await page.getByRole('link', { name: '0000003' }).waitFor();
@@ -202,14 +202,14 @@ test(`a folder of ${many} keys opens quickly and renders only the visible rows`,
   await seen(page, 'No key names contain this text.');
 
   // The delete dialog counts the keys first.
-  await page.goto(`${world.address(0)}#/keys?in=m%2F`);
+  await page.goto(`${fixture.address(0)}#/keys?in=m%2F`);
   await page.getByRole('button', { name: 'Delete all' }).click();
   await page.getByText(`${many.toLocaleString('en')} keys will be deleted.`).waitFor();
 });
 
 test('the import checks the whole file first, and reads UTF-16', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const page = await world.page(0, '#/keys');
+  await using fixture = await ConsoleFixture.open(1);
+  const page = await fixture.page(0, '#/keys');
   await page.getByRole('button', { name: 'Import' }).click();
   const dialog = page.getByRole('dialog');
   const load = async (buffer: Buffer): Promise<void> => {
@@ -219,8 +219,8 @@ test('the import checks the whole file first, and reads UTF-16', options, async 
   const line = '{"key":"Müller","value":"Köln"}\r\n';
   await load(Buffer.from('{"key":"early","value":"v"}\n'.repeat(600) + line, 'latin1'));
   await seen(page, /f\.jsonl:601: invalid UTF-8.*Nothing was loaded/);
-  assert.equal(await world.client.get('early'), null);
+  assert.equal(await fixture.client.get('early'), null);
   await load(Buffer.from(`\ufeff${line}`, 'utf16le'));
   await seen(page, '1 line of f.jsonl loaded');
-  assert.equal((await world.client.get('Müller'))?.string(), 'Köln');
+  assert.equal((await fixture.client.get('Müller'))?.string(), 'Köln');
 });

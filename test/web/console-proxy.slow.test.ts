@@ -5,15 +5,15 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { ConsoleWorld, openBrowser, seen } from '../support/browser.ts';
+import { ConsoleFixture, openBrowser, seen } from '../support/browser.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 import { programFile, whyWithout } from '../support/programs.ts';
 
 /** nginx with its defaults and gzip, serving the console under `/kvraft/`. */
-async function startProxy(world: ConsoleWorld): Promise<AsyncDisposable & { readonly port: number }> {
+async function startProxy(fixture: ConsoleFixture): Promise<AsyncDisposable & { readonly port: number }> {
   const [port = 0] = await freePorts(1);
-  const { folder } = world.cluster;
+  const { folder } = fixture.cluster;
   const file = join(folder, 'nginx.conf');
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (kind) => `${kind}_temp_path ${folder}/${kind};`,
@@ -22,7 +22,7 @@ async function startProxy(world: ConsoleWorld): Promise<AsyncDisposable & { read
     file,
     `daemon off; master_process off; pid ${folder}/nginx.pid; events {}
     http { access_log off; gzip on; gzip_types *; ${paths.join(' ')}
-      server { listen 127.0.0.1:${port}; location /kvraft/ { proxy_pass ${world.address(0)}; } } }`,
+      server { listen 127.0.0.1:${port}; location /kvraft/ { proxy_pass ${fixture.address(0)}; } } }`,
   );
   const nginx = spawn(programFile('nginx'), ['-e', join(folder, 'nginx.log'), '-c', file], {
     stdio: 'ignore',
@@ -47,14 +47,14 @@ const press = (page: Page, name: string): Promise<void> =>
   page.getByRole('button', { name, exact: true }).click();
 
 test('the console behind nginx edits the right key', { skip: whyWithout('chromium', 'nginx') }, async () => {
-  await using world = await ConsoleWorld.open(1);
-  await using proxy = await startProxy(world);
+  await using fixture = await ConsoleFixture.open(1);
+  await using proxy = await startProxy(fixture);
   // For a loopback address, the browser would send Sec-Fetch-Site, which hides the replaced Host header.
   await using browser = await openBrowser('ops.internal', 'rebound.example');
   const page = await browser.newPage();
   const open = (key: string) =>
     page.goto(`http://ops.internal:${proxy.port}/kvraft/#/keys?key=${encodeURIComponent(key)}`);
-  const { client } = world;
+  const { client } = fixture;
   const old = 'a value that is long enough to be compressed';
   const keys = ['a//b', 'a/../b', 'a/./b', 'a%2Fb', 'a+b?c&op=d#e', '..'];
   const bystanders = ['a/b', 'b'];

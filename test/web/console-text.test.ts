@@ -15,9 +15,9 @@ const values = await loadPageModule<{
   pictureType(bytes: Uint8Array): string | null;
   hexLines(bytes: Uint8Array, perLine: number): string;
 }>('web/console/value/kinds.ts');
-type Piece = { readonly lines: readonly string[] } | { readonly mine: string[]; readonly theirs: string[] };
+type Region = { readonly lines: readonly string[] } | { readonly mine: string[]; readonly theirs: string[] };
 const merging = await loadPageModule<{
-  merge(mine: string, before: string, theirs: string): Piece[];
+  merge(mine: string, before: string, theirs: string): Region[];
 }>('web/console/value/merging.ts');
 
 test('every lab scene that the console links to exists', async () => {

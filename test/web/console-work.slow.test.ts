@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { ConsoleWorld, noBrowser, seen } from '../support/browser.ts';
+import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
@@ -11,11 +11,11 @@ const press = (page: Page, name: string | RegExp): Promise<void> =>
   page.getByRole('button', { name, exact: true }).click();
 
 test('unsaved text is discarded only after confirmation', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   await client.put('motd', 'hello');
   await client.put('other', 'value');
-  const page = await world.page(0, '#/keys');
+  const page = await fixture.page(0, '#/keys');
   await page.getByRole('link', { name: 'motd' }).click();
   const value = page.getByRole('textbox', { name: 'Value' });
   const asksBrowser = (): Promise<unknown> =>
@@ -53,10 +53,10 @@ test('unsaved text is discarded only after confirmation', options, async () => {
 });
 
 test('buttons still work while the page reloads a changed key', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   for (const value of ['the first', 'the second']) await client.put('motd', value);
-  const page = await world.page(0, '#/keys?key=motd');
+  const page = await fixture.page(0, '#/keys?key=motd');
   await page.getByText('History', { exact: true }).click();
   const button = page.getByRole('button', { name: 'Restore' });
   await button.waitFor();
@@ -75,11 +75,11 @@ test('buttons still work while the page reloads a changed key', options, async (
 });
 
 test('earlier values can be restored, and lists show changes by other clients', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   await client.put('motd', 'the first');
   await client.put('motd', 'the second');
-  const page = await world.page(0, '#/keys?key=motd');
+  const page = await fixture.page(0, '#/keys?key=motd');
   await page.getByText('History', { exact: true }).click();
   const earlier = page.getByRole('listitem').filter({ hasText: 'the first' });
   await earlier.getByRole('button', { name: 'Restore' }).click();
@@ -122,10 +122,10 @@ test('earlier values can be restored, and lists show changes by other clients', 
 });
 
 test('the remaining steps for a new server stay on the page', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { ClientPort, LogPort } = world.cluster.address(0);
+  await using fixture = await ConsoleFixture.open(1);
+  const { ClientPort, LogPort } = fixture.cluster.address(0);
   const [client = 0, log = 0] = await freePorts(2);
-  const page = await world.page(0);
+  const page = await fixture.page(0);
   const dialog = page.getByRole('dialog');
   await press(page, 'Add a server');
   await dialog.getByLabel('Host').fill('127.0.0.1');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
-import { ConsoleWorld, noBrowser, seen } from '../support/browser.ts';
+import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { until } from '../support/processes.ts';
 
 const options = { skip: noBrowser };
@@ -10,33 +10,33 @@ const options = { skip: noBrowser };
 const rowOf = (page: Page, server: number) => page.getByRole('row', { name: `Server ${server}` });
 
 test('the console is small and loads nothing from other hosts', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const answer = await fetch(world.address(0));
+  await using fixture = await ConsoleFixture.open(1);
+  const answer = await fetch(fixture.address(0));
   const policy = answer.headers.get('content-security-policy') ?? '';
   assert.match(policy, /^default-src 'none'; script-src 'self';/);
   assert.doesNotMatch(policy, /unsafe|https?:|data:/);
   const page = await answer.text();
   let bytes = page.length;
   for (const [, file = ''] of page.matchAll(/(?:href|src)="([^"]+)"/g)) {
-    const part = await fetch(world.address(0) + file);
+    const part = await fetch(fixture.address(0) + file);
     assert.equal(part.status, 200, file);
     const etag = part.headers.get('etag') ?? '';
     bytes += (await part.arrayBuffer()).byteLength;
-    const again = await fetch(world.address(0) + file, { headers: { 'If-None-Match': etag } });
+    const again = await fetch(fixture.address(0) + file, { headers: { 'If-None-Match': etag } });
     assert.equal(again.status, 304);
   }
   assert.ok(bytes < 300_000, `${bytes} bytes`);
-  assert.equal((await fetch(`${world.address(0)}console/..%2fserver%2fserver.js`)).status, 404);
+  assert.equal((await fetch(`${fixture.address(0)}console/..%2fserver%2fserver.js`)).status, 404);
 });
 
 test('the console shows a failover after the leader is killed', options, async () => {
-  await using world = await ConsoleWorld.open(3);
-  const { cluster, client } = world;
+  await using fixture = await ConsoleFixture.open(3);
+  const { cluster, client } = fixture;
   await client.put('greeting', 'hello');
   const leader = await cluster.leader();
   const follower = (leader + 1) % 3;
-  const page = await world.page(follower);
-  const atLeader = await world.page(leader, '#/keys?key=greeting');
+  const page = await fixture.page(follower);
+  const atLeader = await fixture.page(leader, '#/keys?key=greeting');
   await rowOf(page, leader).getByText('Leader', { exact: true }).waitFor();
   await seen(page, `Server ${leader} is the leader, all 3 servers are up`);
   await seen(atLeader, 'hello');
@@ -62,11 +62,11 @@ test('the console shows a failover after the leader is killed', options, async (
 });
 
 test('without a quorum, the console shows stale data with a warning', options, async () => {
-  await using world = await ConsoleWorld.open(3);
-  const { cluster, client } = world;
+  await using fixture = await ConsoleFixture.open(3);
+  const { cluster, client } = fixture;
   await client.put('greeting', 'hello');
   await cluster.converged();
-  const page = await world.page(0, '#/keys');
+  const page = await fixture.page(0, '#/keys');
   await page.getByRole('link', { name: 'greeting' }).waitFor();
   await cluster.kill('SIGKILL', 1, 2);
   await seen(page, 'The cluster has no leader.');
@@ -91,19 +91,19 @@ test('without a quorum, the console shows stale data with a warning', options, a
 });
 
 test('users log in, see only what their permissions allow, and log out', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client } = world;
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
   await client.put('app/greeting', 'hello');
   await client.put('secret', 'for others');
   await client.access.setRole('reader', { read: ['app/'] });
   await client.access.setUser('ada', { password: 'a password', roles: ['reader'] });
   await client.access.setUser('root', { password: 'another password', roles: ['admin'] });
-  const { ClientPort } = world.cluster.address(0);
+  const { ClientPort } = fixture.cluster.address(0);
   const root = { servers: `127.0.0.1:${ClientPort}`, user: 'root', password: 'another password' };
   await using admin = await connect(root);
   await admin.access.enable();
 
-  const page = await world.page(0, '#/keys?key=secret');
+  const page = await fixture.page(0, '#/keys?key=secret');
   await page.getByLabel('User').fill('ada');
   await page.getByLabel('Password').fill('wrong');
   await page.keyboard.press('Enter');
@@ -129,7 +129,7 @@ test('users log in, see only what their permissions allow, and log out', options
 
   // Tabs share one login, so logging out affects both.
   const other = await page.context().newPage();
-  await other.goto(`${world.address(0)}#/keys`);
+  await other.goto(`${fixture.address(0)}#/keys`);
   await other.getByRole('link', { name: 'app/' }).waitFor();
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByLabel('Password').waitFor();
@@ -137,14 +137,14 @@ test('users log in, see only what their permissions allow, and log out', options
 });
 
 test('changes appear live, and all tabs share one connection', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  const { client, cluster } = world;
-  const page = await world.page(0, '#/live?in=app%2F');
+  await using fixture = await ConsoleFixture.open(1);
+  const { client, cluster } = fixture;
+  const page = await fixture.page(0, '#/live?in=app%2F');
   await seen(page, 'No recent changes.');
   const tabs = await Promise.all(
     Array.from({ length: 7 }, async () => {
       const tab = await page.context().newPage();
-      await tab.goto(`${world.address(0)}#/live`);
+      await tab.goto(`${fixture.address(0)}#/live`);
       await seen(tab, 'No recent changes.');
       return tab;
     }),
@@ -167,7 +167,7 @@ test('changes appear live, and all tabs share one connection', options, async ()
   await page.getByRole('row', { name: 'app/2' }).waitFor();
 
   // A page opened later shows the recent changes with their times.
-  const later = await world.page(0, '#/live');
+  const later = await fixture.page(0, '#/live');
   await later
     .getByRole('row', { name: 'app/2' })
     .getByText(/^\d\d:\d\d:\d\d$/)
@@ -183,9 +183,9 @@ test('changes appear live, and all tabs share one connection', options, async ()
 });
 
 test('the console lists held locks and breaks down slow requests', options, async () => {
-  await using world = await ConsoleWorld.open(3);
-  const { client } = world;
-  const page = await world.page(0, '#/live?what=locks');
+  await using fixture = await ConsoleFixture.open(3);
+  const { client } = fixture;
+  const page = await fixture.page(0, '#/live?what=locks');
   await client.lock('locks/report', { ttl: 30_000 }, async () => {
     await page.getByRole('row', { name: 'locks/report' }).waitFor();
   });
@@ -195,18 +195,18 @@ test('the console lists held locks and breaks down slow requests', options, asyn
   await seen(page, 'Quorum');
 
   // The page warns when a server's data is missing.
-  const follower = ((await world.cluster.leader()) + 1) % 3;
-  const other = await world.page((follower + 1) % 3, '#/slow');
-  await world.cluster.kill('SIGKILL', follower);
+  const follower = ((await fixture.cluster.leader()) + 1) % 3;
+  const other = await fixture.page((follower + 1) % 3, '#/slow');
+  await fixture.cluster.kill('SIGKILL', follower);
   await seen(other, `Server ${follower} does not answer. Its requests are not shown.`);
 });
 
 test('every view fits on a phone and has enough contrast in both themes', options, async () => {
-  await using world = await ConsoleWorld.open(1);
-  await world.client.put('a/rather/long/key/'.repeat(10), 'x'.repeat(1_000));
+  await using fixture = await ConsoleFixture.open(1);
+  await fixture.client.put('a/rather/long/key/'.repeat(10), 'x'.repeat(1_000));
   for (const colorScheme of ['light', 'dark'] as const) {
     const viewport = { width: 360, height: 740 };
-    const page = await world.page(0, '', { viewport, colorScheme, isMobile: true, hasTouch: true });
+    const page = await fixture.page(0, '', { viewport, colorScheme, isMobile: true, hasTouch: true });
     for (const view of ['Keys', 'Live', 'Slow requests', 'Cluster']) {
       await page.getByRole('link', { name: view, exact: true }).click();
       await until(`${view} is shown`, () =>

@@ -10,14 +10,14 @@ import { eventsInBrowser, eventsInNode, openLab } from '../support/lab.ts';
 import { until } from '../support/processes.ts';
 
 /** The output of `kvraft sim --trace` for these seeds. */
-const worlds = [3, 8].map((seed) => {
+const simulations = [3, 8].map((seed) => {
   const lines: string[] = [];
   runWorld(seed, { onLine: (line) => lines.push(line) });
   return { seed, lines };
 });
 
 test('the engine embedded in the lab produces the same events as the simulator', () => {
-  for (const { seed, lines } of worlds) assert.deepEqual(eventsInNode(`seed=${seed}`), lines, `seed ${seed}`);
+  for (const { seed, lines } of simulations) assert.deepEqual(eventsInNode(`seed=${seed}`), lines, `seed ${seed}`);
 });
 
 test('kvraft sim prints a lab URL for a failure', async () => {
@@ -64,7 +64,7 @@ describe('in a browser', { skip: noBrowser }, () => {
 
   test('a seed produces the same events as in the simulator', async () => {
     const page = await openLab(browser, '');
-    for (const { seed, lines } of worlds)
+    for (const { seed, lines } of simulations)
       assert.deepEqual(await eventsInBrowser(page, `seed=${seed}`), lines, `seed ${seed}`);
   });
 
@@ -73,8 +73,8 @@ describe('in a browser', { skip: noBrowser }, () => {
     await page.getByRole('link', { name: /A leader is cut off/ }).click();
     await page.getByLabel('Speed').selectOption('8');
     const next = page.getByRole('link', { name: /^Next:/ });
-    const goOn = page.getByRole('button', { name: 'Continue', exact: true });
-    while (!(await next.isVisible())) if (await goOn.isVisible()) await goOn.click().catch(() => undefined);
+    const continueButton = page.getByRole('button', { name: 'Continue', exact: true });
+    while (!(await next.isVisible())) if (await continueButton.isVisible()) await continueButton.click().catch(() => undefined);
     await seen(page, /The partition heals/);
     await next.click();
     await seen(page, /A client can read from any server/);

@@ -52,7 +52,7 @@ export function makeTypedClient(options: TypedClientOptions): TypedClient {
     clusterId: '',
     credentials: credentials ? (done) => done(credentials) : null,
     connectTimeoutMs,
-    tell: () => undefined,
+    emit: () => undefined,
   });
   return { process, core };
 }

@@ -9,7 +9,7 @@ test('a play survives a round trip through its URL', () => {
     script: { kind: 'scene', name: 'cut-off' },
     seed: 1,
     takenOverMs: 812.25,
-    deeds: [
+    actions: [
       { atMs: 812.25, kind: 'kill', server: 3 },
       { atMs: 900, kind: 'cut', server: 1, other: 2 },
       { atMs: 901.5, kind: 'put', server: 2, key: 'a&b', value: 'two words, = and #' },

@@ -17,24 +17,24 @@ export interface Play {
   readonly seed: number;
   /** When the user interrupted the script, in milliseconds, or null if the script ran to its end. */
   readonly takenOverMs: number | null;
-  readonly deeds: readonly TimedAction[];
+  readonly actions: readonly TimedAction[];
 }
 
 export const SERVERS_MIN = 3;
 export const SERVERS_MAX = 7;
 /** More actions than this would take too long to replay. */
-const DEEDS_MAX = 500;
+const ACTIONS_MAX = 500;
 
-export const playOf = (script: Script, seed = 1): Play => ({ script, seed, takenOverMs: null, deeds: [] });
+export const playOf = (script: Script, seed = 1): Play => ({ script, seed, takenOverMs: null, actions: [] });
 
 /** Formats a play as a URL fragment, such as `servers=5&seed=1&do=812.5+kill+3`. */
-export function formatPlay({ script, seed, takenOverMs, deeds }: Play): string {
+export function formatPlay({ script, seed, takenOverMs, actions }: Play): string {
   const fields = new URLSearchParams();
   if (script.kind === 'free') fields.set('servers', String(script.servers));
   else if (script.kind !== 'world') fields.set(script.kind, script.name);
   if (script.kind !== 'scene' || seed !== 1) fields.set('seed', String(seed));
   if (takenOverMs !== null) fields.set('until', String(takenOverMs));
-  for (const deed of deeds) fields.append('do', formatAction(deed));
+  for (const action of actions) fields.append('do', formatAction(action));
   return fields.toString();
 }
 
@@ -49,9 +49,9 @@ export function parsePlay(text: string, serversOf: (script: Script, seed: number
   if (takenOverMs !== null && !(takenOverMs >= 0 && Number.isFinite(takenOverMs))) return null;
   const servers = serversOf(script, seed);
   if (servers === 0) return null;
-  const deeds = fields.getAll('do').map((deed) => parseAction(deed, servers));
-  if (deeds.length > DEEDS_MAX || !deeds.every((deed) => deed !== null)) return null;
-  return { script, seed, takenOverMs, deeds: deeds.toSorted((a, b) => a.atMs - b.atMs) };
+  const actions = fields.getAll('do').map((action) => parseAction(action, servers));
+  if (actions.length > ACTIONS_MAX || !actions.every((action) => action !== null)) return null;
+  return { script, seed, takenOverMs, actions: actions.toSorted((a, b) => a.atMs - b.atMs) };
 }
 
 function parseScript(fields: URLSearchParams): Script | null {

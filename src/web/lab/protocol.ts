@@ -4,13 +4,13 @@ import type { Play } from './play.ts';
 
 /** The messages between the page and the worker that runs the simulation. */
 
-export type Order =
+export type WorkerCommand =
   /** Starts a run from the output of `formatPlay`. The run number identifies late messages from earlier runs. */
   | { readonly type: 'open'; readonly run: number; readonly text: string }
   /** Advances the simulation to `toMs`. */
   | { readonly type: 'advance'; readonly run: number; readonly toMs: number }
   /** Applies a user action at the current simulated time. */
-  | { readonly type: 'do'; readonly run: number; readonly deed: Action };
+  | { readonly type: 'do'; readonly run: number; readonly action: Action };
 
 export interface Titled {
   readonly name: string;
@@ -24,7 +24,7 @@ export interface Library {
   readonly scenarios: readonly Titled[];
 }
 
-export type News =
+export type WorkerMessage =
   | { readonly type: 'library'; readonly library: Library }
   /** `play` is null if the text does not specify a valid play. */
   | { readonly type: 'opened'; readonly run: number; readonly play: Play | null; readonly servers: number }
@@ -37,5 +37,5 @@ export type News =
       /** True if the command has completed. */
       readonly isDone: boolean;
       /** The action that was applied, with its time. */
-      readonly deed?: TimedAction;
+      readonly action?: TimedAction;
     };

@@ -1,11 +1,11 @@
 import { effect, signal, untracked } from '@preact/signals';
-import { ask, askJson, Refusal, strangers } from './ask.ts';
+import { callApi, callJson, ApiError, unauthorizedCount } from './request.ts';
 
-export type Right = 'read' | 'write' | 'manage';
+export type Permission = 'read' | 'write' | 'manage';
 
 /** A permission on a key prefix, or on the key range [`start`, `end`). Keys are percent-encoded. */
 export interface Grant {
-  readonly right: Right;
+  readonly right: Permission;
   readonly prefix?: string;
   readonly start?: string;
   /** Null if the range has no upper bound. */
@@ -27,9 +27,9 @@ export const account = signal<Account | null>(null);
 
 async function readAccount(): Promise<void> {
   try {
-    account.value = await askJson<Account>('GET', 'v1/me');
+    account.value = await callJson<Account>('GET', 'v1/me');
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
+    if (!(error instanceof ApiError)) throw error;
     if (error.status === 401) account.value = { user: null, asksForUsers: true, manages: false, rights: [] };
   }
 }
@@ -37,15 +37,15 @@ async function readAccount(): Promise<void> {
 /** Fetches the account at startup and after every 401 response. */
 export const watchAccount = (): (() => void) =>
   effect(() => {
-    if (strangers.value >= 0) untracked(() => void readAccount());
+    if (unauthorizedCount.value >= 0) untracked(() => void readAccount());
   });
 
 /** Rejects with an `ApiError` if the login fails. */
 export async function logIn(user: string, password: string): Promise<void> {
-  account.value = await askJson<Account>('POST', 'v1/login', { json: { user, password } });
+  account.value = await callJson<Account>('POST', 'v1/login', { json: { user, password } });
 }
 
 export async function logOut(): Promise<void> {
-  await ask('POST', 'v1/logout');
+  await callApi('POST', 'v1/logout');
   await readAccount();
 }

@@ -1,6 +1,6 @@
 import { computed, signal } from '@preact/signals';
 import { whileVisible } from '../shell/visible.ts';
-import { askJson, isReached, Refusal } from './ask.ts';
+import { callJson, isReached, ApiError } from './request.ts';
 
 /** A server's host and ports. Each element of `clients` has the form `http:8100`. */
 export interface ServerEndpoints {
@@ -45,7 +45,7 @@ export interface DownServer {
 }
 
 /** True if the server is up and has its data. */
-export const isWell = (server: ServerState | DownServer): server is ServerState =>
+export const isHealthy = (server: ServerState | DownServer): server is ServerState =>
   server.up && server.isEmptied !== true;
 
 export interface ClusterState {
@@ -69,9 +69,9 @@ export interface ExpectedServer {
   readonly remains: string;
 }
 
-const ASKED_EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 /** The polling interval while the cluster is healthy and another view is open. */
-const CALM_MS = 5_000;
+const BACKGROUND_POLL_MS = 5_000;
 
 /** The latest cluster state, or null before the first response. */
 export const cluster = signal<ClusterState | null>(null);
@@ -87,22 +87,22 @@ export const ownState = computed(() => {
 
 async function readCluster(signal?: AbortSignal): Promise<void> {
   try {
-    cluster.value = await askJson<ClusterState>('GET', 'v1/cluster', { signal });
+    cluster.value = await callJson<ClusterState>('GET', 'v1/cluster', { signal });
   } catch (error) {
     // `isReached` already reflects the failure, and the next poll may succeed.
-    if (!(error instanceof Refusal) && signal?.aborted !== true) throw error;
+    if (!(error instanceof ApiError) && signal?.aborted !== true) throw error;
   }
 }
 
 /** Polls the cluster state. `isInBackground` returns true while another view is open. */
-export const watchCluster = (isBeside: () => boolean): (() => void) =>
+export const watchCluster = (isInBackground: () => boolean): (() => void) =>
   whileVisible(() => {
     const { leaderId = null, servers = [] } = cluster.value ?? {};
-    const isCalm = isReached.value && leaderId !== null && servers.every(isWell);
-    return isCalm && isBeside() ? CALM_MS : ASKED_EVERY_MS;
+    const isCalm = isReached.value && leaderId !== null && servers.every(isHealthy);
+    return isCalm && isInBackground() ? BACKGROUND_POLL_MS : POLL_INTERVAL_MS;
   }, readCluster);
 
-export const placeOf = (server: number): ServerEndpoints | null =>
+export const endpointsOf = (server: number): ServerEndpoints | null =>
   ownState.value?.places?.find(({ id }) => id === server)?.at ?? null;
 
 /** The URL of the current view on each of the other servers. */

@@ -1,4 +1,4 @@
-import { askJson } from './ask.ts';
+import { callJson } from './request.ts';
 
 /** A value, as text or base64. */
 interface Written {
@@ -6,7 +6,7 @@ interface Written {
   readonly base64?: string;
 }
 
-interface Told extends Written {
+interface ChangeJson extends Written {
   readonly type: 'put' | 'delete' | 'expire';
   readonly version: number;
   /** The age of the change in milliseconds. */
@@ -15,24 +15,24 @@ interface Told extends Written {
   readonly previous: (Written & { readonly version: number }) | null;
 }
 
-interface Answer {
-  readonly changes: readonly Told[];
+interface ResponseBody {
+  readonly changes: readonly ChangeJson[];
   readonly next?: number;
 }
 
 /** One version in a key's history. */
-export interface Stage {
+export interface Revision {
   readonly version: number;
-  readonly kind: Told['type'];
+  readonly kind: ChangeJson['type'];
   /** When the version was written, by the local clock. Null if that change has been compacted. */
   readonly since: number | null;
   /** Null if the key was deleted or had expired. */
   readonly bytes: Uint8Array<ArrayBuffer> | null;
 }
 
-export interface Stages {
+export interface RevisionPage {
   /** Ordered from newest to oldest. */
-  readonly stages: readonly Stage[];
+  readonly revisions: readonly Revision[];
   /** The cursor for older versions, or null if there are none. */
   readonly next: number | null;
 }
@@ -47,19 +47,19 @@ function bytesOf({ value, base64 }: Written): Uint8Array<ArrayBuffer> | null {
 const CHANGES = 20;
 
 /** Fetches a page of a key's history: the versions older than `before`, or the latest ones. */
-export async function readStages(key: string, before: number | null, signal: AbortSignal): Promise<Stages> {
+export async function readRevisions(key: string, before: number | null, signal: AbortSignal): Promise<RevisionPage> {
   const from = before === null ? '' : `&before=${before}`;
   const path = `v1/history/?key=${key}&values=text&limit=${CHANGES}${from}`;
-  const { changes, next = null } = await askJson<Answer>('GET', path, { signal });
+  const { changes, next = null } = await callJson<ResponseBody>('GET', path, { signal });
   const now = Date.now();
-  const stages = changes.map((change): Stage => {
+  const revisions = changes.map((change): Revision => {
     const { version, type: kind, ago } = change;
     return { version, kind, since: now - ago, bytes: bytesOf(change) };
   });
   const first = next === null ? changes.at(-1)?.previous : null;
   if (first != null) {
     const { version } = first;
-    stages.push({ version, kind: 'put', since: null, bytes: bytesOf(first) });
+    revisions.push({ version, kind: 'put', since: null, bytes: bytesOf(first) });
   }
-  return { stages, next };
+  return { revisions, next };
 }

@@ -1,6 +1,6 @@
 import { effect } from '@preact/signals';
 import { toBase64 } from '../keys/key-text.ts';
-import { ask, askJson, Refusal, versionOf } from './ask.ts';
+import { callApi, callJson, ApiError, versionOf } from './request.ts';
 import { isLeaderless } from './cluster.ts';
 
 /** A key and its value, which may be truncated. Keys are percent-encoded throughout the console. */
@@ -31,7 +31,7 @@ export async function read(
   });
   const get = (signal: AbortSignal, ...more: string[]): Promise<Response> => {
     const query = [...fields, ...more].join('&');
-    return ask('GET', query === '' ? path : `${path}?${query}`, { signal });
+    return callApi('GET', query === '' ? path : `${path}?${query}`, { signal });
   };
   try {
     if (!leaderLost.signal.aborted) {
@@ -40,7 +40,7 @@ export async function read(
       } catch (error) {
         if (
           signal.aborted ||
-          !(leaderLost.signal.aborted || (error instanceof Refusal && error.status === 503))
+          !(leaderLost.signal.aborted || (error instanceof ApiError && error.status === 503))
         )
           throw error;
       }
@@ -69,7 +69,7 @@ export async function readEntry(key: string, mostBytes: number, signal: AbortSig
       isStale,
     };
   } catch (error) {
-    if (error instanceof Refusal && error.status === 404) return null;
+    if (error instanceof ApiError && error.status === 404) return null;
     throw error;
   }
 }
@@ -130,11 +130,11 @@ export async function writeValue(
   if (lease !== null && version !== null) {
     const written = typeof value === 'string' ? { value } : { base64: toBase64(await bytesOf(value)) };
     const operations = [{ op: 'put', key, ...written, lease, ifVersion: version }];
-    await askJson('POST', 'v1/batch', { json: { operations } });
+    await callJson('POST', 'v1/batch', { json: { operations } });
     return;
   }
   const query = ttl === null ? '' : `&ttl=${encodeURIComponent(ttl)}`;
-  await ask('PUT', `${urlOfKey(key)}${query}`, {
+  await callApi('PUT', `${urlOfKey(key)}${query}`, {
     body: value,
     headers: version === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${version}"` },
   });
@@ -143,5 +143,5 @@ export async function writeValue(
 const bytesOf = async (file: Blob): Promise<Uint8Array> => new Uint8Array(await file.arrayBuffer());
 
 export async function deleteKey(key: string, version: number): Promise<void> {
-  await ask('DELETE', urlOfKey(key), { headers: { 'If-Match': `"${version}"` } });
+  await callApi('DELETE', urlOfKey(key), { headers: { 'If-Match': `"${version}"` } });
 }

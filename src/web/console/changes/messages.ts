@@ -1,7 +1,7 @@
 import type { StreamState, Summary } from './stream.ts';
 
 /** A message from a tab to the shared worker. */
-export interface Wish {
+export interface WatchRequest {
   /** Identifies the watch. */
   readonly id: number;
   /** The prefix to watch, or null to cancel the watch. */
@@ -9,5 +9,5 @@ export interface Wish {
 }
 
 /** A message from the shared worker to a tab. */
-export type News =
+export type WorkerMessage =
   { readonly id: number; readonly summary: Summary } | { readonly id: number; readonly state: StreamState };

@@ -25,12 +25,12 @@ export type StreamState = 'waiting' | 'live' | 'lost';
 
 export interface Watcher {
   readonly prefix: string;
-  readonly tell: (summary: Summary) => void;
-  readonly turn: (state: StreamState) => void;
+  readonly onSummary: (summary: Summary) => void;
+  readonly onState: (state: StreamState) => void;
 }
 
 /** A summary in the server's JSON format. */
-interface Told {
+interface SummaryJson {
   readonly prefix: string;
   readonly changes: number;
   readonly newest: readonly (Omit<Change, 'key' | 'madeAt'> & {
@@ -42,10 +42,10 @@ interface Told {
 }
 
 /** More frequent summaries would be unreadable and would add load on the server. */
-const TOLD_EVERY_MS = 1_000;
+const SUMMARY_INTERVAL_MS = 1_000;
 /** The default limit on changes listed per summary. */
 const LISTED = 20;
-const AGAIN_AFTER_MS = 2_000;
+const RETRY_DELAY_MS = 2_000;
 
 interface StreamOptions {
   /** Replays past changes from this version on, with their timestamps. */
@@ -57,7 +57,7 @@ interface StreamOptions {
 export class ChangeStream {
   readonly #address: string;
   /** The query parameters that every connection uses. */
-  readonly #how: string;
+  readonly #query: string;
   readonly #watchers = new Set<Watcher>();
   #source: EventSource | null = null;
   #prefixes = '';
@@ -68,13 +68,13 @@ export class ChangeStream {
   constructor(address: string, { from = null, listed = LISTED }: StreamOptions = {}) {
     this.#address = address;
     this.#from = from;
-    this.#how = `values=text&newest=${listed}&every=${TOLD_EVERY_MS}${from === null ? '' : '&ago=true'}`;
+    this.#query = `values=text&newest=${listed}&every=${SUMMARY_INTERVAL_MS}${from === null ? '' : '&ago=true'}`;
   }
 
   /** Adds a watcher. Returns a function that removes it. */
   watch(watcher: Watcher): () => void {
     this.#watchers.add(watcher);
-    watcher.turn(this.#state === 'live' ? 'live' : 'waiting');
+    watcher.onState(this.#state === 'live' ? 'live' : 'waiting');
     this.#connect();
     return () => {
       this.#watchers.delete(watcher);
@@ -92,22 +92,22 @@ export class ChangeStream {
     this.#prefixes = wanted;
     if (prefixes.size === 0) {
       this.#from = null;
-      this.#turn('waiting');
+      this.#setState('waiting');
       return;
     }
     const from = this.#from === null ? '' : `&from=${this.#from}`;
-    const source = new EventSource(`${this.#address}?${this.#how}&${wanted}${from}`);
+    const source = new EventSource(`${this.#address}?${this.#query}&${wanted}${from}`);
     this.#source = source;
-    source.addEventListener('summary', (event) => this.#hear(event));
-    source.addEventListener('open', () => this.#turn('live'));
+    source.addEventListener('summary', (event) => this.#onSummaryEvent(event));
+    source.addEventListener('open', () => this.#setState('live'));
     source.addEventListener('lost', (event) => {
-      this.#passed(event);
-      this.#turn('lost');
+      this.#advance(event);
+      this.#setState('lost');
     });
     source.addEventListener('error', () => {
-      this.#turn('waiting');
+      this.#setState('waiting');
       // EventSource reconnects automatically, except after the server has rejected the request.
-      if (source.readyState === EventSource.CLOSED) setTimeout(() => this.#retry(source), AGAIN_AFTER_MS);
+      if (source.readyState === EventSource.CLOSED) setTimeout(() => this.#retry(source), RETRY_DELAY_MS);
     });
   }
 
@@ -118,14 +118,14 @@ export class ChangeStream {
   }
 
   /** Records the stream's position, so that a new connection can resume from it. */
-  #passed({ lastEventId }: MessageEvent): void {
+  #advance({ lastEventId }: MessageEvent): void {
     // The event ID starts with the version and may continue with the user's read scope.
     if (lastEventId !== '') this.#from = Number.parseInt(lastEventId) + 1;
   }
 
-  #hear(event: MessageEvent<string>): void {
-    this.#passed(event);
-    const { prefix, changes: count, newest } = JSON.parse(event.data) as Told;
+  #onSummaryEvent(event: MessageEvent<string>): void {
+    this.#advance(event);
+    const { prefix, changes: count, newest } = JSON.parse(event.data) as SummaryJson;
     const at = Date.now();
     const summary = {
       at,
@@ -137,11 +137,11 @@ export class ChangeStream {
         ...(ago !== undefined && { madeAt: at - ago }),
       })),
     };
-    for (const watcher of this.#watchers) if (watcher.prefix === prefix) watcher.tell(summary);
+    for (const watcher of this.#watchers) if (watcher.prefix === prefix) watcher.onSummary(summary);
   }
 
-  #turn(state: StreamState): void {
+  #setState(state: StreamState): void {
     this.#state = state;
-    for (const watcher of this.#watchers) watcher.turn(state);
+    for (const watcher of this.#watchers) watcher.onState(state);
   }
 }

@@ -1,6 +1,6 @@
 import { effect, untracked } from '@preact/signals';
 import { isVisible } from '../shell/visible.ts';
-import type { News, Wish } from './messages.ts';
+import type { WorkerMessage, WatchRequest } from './messages.ts';
 import { ChangeStream, type Watcher } from './stream.ts';
 
 const watchers = new Map<number, Watcher>();
@@ -30,20 +30,20 @@ function workerAddress(): string {
 
 function watchByWorker(): Watch {
   const worker = new SharedWorker(workerAddress(), { type: 'module' });
-  const say = (wish: Wish): void => worker.port.postMessage(wish);
-  worker.port.addEventListener('message', ({ data }: MessageEvent<News>) => {
+  const post = (request: WatchRequest): void => worker.port.postMessage(request);
+  worker.port.addEventListener('message', ({ data }: MessageEvent<WorkerMessage>) => {
     const watcher = watchers.get(data.id);
-    if ('summary' in data) watcher?.tell(data.summary);
-    else watcher?.turn(data.state);
+    if ('summary' in data) watcher?.onSummary(data.summary);
+    else watcher?.onState(data.state);
   });
   worker.port.start();
   return (watcher) => {
     const id = ++last;
     watchers.set(id, watcher);
-    say({ id, prefix: watcher.prefix });
+    post({ id, prefix: watcher.prefix });
     return () => {
       watchers.delete(id);
-      say({ id, prefix: null });
+      post({ id, prefix: null });
     };
   };
 }

@@ -4,7 +4,7 @@ import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
 import { cluster } from '../api/cluster.ts';
 import { now } from '../shell/visible.ts';
 import { Chart } from './chart.tsx';
-import { linesOf, news, watchSeries, type SeriesName } from './series.ts';
+import { linesOf, seriesRevision, watchSeries, type SeriesName } from './series.ts';
 import { colourOfServer } from './server-name.tsx';
 
 const percentiles = [
@@ -21,7 +21,7 @@ export function Charts() {
   const [percentile, setPercentile] = useState<Percentile>('P99Ms');
   const ids = cluster.value?.servers.map(({ id }) => id) ?? [];
   const names = ids.map((id) => ({ name: `server ${id}`, colour: colourOfServer(id) }));
-  const seen = news.value;
+  const seen = seriesRevision.value;
   const elections = useMemo(() => electionsOf(ids), [seen, ids.join()]);
   // A line needs at least two points.
   const isKnown = linesOf('writes', ids).times.length > 1;

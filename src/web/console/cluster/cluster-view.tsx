@@ -2,19 +2,19 @@ import { useState } from 'preact/hooks';
 import { Badge, Button, Icon, Table, type Column } from '../../ui/index.ts';
 import { bytesText, clockText, countText, spanText } from '../../ui/figures.ts';
 import { account } from '../api/account.ts';
-import { isReached, sentence } from '../api/ask.ts';
+import { isReached, sentence } from '../api/request.ts';
 import {
   cluster,
   isLeaderless,
-  isWell,
+  isHealthy,
   type ClusterState,
   type DownServer,
   type ServerState,
 } from '../api/cluster.ts';
-import { linkTo, place } from '../shell/address.ts';
+import { linkTo, route } from '../shell/route.ts';
 import { Charts } from './charts.tsx';
 import { Expected } from './expected.tsx';
-import { MemberDialog, type Wish } from './member-dialog.tsx';
+import { MemberDialog, type MemberChange } from './member-dialog.tsx';
 import { ServerDetails } from './server-details.tsx';
 import { ServerName } from './server-name.tsx';
 import './cluster.css';
@@ -23,7 +23,7 @@ type Server = ServerState | DownServer;
 
 /** Summarizes the cluster's health in one sentence. */
 function summary({ leaderId, servers }: ClusterState): string {
-  const up = servers.filter(isWell).length;
+  const up = servers.filter(isHealthy).length;
   const all =
     up === servers.length
       ? `all ${servers.length} servers are up`
@@ -94,9 +94,9 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
 export function ClusterView() {
   const state = cluster.value;
   // The dialog's state is kept here, because a removed server disappears before the dialog shows the next steps.
-  const [wish, setWish] = useState<Wish | null>(null);
+  const [pendingChange, setPendingChange] = useState<MemberChange | null>(null);
   if (state === null) return <p class="quiet">Loading …</p>;
-  const { server } = place.value.fields;
+  const { server } = route.value.fields;
   const chosen = state.servers.find(({ id }) => String(id) === server);
   const isOld = !isReached.value;
   return (
@@ -117,7 +117,7 @@ export function ClusterView() {
           <Button
             icon="add"
             disabled={isOld || isLeaderless.value}
-            onClick={() => setWish({ change: 'add' })}
+            onClick={() => setPendingChange({ change: 'add' })}
           >
             Add a server
           </Button>
@@ -131,10 +131,10 @@ export function ClusterView() {
         current={chosen?.id ?? null}
         empty="No servers."
       />
-      <Expected servers={state.expected ?? []} onWish={setWish} />
-      {chosen !== undefined && <ServerDetails server={chosen} leaderId={state.leaderId} onWish={setWish} />}
+      <Expected servers={state.expected ?? []} onChangeRequest={setPendingChange} />
+      {chosen !== undefined && <ServerDetails server={chosen} leaderId={state.leaderId} onChangeRequest={setPendingChange} />}
       <Charts />
-      {wish !== null && <MemberDialog {...wish} onClose={() => setWish(null)} />}
+      {pendingChange !== null && <MemberDialog {...pendingChange} onClose={() => setPendingChange(null)} />}
     </div>
   );
 }

@@ -1,19 +1,19 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Button, Dialog, Field, Notice } from '../../ui/index.ts';
-import { askJson, textOfError } from '../api/ask.ts';
+import { callJson, textOfError } from '../api/request.ts';
 import { cluster } from '../api/cluster.ts';
-import { Told } from '../shell/command.tsx';
+import { ServerText } from '../shell/command.tsx';
 
 type Change = 'add' | 'move' | 'remove' | 'transfer';
 
 /** The membership change that the user has chosen. */
-export interface Wish {
+export interface MemberChange {
   readonly change: Change;
   /** The server's ID. Absent when adding a server. */
   readonly server?: number;
 }
 
-interface MemberDialogProps extends Wish {
+interface MemberDialogProps extends MemberChange {
   readonly onClose: () => void;
 }
 
@@ -60,12 +60,12 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
   const [isBusy, setBusy] = useState(false);
   const [fault, setFault] = useState<unknown>(null);
   const needsHost = change === 'add' || change === 'move';
-  const ask = async (isTrial: boolean): Promise<void> => {
+  const submit = async (isTrial: boolean): Promise<void> => {
     setBusy(true);
     setFault(null);
     try {
       const json = { change, id: Number(id), ...(needsHost && { host, ...numbersOf(ports) }), isTrial };
-      const answer = await askJson<{ readonly effects: readonly string[] }>('POST', 'v1/cluster/members', {
+      const answer = await callJson<{ readonly effects: readonly string[] }>('POST', 'v1/cluster/members', {
         json,
       });
       setEffects(answer.effects);
@@ -76,14 +76,14 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
     setBusy(false);
   };
   useEffect(() => {
-    if (!needsHost) void ask(true);
+    if (!needsHost) void submit(true);
   }, []);
   const isKnown = effects !== null;
   return (
     <Dialog
       title={titles[change](Number(id))}
       onClose={onClose}
-      onSubmit={() => (isDone ? onClose() : void ask(!isKnown))}
+      onSubmit={() => (isDone ? onClose() : void submit(!isKnown))}
       actions={
         isDone ? (
           <Button kind="primary" type="submit">
@@ -156,7 +156,7 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
         <ul class="effects">
           {effects.map((effect) => (
             <li key={effect}>
-              <Told text={effect} />
+              <ServerText text={effect} />
             </li>
           ))}
         </ul>

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { askJson, Refusal } from '../api/ask.ts';
+import { callJson, ApiError } from '../api/request.ts';
 import { cluster } from '../api/cluster.ts';
 import { whileVisible } from '../shell/visible.ts';
 
@@ -18,7 +18,7 @@ export type SeriesName =
 
 type Values = readonly (number | null)[];
 
-interface Answer {
+interface ResponseBody {
   readonly everyMs: number;
   readonly fromMs: number;
   readonly series: Readonly<Record<SeriesName, Values>>;
@@ -33,18 +33,18 @@ interface History {
 }
 
 const HOUR_MS = 3_600_000;
-const ASKED_EVERY_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 
 const histories = new Map<number, History>();
 
 /** Incremented after each poll, to redraw the charts. */
-export const news = signal(0);
+export const seriesRevision = signal(0);
 
 async function readHistory(id: number, signal: AbortSignal): Promise<void> {
   const known = histories.get(id);
   const last = known === undefined ? 0 : Math.max(0, ...known.slots.keys());
   const since = known === undefined ? '' : `&since=${last * known.everyMs + known.offsetMs}`;
-  const { everyMs, fromMs, series } = await askJson<Answer>('GET', `v1/cluster/series?server=${id}${since}`, {
+  const { everyMs, fromMs, series } = await callJson<ResponseBody>('GET', `v1/cluster/series?server=${id}${since}`, {
     signal,
   });
   const slots =
@@ -64,17 +64,17 @@ async function readHistory(id: number, signal: AbortSignal): Promise<void> {
 
 /** Fetches the last hour from every server, then polls for new samples. */
 export const watchSeries = (): (() => void) =>
-  whileVisible(ASKED_EVERY_MS, async (signal) => {
+  whileVisible(POLL_INTERVAL_MS, async (signal) => {
     const ids = cluster.value?.servers.map(({ id }) => id) ?? [];
     await Promise.all(
       ids.map((id) =>
         readHistory(id, signal).catch((error: unknown) => {
           // A server that is down leaves a gap in its line.
-          if (!(error instanceof Refusal) && !signal.aborted) throw error;
+          if (!(error instanceof ApiError) && !signal.aborted) throw error;
         }),
       ),
     );
-    news.value++;
+    seriesRevision.value++;
   });
 
 export interface Lines {

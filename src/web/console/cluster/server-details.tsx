@@ -1,22 +1,22 @@
 import { Button } from '../../ui/index.ts';
 import { bytesText, countText } from '../../ui/figures.ts';
 import { account } from '../api/account.ts';
-import { isLeaderless, isWell, placeOf, type DownServer, type ServerState } from '../api/cluster.ts';
-import { linkTo } from '../shell/address.ts';
+import { isLeaderless, isHealthy, endpointsOf, type DownServer, type ServerState } from '../api/cluster.ts';
+import { linkTo } from '../shell/route.ts';
 import { RebuildHint, StartHint } from '../shell/start-hint.tsx';
-import type { Wish } from './member-dialog.tsx';
+import type { MemberChange } from './member-dialog.tsx';
 import { ServerName } from './server-name.tsx';
 
 interface ServerDetailsProps {
   readonly server: ServerState | DownServer;
   readonly leaderId: number | null;
-  readonly onWish: (wish: Wish) => void;
+  readonly onChangeRequest: (pendingChange: MemberChange) => void;
 }
 
 /** The details of one server and the actions available for it. */
-export function ServerDetails({ server, leaderId, onWish }: ServerDetailsProps) {
+export function ServerDetails({ server, leaderId, onChangeRequest }: ServerDetailsProps) {
   const { id } = server;
-  const at = placeOf(id);
+  const at = endpointsOf(id);
   const facts: readonly (readonly [string, string])[] = [
     ...(at === null
       ? []
@@ -60,15 +60,15 @@ export function ServerDetails({ server, leaderId, onWish }: ServerDetailsProps) 
       {server.up && server.isEmptied === true && <RebuildHint id={id} />}
       {account.value?.manages === true && (
         <div class="server-actions">
-          {!isLeader && isWell(server) && (
-            <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'transfer', server: id })}>
+          {!isLeader && isHealthy(server) && (
+            <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'transfer', server: id })}>
               Make leader
             </Button>
           )}
-          <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'move', server: id })}>
+          <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'move', server: id })}>
             {server.up ? 'Move to another machine' : 'Replace with another machine'}
           </Button>
-          <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'remove', server: id })}>
+          <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'remove', server: id })}>
             Remove
           </Button>
         </div>

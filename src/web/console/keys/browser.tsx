@@ -1,10 +1,10 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
-import { returns, textOfError } from '../api/ask.ts';
+import { reconnects, textOfError } from '../api/request.ts';
 import { isLeaderless, ownState } from '../api/cluster.ts';
-import { may, maySome } from '../api/rights.ts';
-import { goTo, linkTo, place, replaceWith } from '../shell/address.ts';
+import { can, canAny } from '../api/permissions.ts';
+import { goTo, linkTo, route, replaceWith } from '../shell/route.ts';
 import { PrefixField } from '../shell/prefix-field.tsx';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { ExportDialog } from './export-dialog.tsx';
@@ -24,7 +24,7 @@ function useKeyList(prefix: string, by: Separator, isSearch: boolean): KeyList |
   const [shown, setShown] = useState<KeyList | null>(null);
   const changes = ownChanges.value;
   const isStale = isLeaderless.value;
-  const tries = returns.value;
+  const tries = reconnects.value;
   useEffect(() => {
     const version = ownState.peek()?.version ?? 0;
     const end = folderEnd(prefix, by);
@@ -49,7 +49,7 @@ const dialogs = {
 } as const;
 
 export function Browser() {
-  const { fields } = place.value;
+  const { fields } = route.value;
   const { in: prefix = '' } = fields;
   const by = separator.value;
   const isSearch = fields['anywhere'] === 'true';
@@ -62,12 +62,12 @@ export function Browser() {
         <PrefixField
           label="Filter keys by prefix"
           prefix={prefix}
-          onChange={(to) => replaceWith('keys', { ...place.value.fields, in: to, anywhere: undefined })}
+          onChange={(to) => replaceWith('keys', { ...route.value.fields, in: to, anywhere: undefined })}
         />
         <Button
           icon="add"
-          disabled={isLeaderless.value || !maySome('write')}
-          title={maySome('write') ? undefined : 'You do not have permission to write keys'}
+          disabled={isLeaderless.value || !canAny('write')}
+          title={canAny('write') ? undefined : 'You do not have permission to write keys'}
           onClick={() => setOpen('new')}
         >
           New key
@@ -87,7 +87,7 @@ export function Browser() {
         <Button
           kind="quiet"
           icon="import"
-          disabled={isLeaderless.value || !maySome('write')}
+          disabled={isLeaderless.value || !canAny('write')}
           onClick={() => setOpen('import')}
         >
           Import
@@ -98,8 +98,8 @@ export function Browser() {
         <Button
           kind="quiet"
           icon="delete"
-          disabled={isLeaderless.value || !may('write', prefix)}
-          title={may('write', prefix) ? undefined : 'You do not have permission to delete all of these keys'}
+          disabled={isLeaderless.value || !can('write', prefix)}
+          title={can('write', prefix) ? undefined : 'You do not have permission to delete all of these keys'}
           onClick={() => setOpen('delete')}
         >
           Delete all
@@ -112,7 +112,7 @@ export function Browser() {
 
 /** Breadcrumbs from the root to the current folder. */
 function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separator }) {
-  const { fields } = place.value;
+  const { fields } = route.value;
   const parts = by === 'none' ? [] : prefix.slice(0, folderEnd(prefix, by)).split(by).slice(0, -1);
   const crumbs = parts.map((part, at) => ({
     text: textOfKey(`${part}${by}`),
@@ -123,7 +123,7 @@ function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separato
   }));
   return (
     <nav class="crumbs" aria-label="Folders">
-      {[{ text: may('read', '') ? 'All keys' : 'Readable keys', prefix: '' }, ...crumbs].map(
+      {[{ text: can('read', '') ? 'All keys' : 'Readable keys', prefix: '' }, ...crumbs].map(
         ({ text, prefix: to }) => (
           <a
             key={to}
@@ -140,7 +140,7 @@ function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separato
 
 /** Offers to search for the typed text as a substring instead of a prefix. */
 function SearchButton({ parent }: { readonly parent: string }) {
-  const { fields } = place.value;
+  const { fields } = route.value;
   const { in: prefix = '', anywhere } = fields;
   if (prefix === parent || anywhere === 'true') return null;
   return (
@@ -152,13 +152,13 @@ function SearchButton({ parent }: { readonly parent: string }) {
 
 /** The empty state of the key list. */
 function Nothing({ list, parent }: { readonly list: KeyList; readonly parent: string }) {
-  const { in: prefix, anywhere } = place.value.fields;
+  const { in: prefix, anywhere } = route.value.fields;
   const text = (): string => {
     if (anywhere === 'true')
       return list.isWhole.value
         ? 'No key names contain this text.'
         : `Searching: ${counted(list.looked.value, 'key')} scanned …`;
-    if (!may('read', prefix ?? '')) return 'No matching keys that you have permission to read.';
+    if (!can('read', prefix ?? '')) return 'No matching keys that you have permission to read.';
     return prefix === undefined ? 'There are no keys yet.' : 'No keys match this prefix.';
   };
   return (
@@ -170,7 +170,7 @@ function Nothing({ list, parent }: { readonly list: KeyList; readonly parent: st
 }
 
 function Rows({ list, parent }: { readonly list: KeyList; readonly parent: string }) {
-  const { fields } = place.value;
+  const { fields } = route.value;
   const { rows } = list;
   const count = rows.length;
   const fault = list.fault.value;
@@ -225,7 +225,7 @@ function RowLink({
   readonly parent: string;
   readonly link: object;
 }) {
-  const { fields } = place.value;
+  const { fields } = route.value;
   if (isFolder(row)) {
     return (
       <a {...link} class="row" href={linkTo('keys', { ...fields, in: row.prefix, key: undefined })}>

@@ -1,14 +1,14 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Button, Dialog, Field, Notice, toast } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
-import { askJson, textOfError } from '../api/ask.ts';
-import { goTo, place } from '../shell/address.ts';
+import { callJson, textOfError } from '../api/request.ts';
+import { goTo, route } from '../shell/route.ts';
 import { ownChanges } from './own-changes.ts';
 import { textOfKey } from './key-text.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
 
 /** To delete more keys than this, the user must confirm by typing their number. */
-const CARELESS_MAX = 100;
+const UNCONFIRMED_MAX = 100;
 
 /** Counts the keys with a prefix, and deletes them after confirmation. */
 export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
@@ -18,7 +18,7 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
   const [isBusy, setBusy] = useState(false);
   useEffect(() => {
     const end = new AbortController();
-    askJson<{ readonly count: number }>('GET', `v1/keys?prefix=${prefix}&count=true`, {
+    callJson<{ readonly count: number }>('GET', `v1/keys?prefix=${prefix}&count=true`, {
       signal: end.signal,
     }).then(
       ({ count }) => setCount(count),
@@ -29,10 +29,10 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
   const remove = async (): Promise<void> => {
     setBusy(true);
     try {
-      const { deleted } = await askJson<{ readonly deleted: number }>('DELETE', `v1/keys?prefix=${prefix}`);
+      const { deleted } = await callJson<{ readonly deleted: number }>('DELETE', `v1/keys?prefix=${prefix}`);
       toast(`${counted(deleted, 'key')} deleted.`);
       ownChanges.value++;
-      goTo('keys', { ...place.value.fields, key: undefined });
+      goTo('keys', { ...route.value.fields, key: undefined });
       onClose();
     } catch (error) {
       setFault(error);
@@ -40,7 +40,7 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
     }
   };
   const isSure =
-    count !== null && count > 0 && (count <= CARELESS_MAX || typed.replaceAll(/\D/g, '') === String(count));
+    count !== null && count > 0 && (count <= UNCONFIRMED_MAX || typed.replaceAll(/\D/g, '') === String(count));
   return (
     <Dialog
       title={prefix === '' ? 'Delete all keys?' : 'Delete all keys with this prefix?'}
@@ -64,7 +64,7 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
             : `${counted(count, 'key')} will be deleted. You can restore them with kvraft undo --prefix while they are in the history (one hour by default).`}
         </p>
       )}
-      {count !== null && count > CARELESS_MAX && (
+      {count !== null && count > UNCONFIRMED_MAX && (
         <Field
           label={`Type ${count} to confirm`}
           inputMode="numeric"

@@ -1,9 +1,9 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Button, Dialog, Notice } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
-import { textOfError } from '../api/ask.ts';
+import { textOfError } from '../api/request.ts';
 import { read } from '../api/keys.ts';
-import { may } from '../api/rights.ts';
+import { can } from '../api/permissions.ts';
 import { lineOf, type Exported } from './json-lines.ts';
 import { textOfKey } from './key-text.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
@@ -90,7 +90,7 @@ export function ExportDialog({ prefix, onClose }: KeysDialogProps) {
             Exports all keys with the prefix <span class="mono">{textOfKey(prefix)}</span>
           </>
         )}
-        {may('read', prefix) ? '' : ' that you have permission to read'}, one per line. To load the file, use
+        {can('read', prefix) ? '' : ' that you have permission to read'}, one per line. To load the file, use
         Import or <code>kvraft load</code>.
       </p>
       <p class="quiet">

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
-import { askJson, Refusal, textOfError } from '../api/ask.ts';
+import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { ownChanges } from './own-changes.ts';
 import { operationsOf, type Operation } from './json-lines.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
@@ -18,8 +18,8 @@ async function load(file: File, signal: AbortSignal, onProgress: (lines: number)
   let done = 0;
   const send = async (): Promise<void> => {
     if (batch.length === 0) return;
-    await askJson('POST', 'v1/batch', { json: { operations: batch }, signal }).catch((error: unknown) => {
-      const line = error instanceof Refusal && error.index !== undefined ? lines[error.index] : undefined;
+    await callJson('POST', 'v1/batch', { json: { operations: batch }, signal }).catch((error: unknown) => {
+      const line = error instanceof ApiError && error.index !== undefined ? lines[error.index] : undefined;
       throw line === undefined
         ? error
         : new Error(`${file.name}:${line}: ${textOfError(error)}`, { cause: error });
@@ -60,7 +60,7 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
       onClose();
     } catch (error) {
       const isCancelled = end.current.signal.aborted;
-      const isInDoubt = isCancelled || (error instanceof Refusal && error.outcome === 'unknown');
+      const isInDoubt = isCancelled || (error instanceof ApiError && error.outcome === 'unknown');
       const state = isInDoubt
         ? `${counted(loaded, 'line')} loaded, and possibly up to ${BATCH.operations} more.`
         : loaded === 0

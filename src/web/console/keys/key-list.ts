@@ -40,8 +40,8 @@ function rowsOf({ keys, folders = [] }: Page): Row[] {
 const FOLLOWED_MAX = 1_000;
 
 /** The minimum interval between automatic refreshes. Each row adds ROW_REST_MS. */
-const REST_MS = 10_000;
-const ROW_REST_MS = 200;
+const REFRESH_INTERVAL_MS = 10_000;
+const REFRESH_MS_PER_ROW = 200;
 /** If the next refresh is further away than this, the list is marked as outdated and offers a Refresh button. */
 const SILENT_MS_MAX = 20_000;
 /** How long to postpone a refresh while a page is loading. */
@@ -136,8 +136,8 @@ export class KeyList {
   }
 
   #refreshLater(): void {
-    const restMs = REST_MS + ROW_REST_MS * this.#shown.peek().rows.length;
-    const leftMs = this.#refreshedMs + restMs - performance.now();
+    const intervalMs = REFRESH_INTERVAL_MS + REFRESH_MS_PER_ROW * this.#shown.peek().rows.length;
+    const leftMs = this.#refreshedMs + intervalMs - performance.now();
     this.#isDue = true;
     if (leftMs > SILENT_MS_MAX) this.isOutdated.value = true;
     setTimeout(

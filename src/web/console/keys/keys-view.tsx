@@ -1,11 +1,11 @@
-import { linkTo, place } from '../shell/address.ts';
+import { linkTo, route } from '../shell/route.ts';
 import { ValuePane } from '../value/value-pane.tsx';
 import { Browser } from './browser.tsx';
 import './keys.css';
 
 /** The key list with the selected key's value beside it. On phones, the value replaces the list. */
 export function KeysView() {
-  const { fields } = place.value;
+  const { fields } = route.value;
   const { key = '' } = fields;
   return (
     <div class={`keys ${key === '' ? '' : 'has-key'}`}>

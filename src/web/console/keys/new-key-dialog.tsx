@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks';
 import { Button, Dialog, Field, Notice, toast } from '../../ui/index.ts';
-import { Refusal, textOfError } from '../api/ask.ts';
+import { ApiError, textOfError } from '../api/request.ts';
 import { writeValue } from '../api/keys.ts';
-import { may } from '../api/rights.ts';
-import { goTo, place } from '../shell/address.ts';
+import { can } from '../api/permissions.ts';
+import { goTo, route } from '../shell/route.ts';
 import { leave, useUnsaved } from '../shell/unsaved.ts';
 import { ownChanges } from './own-changes.ts';
 import { keyOfText, textOfKey } from './key-text.ts';
@@ -22,7 +22,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
   const [isBusy, setBusy] = useState(false);
   useUnsaved(value !== '');
   const close = (): void => leave(onClose);
-  const isAllowed = name === '' || may('write', keyOfText(name));
+  const isAllowed = name === '' || can('write', keyOfText(name));
   const create = async (): Promise<void> => {
     const key = keyOfText(name);
     setBusy(true);
@@ -30,14 +30,14 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
       await writeValue(key, value, { version: null, ttl: ttl === '' ? null : ttl });
       toast(`Created ${name}.`);
       ownChanges.value++;
-      goTo('keys', { ...place.value.fields, key });
+      goTo('keys', { ...route.value.fields, key });
       onClose();
     } catch (error) {
       setFault(error);
       setBusy(false);
     }
   };
-  const isThere = fault instanceof Refusal && fault.status === 412;
+  const exists = fault instanceof ApiError && fault.status === 412;
   return (
     <Dialog
       title="New key"
@@ -60,7 +60,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
         value={name}
         onInput={({ currentTarget }) => setName(currentTarget.value)}
         fault={
-          isThere
+          exists
             ? 'This key already exists.'
             : isAllowed
               ? undefined
@@ -87,7 +87,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
         value={ttl}
         onInput={({ currentTarget }) => setTtl(currentTarget.value)}
       />
-      {fault !== null && !isThere && <Notice tone="bad">{textOfError(fault)}</Notice>}
+      {fault !== null && !exists && <Notice tone="bad">{textOfError(fault)}</Notice>}
     </Dialog>
   );
 }

@@ -1,5 +1,5 @@
 import { computed } from '@preact/signals';
-import { place } from '../shell/address.ts';
+import { route } from '../shell/route.ts';
 
 /** The folder separators, as encoded in the URL. */
 export const separators = [
@@ -12,7 +12,7 @@ export type Separator = (typeof separators)[number]['value'];
 
 /** The separator that the user has chosen. */
 export const separator = computed<Separator>(
-  () => separators.find(({ value }) => value === place.value.fields['by'])?.value ?? '%2F',
+  () => separators.find(({ value }) => value === route.value.fields['by'])?.value ?? '%2F',
 );
 
 /** The length of the folder part of a prefix. In `app/us`, the folder ends after the slash. */

@@ -2,10 +2,10 @@ import type { ComponentChild } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { Badge, Button, Notice, Table, type Column, type Tone } from '../../ui/index.ts';
 import { clockText, counted, countText } from '../../ui/figures.ts';
-import { may } from '../api/rights.ts';
+import { can } from '../api/permissions.ts';
 import type { Change } from '../changes/stream.ts';
 import { textOfKey } from '../keys/key-text.ts';
-import { linkTo, place, replaceWith } from '../shell/address.ts';
+import { linkTo, route, replaceWith } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
 import { PrefixField } from '../shell/prefix-field.tsx';
 import { Feed, isGap, LINES_MAX, type Line } from './feed.ts';
@@ -61,7 +61,7 @@ const columns: readonly Column<Line>[] = [
 ];
 
 const nothingOf = (prefix: string): string =>
-  may('read', prefix) ? 'No recent changes.' : 'No recent changes to keys that you can read.';
+  can('read', prefix) ? 'No recent changes.' : 'No recent changes to keys that you can read.';
 
 /** If no summary arrives for this long, the burst of changes is over. */
 const BUSY_MS = 2_500;
@@ -90,9 +90,9 @@ export function Changes({ prefix }: { readonly prefix: string }) {
         <PrefixField
           label="Filter changes by key prefix"
           prefix={prefix}
-          onChange={(to) => replaceWith('live', { ...place.value.fields, in: to })}
+          onChange={(to) => replaceWith('live', { ...route.value.fields, in: to })}
         />
-        <Button icon={isPaused ? 'play' : 'pause'} onClick={() => (isPaused ? feed.goOn() : feed.pause())}>
+        <Button icon={isPaused ? 'play' : 'pause'} onClick={() => (isPaused ? feed.resume() : feed.pause())}>
           {isPaused
             ? `Resume${feed.missed.value === 0 ? '' : ` (${countText(feed.missed.value)} new)`}`
             : 'Pause'}

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 import type { Change, StreamState, Summary } from '../changes/stream.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
-import { hearPast } from './past-changes.ts';
+import { replayRecent } from './past-changes.ts';
 
 /** The maximum number of lines that the feed keeps. */
 export const LINES_MAX = 500;
@@ -41,10 +41,10 @@ export class Feed {
     const ends = [
       watchChanges({
         prefix,
-        tell: (summary) => this.#hear(prefix, summary),
-        turn: (state) => (this.state.value = state),
+        onSummary: (summary) => this.#receive(prefix, summary),
+        onState: (state) => (this.state.value = state),
       }),
-      hearPast(prefix, ({ newest }) =>
+      replayRecent(prefix, ({ newest }) =>
         this.#show(newest.map((change) => ({ ...change, at: change.madeAt ?? null }))),
       ),
     ];
@@ -62,14 +62,14 @@ export class Feed {
     this.isPaused.value = true;
   }
 
-  goOn(): void {
+  resume(): void {
     this.isPaused.value = false;
     this.missed.value = 0;
     this.#show(this.#waiting);
     this.#waiting = [];
   }
 
-  #hear(prefix: string, summary: Summary): void {
+  #receive(prefix: string, summary: Summary): void {
     const { at, count, newest } = summary;
     const lines: Line[] = newest.map((change) => ({ ...change, at }));
     const unlisted = count - newest.length;

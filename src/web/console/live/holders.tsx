@@ -4,10 +4,10 @@ import { useEffect, useMemo } from 'preact/hooks';
 import { Button, Notice, Table, type Column } from '../../ui/index.ts';
 import { spanText } from '../../ui/figures.ts';
 import { account } from '../api/account.ts';
-import { askJson, Refusal, textOfError } from '../api/ask.ts';
+import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { ServerName } from '../cluster/server-name.tsx';
 import { textOfKey } from '../keys/key-text.ts';
-import { linkTo } from '../shell/address.ts';
+import { linkTo } from '../shell/route.ts';
 import { SilentServers, type Silent } from '../shell/silent-servers.tsx';
 import { now, whileVisible } from '../shell/visible.ts';
 
@@ -34,13 +34,13 @@ interface Holding extends Holder {
   readonly protocol?: string;
 }
 
-interface Answer {
+interface ResponseBody {
   readonly rows: readonly Holding[];
   readonly next: string | null;
   readonly silent: readonly Silent[];
 }
 
-const ASKED_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 const PAGE_ROWS = 100;
 
 const whoOf = ({ holder, address }: Holder): string =>
@@ -131,7 +131,7 @@ class HolderList {
       let next: string | null = '';
       while (next !== null && rows.length < this.#rowsMin) {
         const after: string = next === '' ? '' : `&after=${next}`;
-        const answer: Answer = await askJson('GET', `v1/cluster/holders?what=${this.#what}${after}`, {
+        const answer: ResponseBody = await callJson('GET', `v1/cluster/holders?what=${this.#what}${after}`, {
           signal,
         });
         rows.push(...answer.rows);
@@ -143,7 +143,7 @@ class HolderList {
       this.silent.value = [...silent.values()];
       this.fault.value = null;
     } catch (error) {
-      if (error instanceof Refusal) this.fault.value = error;
+      if (error instanceof ApiError) this.fault.value = error;
       else if (signal?.aborted !== true) throw error;
     }
   };
@@ -157,7 +157,7 @@ class HolderList {
 /** A table of locks, leases, sessions or clients. */
 export function Holders({ what }: { readonly what: HolderKind }) {
   const list = useMemo(() => new HolderList(what), [what]);
-  useEffect(() => whileVisible(ASKED_EVERY_MS, list.load), [list]);
+  useEffect(() => whileVisible(POLL_INTERVAL_MS, list.load), [list]);
   const rows = list.rows.value;
   return (
     <div class="changes">

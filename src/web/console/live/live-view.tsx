@@ -1,5 +1,5 @@
 import { Tabs } from '../../ui/index.ts';
-import { goTo, place } from '../shell/address.ts';
+import { goTo, route } from '../shell/route.ts';
 import { Changes } from './changes.tsx';
 import { Holders } from './holders.tsx';
 import './live.css';
@@ -14,7 +14,7 @@ const tabs = [
 
 /** Live key changes, and the current locks, leases, sessions and clients. */
 export function LiveView() {
-  const { fields } = place.value;
+  const { fields } = route.value;
   const what = tabs.find(({ id }) => id === fields['what'])?.id ?? 'changes';
   return (
     <div class="live">

@@ -7,7 +7,7 @@ import { textOfKey } from '../keys/key-text.ts';
 import { KeysView } from '../keys/keys-view.tsx';
 import { LiveView } from '../live/live-view.tsx';
 import { SlowView } from '../slow/slow-view.tsx';
-import { place, type View } from './address.ts';
+import { route, type View } from './route.ts';
 import { Condition } from './condition.tsx';
 import { Header, titles } from './header.tsx';
 import { Login } from './login.tsx';
@@ -25,22 +25,22 @@ const contents: Readonly<Record<View, () => preact.JSX.Element>> = {
 
 export function App() {
   useEffect(watchAccount, []);
-  useEffect(() => watchCluster(() => place.value.view !== 'cluster'), []);
+  useEffect(() => watchCluster(() => route.value.view !== 'cluster'), []);
   useSearchKey();
-  const { view, fields } = place.value;
+  const { view, fields } = route.value;
   const { key = fields['in'] ?? '' } = fields;
   useEffect(() => {
     document.title = `${key === '' ? titles[view] : textOfKey(key)} · kvraft`;
   }, [view, key]);
-  const isStranger = account.value?.asksForUsers === true && account.value.user === null;
+  const needsLogin = account.value?.asksForUsers === true && account.value.user === null;
   const Content = contents[view];
   return (
     <>
-      {isStranger ? <Login /> : <Header />}
-      {isStranger ? null : <Condition />}
+      {needsLogin ? <Login /> : <Header />}
+      {needsLogin ? null : <Condition />}
       {/* A login can expire during an edit. Keep the view mounted so that the text survives the next login. */}
-      {(!isStranger || isUnsaved.value) && (
-        <main class={`view is-${view}`} style={isStranger ? { display: 'none' } : {}}>
+      {(!needsLogin || isUnsaved.value) && (
+        <main class={`view is-${view}`} style={needsLogin ? { display: 'none' } : {}}>
           {account.value !== null && <Content />}
         </main>
       )}

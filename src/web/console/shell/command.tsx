@@ -1,5 +1,5 @@
 import { Button } from '../../ui/index.ts';
-import { sentence } from '../api/ask.ts';
+import { sentence } from '../api/request.ts';
 import { copyText } from '../value/copy-text.ts';
 
 /** A shell command with a copy button. */
@@ -11,7 +11,7 @@ export const Command = ({ text }: { readonly text: string }) => (
 );
 
 /** Renders a multi-line server message. Indented lines are shell commands. */
-export const Told = ({ text }: { readonly text: string }) => (
+export const ServerText = ({ text }: { readonly text: string }) => (
   <>
     {text
       .split('\n')

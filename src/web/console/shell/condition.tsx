@@ -1,7 +1,7 @@
 import { Notice } from '../../ui/index.ts';
-import { isReached } from '../api/ask.ts';
-import { cluster, isLeaderless, isWell, otherConsoles, ownState } from '../api/cluster.ts';
-import { linkTo, place } from './address.ts';
+import { isReached } from '../api/request.ts';
+import { cluster, isLeaderless, isHealthy, otherConsoles, ownState } from '../api/cluster.ts';
+import { linkTo, route } from './route.ts';
 import { LabLink } from './lab-link.tsx';
 import { StartHint } from './start-hint.tsx';
 import { isUnsaved } from './unsaved.ts';
@@ -14,7 +14,7 @@ export function Condition() {
   if (!isLeaderless.value) return null;
   const { voters = [] } = ownState.value ?? {};
   const down = voters.filter((voter) => !servers.some(({ id, up }) => id === voter && up));
-  const able = voters.filter((voter) => servers.some((server) => server.id === voter && isWell(server)));
+  const able = voters.filter((voter) => servers.some((server) => server.id === voter && isHealthy(server)));
   // If a majority is healthy, it will elect a leader without intervention.
   const isStuck = able.length * 2 <= voters.length;
   return (
@@ -22,7 +22,7 @@ export function Condition() {
       <Notice tone="warn">
         <strong>The cluster has no leader.</strong> Data from {name.toLowerCase()} may be stale, and writes
         are unavailable.{' '}
-        {place.value.view === 'cluster' ? (
+        {route.value.view === 'cluster' ? (
           <LabLink scene="noLeader">See what happens in the lab</LabLink>
         ) : (
           <>

@@ -1,8 +1,8 @@
 import { Badge, Button, Mark, ThemeButton, toast } from '../../ui/index.ts';
 import { account, logOut } from '../api/account.ts';
-import { isReached, textOfError } from '../api/ask.ts';
-import { cluster, isWell } from '../api/cluster.ts';
-import { linkTo, place, views, type View } from './address.ts';
+import { isReached, textOfError } from '../api/request.ts';
+import { cluster, isHealthy } from '../api/cluster.ts';
+import { linkTo, route, views, type View } from './route.ts';
 import { LabLink } from './lab-link.tsx';
 import { leave } from './unsaved.ts';
 
@@ -23,7 +23,7 @@ export function Header() {
       </a>
       <nav class="views" aria-label="Views">
         {views.map((view) => (
-          <a key={view} href={linkTo(view)} aria-current={view === place.value.view ? 'page' : undefined}>
+          <a key={view} href={linkTo(view)} aria-current={view === route.value.view ? 'page' : undefined}>
             {titles[view]}
           </a>
         ))}
@@ -53,7 +53,7 @@ export function Header() {
 
 /** Shows failed servers in every view, so that they are noticed before another one fails. */
 function DownBadge() {
-  const down = cluster.value?.servers.filter((server) => !isWell(server)) ?? [];
+  const down = cluster.value?.servers.filter((server) => !isHealthy(server)) ?? [];
   const [first] = down;
   if (first === undefined || !isReached.value) return null;
   return (

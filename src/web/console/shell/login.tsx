@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { Button, Field, Mark, Notice } from '../../ui/index.ts';
 import { logIn } from '../api/account.ts';
-import { Refusal, textOfError } from '../api/ask.ts';
+import { ApiError, textOfError } from '../api/request.ts';
 
 export function Login() {
   const [fault, setFault] = useState<string | null>(null);
@@ -12,7 +12,7 @@ export function Login() {
     try {
       await logIn(fields.get('user') as string, fields.get('password') as string);
     } catch (error) {
-      const isUnknown = error instanceof Refusal && error.status === 401;
+      const isUnknown = error instanceof ApiError && error.status === 401;
       setFault(isUnknown ? 'Incorrect user name or password.' : textOfError(error));
       setBusy(false);
     }

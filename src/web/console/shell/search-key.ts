@@ -1,5 +1,5 @@
 import { useEffect } from 'preact/hooks';
-import { goTo } from './address.ts';
+import { goTo } from './route.ts';
 
 const FIELD = '.search input';
 

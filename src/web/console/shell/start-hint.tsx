@@ -1,4 +1,4 @@
-import { isLeaderless, placeOf } from '../api/cluster.ts';
+import { isLeaderless, endpointsOf } from '../api/cluster.ts';
 import { Command } from './command.tsx';
 
 const named = (ids: readonly number[]): string => ids.join(ids.length === 2 ? ' or ' : ', ');
@@ -7,7 +7,7 @@ const named = (ids: readonly number[]): string => ids.join(ids.length === 2 ? ' 
 export function StartHint({ ids }: { readonly ids: readonly number[] }) {
   const [first] = ids;
   if (first === undefined) return null;
-  const host = ids.length === 1 ? placeOf(first)?.host : undefined;
+  const host = ids.length === 1 ? endpointsOf(first)?.host : undefined;
   return (
     <div class="start-hint">
       <p>

@@ -29,11 +29,11 @@ export function leave(go: () => void, stay: () => void = () => undefined): void 
 
 /** Completes or cancels the pending navigation. */
 export function decide(isGoing: boolean): void {
-  const wish = leaving.peek();
+  const pending = leaving.peek();
   leaving.value = null;
   if (isGoing) holders.value = new Set();
-  if (isGoing) wish?.go();
-  else wish?.stay();
+  if (isGoing) pending?.go();
+  else pending?.stay();
 }
 
 // The browser shows its own confirmation prompt.

@@ -7,26 +7,26 @@ document.addEventListener('visibilitychange', () => {
   isVisible.value = document.visibilityState === 'visible';
 });
 
-/** Calls `ask` repeatedly, with a pause after each call, while the page is visible. Returns a stop function. */
+/** Calls `poll` repeatedly, with a pause after each call, while the page is visible. Returns a stop function. */
 export function whileVisible(
   pauseMs: number | (() => number),
-  ask: (signal: AbortSignal) => Promise<void>,
+  poll: (signal: AbortSignal) => Promise<void>,
 ): () => void {
   return effect(() => {
     if (!isVisible.value) return;
     const end = new AbortController();
-    untracked(() => void repeat(pauseMs, ask, end.signal));
+    untracked(() => void repeat(pauseMs, poll, end.signal));
     return () => end.abort();
   });
 }
 
 async function repeat(
   pauseMs: number | (() => number),
-  ask: (signal: AbortSignal) => Promise<void>,
+  poll: (signal: AbortSignal) => Promise<void>,
   end: AbortSignal,
 ): Promise<void> {
   while (!end.aborted) {
-    await ask(end);
+    await poll(end);
     await new Promise((resolve) => setTimeout(resolve, typeof pauseMs === 'number' ? pauseMs : pauseMs()));
   }
 }

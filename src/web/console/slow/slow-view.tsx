@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { Notice } from '../../ui/index.ts';
 import { clockText, countText, spanText } from '../../ui/figures.ts';
-import { askJson, Refusal, textOfError } from '../api/ask.ts';
+import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { textOfKey } from '../keys/key-text.ts';
 import { LabLink } from '../shell/lab-link.tsx';
 import { SilentServers, type Silent } from '../shell/silent-servers.tsx';
@@ -26,12 +26,12 @@ interface SlowRequest {
   readonly cause: string;
 }
 
-interface Answer {
+interface ResponseBody {
   readonly requests: readonly SlowRequest[];
   readonly silent: readonly Silent[];
 }
 
-const ASKED_EVERY_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 
 const requests = signal<readonly SlowRequest[] | null>(null);
 const silent = signal<readonly Silent[]>([]);
@@ -39,19 +39,19 @@ const fault = signal<unknown>(null);
 
 async function load(signal: AbortSignal): Promise<void> {
   try {
-    const answer = await askJson<Answer>('GET', 'v1/cluster/slow', { signal });
+    const answer = await callJson<ResponseBody>('GET', 'v1/cluster/slow', { signal });
     requests.value = answer.requests;
     silent.value = answer.silent;
     fault.value = null;
   } catch (error) {
-    if (error instanceof Refusal) fault.value = error;
+    if (error instanceof ApiError) fault.value = error;
     else if (!signal.aborted) throw error;
   }
 }
 
 /** A latency breakdown of the slowest recent requests. */
 export function SlowView() {
-  useEffect(() => whileVisible(ASKED_EVERY_MS, load), []);
+  useEffect(() => whileVisible(POLL_INTERVAL_MS, load), []);
   const list = requests.value;
   const slowest = list?.[0]?.totalMs ?? 0;
   return (

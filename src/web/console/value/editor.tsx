@@ -33,7 +33,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
       {open.isOutdated.value && (
         <Notice tone="warn">
           This key has changed since you started editing.{' '}
-          <Button kind="quiet" isBusy={open.isBusy.value} onClick={() => void open.meet()}>
+          <Button kind="quiet" isBusy={open.isBusy.value} onClick={() => void open.showConflict()}>
             Show changes
           </Button>
         </Notice>

@@ -1,11 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Badge, Button, Notice, toast } from '../../ui/index.ts';
 import { bytesText, clockText, countText } from '../../ui/figures.ts';
-import { textOfError } from '../api/ask.ts';
+import { textOfError } from '../api/request.ts';
 import { isLeaderless } from '../api/cluster.ts';
-import { readStages, type Stage } from '../api/history.ts';
+import { readRevisions, type Revision } from '../api/history.ts';
 import type { Entry } from '../api/keys.ts';
-import { may } from '../api/rights.ts';
+import { can } from '../api/permissions.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { textOf } from './kinds.ts';
 import type { OpenKey } from './open-key.ts';
@@ -22,14 +22,14 @@ interface HistoryProps {
 /** Lists a key's earlier values and lets the user restore one. Loads when the section is expanded. */
 export function History({ open, entry }: HistoryProps) {
   const [isOpen, setOpen] = useState(entry === null);
-  const [stages, setStages] = useState<readonly Stage[] | null>(null);
+  const [revisions, setRevisions] = useState<readonly Revision[] | null>(null);
   const [next, setNext] = useState<number | null>(null);
   const [fault, setFault] = useState<unknown>(null);
   const version = entry?.version ?? 0;
   const load = async (before: number | null, signal: AbortSignal): Promise<void> => {
     try {
-      const found = await readStages(open.key, before, signal);
-      setStages((known) => (before === null ? found.stages : [...(known ?? []), ...found.stages]));
+      const found = await readRevisions(open.key, before, signal);
+      setRevisions((known) => (before === null ? found.revisions : [...(known ?? []), ...found.revisions]));
       setNext(found.next);
       setFault(null);
     } catch (error) {
@@ -46,10 +46,10 @@ export function History({ open, entry }: HistoryProps) {
     <details class="history" open={isOpen} onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>History</summary>
       {fault !== null && <Notice tone="warn">{textOfError(fault)}</Notice>}
-      {stages?.length === 0 && <p class="quiet">The history contains no changes to this key.</p>}
+      {revisions?.length === 0 && <p class="quiet">The history contains no changes to this key.</p>}
       <ol>
-        {stages?.map((stage) => (
-          <StageRow key={stage.version} open={open} stage={stage} isNow={stage.version === version} />
+        {revisions?.map((revision) => (
+          <RevisionRow key={revision.version} open={open} revision={revision} isNow={revision.version === version} />
         ))}
       </ol>
       {next !== null && (
@@ -61,13 +61,13 @@ export function History({ open, entry }: HistoryProps) {
 
 const ends = { put: '', delete: 'Deleted', expire: 'Expired' } as const;
 
-function StageRow({
+function RevisionRow({
   open,
-  stage: { version, kind, since, bytes },
+  revision: { version, kind, since, bytes },
   isNow,
 }: {
   readonly open: OpenKey;
-  readonly stage: Stage;
+  readonly revision: Revision;
   readonly isNow: boolean;
 }) {
   const restore = async (bytes: Uint8Array<ArrayBuffer>): Promise<void> => {
@@ -83,7 +83,7 @@ function StageRow({
         <span class="quiet">version {countText(version)}</span>
         {isNow && <Badge tone="good">Current</Badge>}
         {bytes === null && <Badge tone="warn">{ends[kind]}</Badge>}
-        {bytes !== null && !isNow && may('write', open.key) && (
+        {bytes !== null && !isNow && can('write', open.key) && (
           <Button
             disabled={isLeaderless.value}
             isBusy={open.isBusy.value}

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { Button, Choice, Notice } from '../../ui/index.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
 import { textOf } from './kinds.ts';
-import { diff, isClash, merge, type DiffLine } from './merging.ts';
+import { diff, isConflict, merge, type DiffLine } from './merging.ts';
 import type { Conflict, OpenKey } from './open-key.ts';
 
 const choices = [
@@ -63,15 +63,15 @@ interface TextMergeProps {
 }
 
 function TextMerge({ open, conflict: { draft, theirs }, before, after }: TextMergeProps) {
-  const pieces = merge(draft.text, before, after);
+  const regions = merge(draft.text, before, after);
   const [chosen, setChosen] = useState<Readonly<Record<number, Choosing>>>({});
-  const clashes = pieces.filter(isClash).length;
+  const conflictCount = regions.filter(isConflict).length;
   const merged = (): string =>
-    pieces
-      .flatMap((piece, at) => {
-        if (!isClash(piece)) return piece.lines;
+    regions
+      .flatMap((region, at) => {
+        if (!isConflict(region)) return region.lines;
         const choice = chosen[at] ?? UNCHOSEN;
-        return choice === 'both' ? [...piece.theirs, ...piece.mine] : piece[choice];
+        return choice === 'both' ? [...region.theirs, ...region.mine] : region[choice];
       })
       .join('\n');
   return (
@@ -85,14 +85,14 @@ function TextMerge({ open, conflict: { draft, theirs }, before, after }: TextMer
       </Notice>
       <h3>Their changes</h3>
       <Lines lines={diff(before, after)} />
-      {clashes === 0 ? (
+      {conflictCount === 0 ? (
         <p>The changes affect different lines and can be merged automatically.</p>
       ) : (
         <h3>Both changes affect the same lines. Choose which to keep.</h3>
       )}
-      {pieces.map(
-        (piece, at) =>
-          isClash(piece) && (
+      {regions.map(
+        (region, at) =>
+          isConflict(region) && (
             <div key={at} class="clash">
               <Choice
                 label="Lines to keep"
@@ -102,10 +102,10 @@ function TextMerge({ open, conflict: { draft, theirs }, before, after }: TextMer
               />
               <Lines
                 lines={[
-                  ...piece.theirs.map(
+                  ...region.theirs.map(
                     (text) => ({ kind: chosen[at] === 'mine' ? 'gone' : 'new', text }) as const,
                   ),
-                  ...piece.mine.map(
+                  ...region.mine.map(
                     (text) => ({ kind: chosen[at] === 'theirs' ? 'gone' : 'new', text }) as const,
                   ),
                 ]}

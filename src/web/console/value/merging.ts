@@ -1,18 +1,18 @@
 import { diff3Merge, diffComm } from 'node-diff3';
 
 /** A region of a merge: either cleanly merged lines or a conflict. */
-export type Piece =
+export type Region =
   | { readonly lines: readonly string[] }
   | { readonly mine: readonly string[]; readonly theirs: readonly string[] };
 
-export const isClash = (piece: Piece): piece is Extract<Piece, { mine: unknown }> => 'mine' in piece;
+export const isConflict = (region: Region): region is Extract<Region, { mine: unknown }> => 'mine' in region;
 
 const linesOf = (text: string): string[] => text.split('\n');
 /** Splits text into lines, ignoring a final newline. */
 const shownLines = (text: string): string[] => linesOf(text.replace(/\n$/, ''));
 
 /** Performs a line-based three-way merge. */
-export function merge(mine: string, before: string, theirs: string): Piece[] {
+export function merge(mine: string, before: string, theirs: string): Region[] {
   const regions = diff3Merge(linesOf(mine), linesOf(before), linesOf(theirs), {
     excludeFalseConflicts: true,
   }) as readonly {

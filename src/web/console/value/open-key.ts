@@ -1,5 +1,5 @@
 import { signal, type Signal } from '@preact/signals';
-import { Refusal } from '../api/ask.ts';
+import { ApiError } from '../api/request.ts';
 import { deleteKey, readEntry, readFacts, writeValue, type Entry, type Facts } from '../api/keys.ts';
 import { textOf } from './kinds.ts';
 
@@ -65,14 +65,14 @@ export class OpenKey {
   }
 
   /** Called when the key changes, including through this page. */
-  heard(version: number): void {
+  onChanged(version: number): void {
     const { draft } = this;
     if (draft.value === null) void this.load();
     else if (version > (draft.value.seen?.version ?? 0) && !this.isBusy.value) this.isOutdated.value = true;
   }
 
   /** Shows the concurrent change before the user tries to save. */
-  meet(): Promise<void> {
+  showConflict(): Promise<void> {
     return this.#try(async () => {
       if (this.draft.value !== null)
         this.conflict.value = { draft: this.draft.value, theirs: await this.#read() };
@@ -137,10 +137,10 @@ export class OpenKey {
         isWritten = true;
         this.draft.value = null;
       } catch (error) {
-        if (!(error instanceof Refusal) || error.status !== 412) throw error;
+        if (!(error instanceof ApiError) || error.status !== 412) throw error;
         if (typeof value === 'string') this.conflict.value = { draft, theirs: await this.#read() };
         else
-          throw new Refusal(412, {
+          throw new ApiError(412, {
             message: 'the key was changed by another client',
             outcome: 'not-applied',
           });

@@ -1,15 +1,15 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Badge, Button, Dialog, Icon, Notice, toast } from '../../ui/index.ts';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
-import { returns, textOfError } from '../api/ask.ts';
+import { reconnects, textOfError } from '../api/request.ts';
 import { isLeaderless } from '../api/cluster.ts';
 import type { Entry, Facts } from '../api/keys.ts';
-import { may } from '../api/rights.ts';
+import { can } from '../api/permissions.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { urlOfKey } from '../api/keys.ts';
 import { textOfKey } from '../keys/key-text.ts';
-import { linkTo } from '../shell/address.ts';
+import { linkTo } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
 import { copyText } from './copy-text.ts';
 import { Editor } from './editor.tsx';
@@ -30,7 +30,7 @@ interface ValuePaneProps {
 export function ValuePane({ name, back }: ValuePaneProps) {
   const open = useMemo(() => new OpenKey(name), [name]);
   const isStale = isLeaderless.value;
-  const tries = returns.value;
+  const tries = reconnects.value;
   useEffect(() => {
     if (open.draft.value === null) void open.load();
   }, [open, isStale, tries]);
@@ -38,11 +38,11 @@ export function ValuePane({ name, back }: ValuePaneProps) {
     () =>
       watchChanges({
         prefix: name,
-        tell({ newest }) {
+        onSummary({ newest }) {
           const last = newest.findLast(({ key, type }) => key === name || type === 'flush');
-          if (last !== undefined) open.heard(last.version);
+          if (last !== undefined) open.onChanged(last.version);
         },
-        turn: () => undefined,
+        onState: () => undefined,
       }),
     [open],
   );
@@ -129,7 +129,7 @@ function FactList({ entry: { version, size, expiresAt, isStale }, facts }: FactL
 const Missing = ({ open }: { readonly open: OpenKey }) => (
   <div class="value-missing">
     <p>This key does not exist. It may have been deleted or expired.</p>
-    <Button disabled={isLeaderless.value || !may('write', open.key)} onClick={() => open.edit()}>
+    <Button disabled={isLeaderless.value || !can('write', open.key)} onClick={() => open.edit()}>
       Create key
     </Button>
   </div>
@@ -138,7 +138,7 @@ const Missing = ({ open }: { readonly open: OpenKey }) => (
 function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entry }) {
   const [isDeleting, setDeleting] = useState(false);
   const isText = open.isWhole && textOf(entry.bytes, true) !== null;
-  const isAllowed = may('write', open.key);
+  const isAllowed = can('write', open.key);
   const isOff = isLeaderless.value || !isAllowed;
   const remove = async (): Promise<void> => {
     if (!(await open.remove())) return setDeleting(false);

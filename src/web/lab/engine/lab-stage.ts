@@ -3,10 +3,10 @@ import { Stage, type StageOptions } from '../../../verification/sim/scenarios/st
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { Change } from '../changes.ts';
 import type { Recorder } from './recorder.ts';
-import { watchClients } from './watched-way.ts';
+import { watchClients } from './recording-transport.ts';
 
 /** Timings slow enough to watch: ten times a data center's latency, with election timeouts to match. */
-const SLOW_WORLD: StageOptions = {
+const SLOW_TIMINGS: StageOptions = {
   network: {
     delayMsMin: 9,
     delayMsMax: 11,
@@ -39,7 +39,7 @@ const SLOW_WORLD: StageOptions = {
 };
 
 /** The latency between a client and its server. */
-const CLIENT_WAY_MS = 8;
+const CLIENT_LATENCY_MS = 8;
 
 /** A simulation stage that records all events and supports captions. */
 export class LabStage extends Stage {
@@ -47,11 +47,11 @@ export class LabStage extends Stage {
   readonly #write: (change: Change) => void;
 
   constructor(seed: number, options: StageOptions, write: (change: Change) => void) {
-    super(seed, { ...SLOW_WORLD, ...options }, (text) =>
+    super(seed, { ...SLOW_TIMINGS, ...options }, (text) =>
       write({ type: 'line', atMs: this.scheduler.nowMs, text }),
     );
     this.#write = write;
-    this.clients.way = new SessionWay<SimServer>(this, this.prng, () => CLIENT_WAY_MS);
+    this.clients.way = new SessionWay<SimServer>(this, this.prng, () => CLIENT_LATENCY_MS);
     this.recorder = watchClients(this, write);
   }
 
@@ -67,7 +67,7 @@ export class LabStage extends Stage {
   }
 
   /** Shows a caption and highlights the given servers. */
-  tell(text: string, ...servers: readonly SimServer[]): void {
+  narrate(text: string, ...servers: readonly SimServer[]): void {
     this.#write({
       type: 'sentence',
       atMs: this.scheduler.nowMs,

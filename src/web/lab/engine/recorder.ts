@@ -27,7 +27,7 @@ type Terms = ServerState['terms'];
 export class Recorder {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
-  readonly #tell: (change: Change) => void;
+  readonly #emit: (change: Change) => void;
   readonly #known = new Map<number, Known>();
   readonly #links = new Map<string, string>();
   /** The entries already recorded, identified by index and term. */
@@ -37,15 +37,15 @@ export class Recorder {
   readonly #wallOffsetsMs: ReadonlyMap<number, number>;
   #requests = 0;
 
-  constructor(cluster: SimCluster, scheduler: Scheduler, tell: (change: Change) => void) {
+  constructor(cluster: SimCluster, scheduler: Scheduler, emit: (change: Change) => void) {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
-    this.#tell = tell;
+    this.#emit = emit;
     this.#wallOffsetsMs = new Map(cluster.servers.map(({ id, skew }) => [id, skew.wallOffsetMs]));
     cluster.onChange = (server) => this.look(server);
-    cluster.network.onLinksChange = () => this.#lookAtLinks();
+    cluster.network.onLinksChange = () => this.#recordLinks();
     cluster.network.onDeparture = (from, to, message, arrivesMs) =>
-      tell({
+      emit({
         type: 'message',
         atMs: scheduler.nowMs,
         arrivesMs,
@@ -58,7 +58,7 @@ export class Recorder {
   }
 
   /** Records a client request. Returns a function that records its outcome. */
-  asked(
+  recordRequest(
     client: string,
     server: number,
     text: string,
@@ -66,7 +66,7 @@ export class Recorder {
   ): (outcome: 'ok' | 'failed' | 'unknown', text: string) => void {
     const id = ++this.#requests;
     if (key !== undefined && this.#keys.size < KEYS_SHOWN) this.#keys.add(key);
-    this.#tell({
+    this.#emit({
       type: 'request',
       atMs: this.#scheduler.nowMs,
       id,
@@ -75,7 +75,7 @@ export class Recorder {
       text: shorten(text.trimEnd()),
     });
     return (outcome, answer) =>
-      this.#tell({ type: 'answer', atMs: this.#scheduler.nowMs, id, outcome, text: shorten(answer) });
+      this.#emit({ type: 'answer', atMs: this.#scheduler.nowMs, id, outcome, text: shorten(answer) });
   }
 
   /** Records a server's state if it has changed. */
@@ -85,9 +85,9 @@ export class Recorder {
     if (before?.signature !== signature) {
       const state = this.#stateOf(server, before?.state);
       this.#known.set(server.id, { signature, state, untilMs: before?.untilMs ?? 0 });
-      this.#tell({ type: 'server', atMs: this.#scheduler.nowMs, id: server.id, state });
+      this.#emit({ type: 'server', atMs: this.#scheduler.nowMs, id: server.id, state });
     }
-    this.#lookAtPatience(server);
+    this.#recordTimer(server);
   }
 
   #stateOf(server: SimServer, before: ServerState | undefined): ServerState {
@@ -125,7 +125,7 @@ export class Recorder {
       const name = `${entry.index}/${entry.term}`;
       if (this.#entries.has(name)) continue;
       this.#entries.add(name);
-      this.#tell({ type: 'entry', index: entry.index, term: entry.term, text: entryText(entry) });
+      this.#emit({ type: 'entry', index: entry.index, term: entry.term, text: entryText(entry) });
     }
     return terms;
   }
@@ -149,7 +149,7 @@ export class Recorder {
   }
 
   /** Records the election timer only when it is reset, because the page can interpolate the countdown. */
-  #lookAtPatience(server: SimServer): void {
+  #recordTimer(server: SimServer): void {
     const known = this.#known.get(server.id);
     const node = server.open?.replica.node;
     if (known === undefined || node === undefined) return;
@@ -160,10 +160,10 @@ export class Recorder {
     if (Math.abs(untilMs - known.untilMs) <= 1.5 * tickMs) return;
     known.untilMs = untilMs;
     const fromMs = nowMs - elapsed * tickMs;
-    this.#tell({ type: 'patience', atMs: nowMs, id: server.id, fromMs, untilMs });
+    this.#emit({ type: 'patience', atMs: nowMs, id: server.id, fromMs, untilMs });
   }
 
-  #lookAtLinks(): void {
+  #recordLinks(): void {
     const { network, servers } = this.#cluster;
     for (const { id: from } of servers) {
       for (const { id: to } of servers) {
@@ -174,7 +174,7 @@ export class Recorder {
         const now = `${isCut} ${slowMs}`;
         if ((this.#links.get(pair) ?? 'false 0') === now) continue;
         this.#links.set(pair, now);
-        this.#tell({ type: 'link', atMs: this.#scheduler.nowMs, from, to, isCut, slowMs });
+        this.#emit({ type: 'link', atMs: this.#scheduler.nowMs, from, to, isCut, slowMs });
       }
     }
   }

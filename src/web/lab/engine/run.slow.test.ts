@@ -26,7 +26,7 @@ const failureOf = (changes: readonly Change[]): string | null => of(changes, 'en
 describe('scenes', () => {
   for (const { name } of scenes) {
     test(`the ${name} scene reaches its last caption with any seed`, () => {
-      const told = [1, 2, 3].map((seed) => {
+      const captionCounts = [1, 2, 3].map((seed) => {
         const { changes } = begin(playOf({ kind: 'scene', name }, seed));
         assert.equal(failureOf(changes), null, `seed ${seed}`);
         const sentences = of(changes, 'sentence');
@@ -37,7 +37,7 @@ describe('scenes', () => {
         );
         return sentences.length;
       });
-      assert.ok(new Set(told).size === 1 && (told[0] ?? 0) > 4, `${told.join()} sentences`);
+      assert.ok(new Set(captionCounts).size === 1 && (captionCounts[0] ?? 0) > 4, `${captionCounts.join()} sentences`);
     });
   }
 });
@@ -57,12 +57,12 @@ test('recording a random simulation does not change its trace', () => {
 test('replaying the user’s actions reproduces the same run', () => {
   const play = playOf({ kind: 'free', servers: 5 }, 3);
   const { run, changes } = begin(play);
-  const deeds: (Action & { readonly atMs: number })[] = [];
-  const act = (afterMs: number, deed: Action): void => {
+  const actions: (Action & { readonly atMs: number })[] = [];
+  const act = (afterMs: number, action: Action): void => {
     // Advance in several steps, as the page does.
     for (let step = 0; step < 7; step++) run.advance(run.edgeMs + afterMs / 7);
-    run.do(deed);
-    deeds.push({ ...deed, atMs: run.edgeMs });
+    run.do(action);
+    actions.push({ ...action, atMs: run.edgeMs });
   };
   act(33.3, { kind: 'put', server: 2, key: 'x', value: '1' });
   act(41.7, { kind: 'kill', server: 1 });
@@ -70,7 +70,7 @@ test('replaying the user’s actions reproduces the same run', () => {
   act(111.1, { kind: 'get', server: 3, key: 'x' });
   act(222.2, { kind: 'start', server: 1 });
   run.advance(run.edgeMs + 500);
-  const again = begin({ ...play, deeds });
+  const again = begin({ ...play, actions });
   again.run.advance(run.edgeMs);
   assert.deepEqual(again.changes, changes);
 });
@@ -79,11 +79,11 @@ test('the user can take over a scene at any point', () => {
   const script = { kind: 'scene', name: 'cut-off' } as const;
   const whole = begin(playOf(script)).changes;
   const takenOverMs = (of(whole, 'sentence')[2]?.atMs ?? 0) + 5.5;
-  const deed = { kind: 'rejoin', server: 1 } as const;
+  const action = { kind: 'rejoin', server: 1 } as const;
   const { run, changes } = begin({
     ...playOf(script),
     takenOverMs,
-    deeds: [{ ...deed, atMs: takenOverMs }],
+    actions: [{ ...action, atMs: takenOverMs }],
   });
   const before = whole.filter((change) => !('atMs' in change) || change.atMs <= takenOverMs);
   assert.deepEqual(
@@ -98,11 +98,11 @@ test('the user can take over a scene at any point', () => {
 
 /** Applies actions to a three-server cluster. `state` returns a server's final state. */
 function after(
-  deeds: readonly Action[],
+  actions: readonly Action[],
   forMs = 400,
 ): { state: (id: number) => ServerState; changes: Change[] } {
   const { run, changes } = begin(playOf({ kind: 'free', servers: 3 }));
-  for (const deed of deeds) run.do(deed);
+  for (const action of actions) run.do(action);
   run.advance(run.edgeMs + forMs);
   const state = (id: number): ServerState => {
     const last = of(changes, 'server').findLast((change) => change.id === id);

@@ -16,7 +16,7 @@ import type { Play, Script } from '../play.ts';
 import { scenes } from '../scenes/index.ts';
 import { LabStage } from './lab-stage.ts';
 import { Recorder } from './recorder.ts';
-import { WatchedWay, watchClients } from './watched-way.ts';
+import { RecordingTransport, watchClients } from './recording-transport.ts';
 
 /** Matches the trace lines of a random simulation that are shown as notes. */
 const NOTED = /^ *[\d.]+ (?:fault: )?((?<=fault: ).*|faults stop.*|progress was made.*)$/;
@@ -72,13 +72,13 @@ export class Run {
   begin(): void {
     const failure = this.#playScript();
     this.#takeOver?.cancel();
-    const { takenOverMs, deeds } = this.#play;
+    const { takenOverMs, actions } = this.#play;
     this.#edgeMs = Math.max(this.#scheduler?.nowMs ?? 0, this.#isTakenOver ? (takenOverMs ?? 0) : 0);
     if (!this.#isTakenOver) this.#end(failure);
     this.advance(this.#edgeMs);
-    for (const deed of deeds) {
-      this.advance(deed.atMs);
-      this.do(deed);
+    for (const action of actions) {
+      this.advance(action.atMs);
+      this.do(action);
     }
   }
 
@@ -90,8 +90,8 @@ export class Run {
   }
 
   /** Applies an action at the current time. */
-  do(deed: Action): void {
-    if (!this.#hasFailed) this.#guard(() => this.#hand?.do(deed));
+  do(action: Action): void {
+    if (!this.#hasFailed) this.#guard(() => this.#hand?.do(action));
   }
 
   #guard(act: (scheduler: Scheduler) => void): void {
@@ -112,7 +112,7 @@ export class Run {
   /** Returns the failure message, or null if the script succeeded. */
   #playScript(): string | null {
     const { script, seed } = this.#play;
-    if (script.kind === 'world') return this.#playWorld(seed);
+    if (script.kind === 'world') return this.#playRandom(seed);
     if (script.kind === 'scenario') {
       const { options, play, about } = named(scenarios, script.name);
       const stage = new Stage(seed, options, this.#onLine);
@@ -151,18 +151,18 @@ export class Run {
     );
   }
 
-  #playWorld(seed: number): string | null {
+  #playRandom(seed: number): string | null {
     const onBegin = ({ cluster, scheduler, workload, world }: Watched): void => {
       const recorder = new Recorder(cluster, scheduler, this.#write);
       workload.onRequest = (client, server, what) => {
-        const ended = recorder.asked(client, server, what);
+        const ended = recorder.recordRequest(client, server, what);
         return (outcome) => ended(outcome === 'ok' ? 'ok' : outcome === 'failed' ? 'failed' : 'unknown', '');
       };
       const prng = createPrng(seed);
       const { servers } = cluster;
       const way = new SessionWay<SimServer>({ world, scheduler, prng, servers }, prng);
       const look = (server: SimServer): void => recorder.look(server);
-      this.#watch(scheduler, new Operator({ cluster, way: new WatchedWay(way, recorder, prng), look }));
+      this.#watch(scheduler, new Operator({ cluster, way: new RecordingTransport(way, recorder, prng), look }));
     };
     const onLine = (line: string): void => {
       this.#onLine(line);

@@ -1,12 +1,12 @@
 import type { Change } from '../changes.ts';
 import { parsePlay } from '../play.ts';
-import type { News, Order } from '../protocol.ts';
+import type { WorkerMessage, WorkerCommand } from '../protocol.ts';
 import { Run, scenarios, scenes, serversOf } from './index.ts';
 
 /** The subset of the Web Worker API used here. The engine is compiled without browser types. */
 declare const self: {
-  addEventListener(type: 'message', listener: (event: { readonly data: Order }) => void): void;
-  postMessage(news: News): void;
+  addEventListener(type: 'message', listener: (event: { readonly data: WorkerCommand }) => void): void;
+  postMessage(message: WorkerMessage): void;
 };
 
 /** Send changes in batches, so that a long run can be displayed while it is still being computed. */
@@ -15,10 +15,10 @@ const CHANGES_AT_ONCE = 1_000;
 let current: { readonly number: number; readonly run: Run } | null = null;
 let changes: Change[] = [];
 
-function tell(
+function postChanges(
   run: number,
   edgeMs: number,
-  more: { isDone: boolean } & Pick<News & { type: 'changes' }, 'deed'>,
+  more: { isDone: boolean } & Pick<WorkerMessage & { type: 'changes' }, 'action'>,
 ): void {
   self.postMessage({ type: 'changes', run, changes, edgeMs, ...more });
   changes = [];
@@ -32,23 +32,23 @@ function open(number: number, text: string): void {
   changes = [];
   const run = new Run(play, (change) => {
     changes.push(change);
-    if (changes.length >= CHANGES_AT_ONCE && 'atMs' in change) tell(number, change.atMs, { isDone: false });
+    if (changes.length >= CHANGES_AT_ONCE && 'atMs' in change) postChanges(number, change.atMs, { isDone: false });
   });
   current = { number, run };
   run.begin();
-  tell(number, run.edgeMs, { isDone: true });
+  postChanges(number, run.edgeMs, { isDone: true });
 }
 
-self.addEventListener('message', ({ data: order }) => {
-  if (order.type === 'open') return open(order.run, order.text);
-  if (current?.number !== order.run) return;
+self.addEventListener('message', ({ data: command }) => {
+  if (command.type === 'open') return open(command.run, command.text);
+  if (current?.number !== command.run) return;
   const { number, run } = current;
-  if (order.type === 'advance') {
-    run.advance(order.toMs);
-    return tell(number, run.edgeMs, { isDone: true });
+  if (command.type === 'advance') {
+    run.advance(command.toMs);
+    return postChanges(number, run.edgeMs, { isDone: true });
   }
-  run.do(order.deed);
-  tell(number, run.edgeMs, { isDone: true, deed: { ...order.deed, atMs: run.edgeMs } });
+  run.do(command.action);
+  postChanges(number, run.edgeMs, { isDone: true, action: { ...command.action, atMs: run.edgeMs } });
 });
 
 self.postMessage({

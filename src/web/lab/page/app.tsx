@@ -4,7 +4,7 @@ import { Caption } from './caption.tsx';
 import { Clients } from './clients.tsx';
 import { Events } from './events.tsx';
 import { Logs } from './logs.tsx';
-import { fault, goOn, isPlaying, isPreparing, nowMs, open, play, step, tick } from './player.ts';
+import { fault, resume, isPlaying, isPreparing, nowMs, open, play, step, tick } from './player.ts';
 import { selected } from './selection.ts';
 import { Shelf } from './shelf.tsx';
 import { Stage } from './stage.tsx';
@@ -39,7 +39,7 @@ const keys: Readonly<Record<string, () => void>> = {
   },
   ArrowLeft: () => step(-1),
   ArrowRight: () => step(1),
-  n: goOn,
+  n: resume,
   Escape: () => {
     selected.value = null;
   },

@@ -1,7 +1,7 @@
 import { Button } from '../../ui/index.ts';
 import { formatPlay, playOf } from '../play.ts';
 import {
-  goOn,
+  resume,
   isPlaying,
   isPreparing,
   isReading,
@@ -61,7 +61,7 @@ function Words() {
 /** The Continue button, with a bar that shows the remaining pause. */
 const Reading = () => (
   <div class="caption-reading">
-    <Button kind="primary" icon="next" onClick={goOn}>
+    <Button kind="primary" icon="next" onClick={resume}>
       Continue
     </Button>
     <span

@@ -1,14 +1,14 @@
 import type { Action, TimedAction } from '../../../verification/sim/manual/actions.ts';
 import type { Change } from '../changes.ts';
 import type { Play } from '../play.ts';
-import type { Library, News, Order } from '../protocol.ts';
+import type { Library, WorkerMessage, WorkerCommand } from '../protocol.ts';
 
 export interface EngineEvents {
   onLibrary(library: Library): void;
   /** `play` is null if the text does not specify a valid play. */
   onOpened(play: Play | null, servers: number): void;
   onChanges(changes: readonly Change[], edgeMs: number): void;
-  onAction(deed: TimedAction): void;
+  onAction(action: TimedAction): void;
   /** Called when the worker itself crashes. */
   onFailure(message: string): void;
 }
@@ -47,15 +47,15 @@ export class Engine {
     this.#run++;
     this.#pending = 0;
     this.#isOpening = true;
-    this.#order({ type: 'open', run: this.#run, text });
+    this.#command({ type: 'open', run: this.#run, text });
   }
 
   advance(toMs: number): void {
-    this.#order({ type: 'advance', run: this.#run, toMs });
+    this.#command({ type: 'advance', run: this.#run, toMs });
   }
 
-  do(deed: Action): void {
-    this.#order({ type: 'do', run: this.#run, deed });
+  do(action: Action): void {
+    this.#command({ type: 'do', run: this.#run, action });
   }
 
   #carriedOut(): void {
@@ -65,25 +65,25 @@ export class Engine {
 
   #start(): Worker {
     const worker = startWorker();
-    worker.addEventListener('message', ({ data }: MessageEvent<News>) => this.#hear(data));
+    worker.addEventListener('message', ({ data }: MessageEvent<WorkerMessage>) => this.#receive(data));
     worker.addEventListener('error', ({ message }) => this.#events.onFailure(message));
     return worker;
   }
 
-  #order(order: Order): void {
+  #command(command: WorkerCommand): void {
     this.#pending++;
-    this.#worker.postMessage(order);
+    this.#worker.postMessage(command);
   }
 
-  #hear(news: News): void {
-    if (news.type === 'library') return this.#events.onLibrary(news.library);
-    if (news.run !== this.#run) return;
-    if (news.type === 'opened') {
-      if (news.play === null) this.#carriedOut();
-      return this.#events.onOpened(news.play, news.servers);
+  #receive(message: WorkerMessage): void {
+    if (message.type === 'library') return this.#events.onLibrary(message.library);
+    if (message.run !== this.#run) return;
+    if (message.type === 'opened') {
+      if (message.play === null) this.#carriedOut();
+      return this.#events.onOpened(message.play, message.servers);
     }
-    if (news.isDone) this.#carriedOut();
-    this.#events.onChanges(news.changes, news.edgeMs);
-    if (news.deed !== undefined) this.#events.onAction(news.deed);
+    if (message.isDone) this.#carriedOut();
+    this.#events.onChanges(message.changes, message.edgeMs);
+    if (message.action !== undefined) this.#events.onAction(message.action);
   }
 }

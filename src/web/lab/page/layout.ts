@@ -2,7 +2,7 @@
 
 export type Side = 'top' | 'right' | 'bottom' | 'left';
 
-export interface Place {
+export interface Position {
   readonly x: number;
   readonly y: number;
   /** The side for the server's label, away from the links. */
@@ -15,7 +15,7 @@ export interface Layout {
   /** The radius of a server's disc. */
   readonly radius: number;
   /** Indexed by server ID, starting at 1. */
-  readonly places: ReadonlyMap<number, Place>;
+  readonly positions: ReadonlyMap<number, Position>;
 }
 
 /** Below this width, labels go under the servers because they do not fit beside them. */
@@ -32,13 +32,13 @@ export function layOut(count: number, width: number, height: number): Layout {
   // With an odd number of servers, no server is at the very bottom of the circle.
   const lowest = Math.max(...angles.map(Math.sin));
   const down = (bottom - top) / (1 + lowest);
-  const places = angles.map((angle, at): [number, Place] => {
+  const positions = angles.map((angle, at): [number, Position] => {
     const [x, y] = [Math.cos(angle), Math.sin(angle)];
     const side =
       isNarrow || Math.abs(x) < 0.3 ? (y < 0 && !isNarrow ? 'top' : 'bottom') : x > 0 ? 'right' : 'left';
     return [at + 1, { x: width / 2 + x * across, y: top + (y + 1) * down, side }];
   });
-  return { width, height, radius, places: new Map(places) };
+  return { width, height, radius, positions: new Map(positions) };
 }
 
 /** The offset of messages from the link, in pixels, which separates the two directions. */
@@ -52,8 +52,8 @@ export interface Lane {
 }
 
 /** The path between the edges of two servers, offset from the link by `aside` pixels. */
-export function laneOf({ places, radius }: Layout, from: number, to: number, aside = LANE): Lane | null {
-  const [a, b] = [places.get(from), places.get(to)];
+export function laneOf({ positions, radius }: Layout, from: number, to: number, aside = LANE): Lane | null {
+  const [a, b] = [positions.get(from), positions.get(to)];
   if (a === undefined || b === undefined) return null;
   const length = Math.hypot(b.x - a.x, b.y - a.y);
   const [dx, dy] = [(b.x - a.x) / length, (b.y - a.y) / length];

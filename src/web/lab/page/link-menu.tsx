@@ -14,22 +14,22 @@ interface LinkMenuProps {
 
 /** The actions for the link between two servers. */
 export function LinkMenu({ from, to, layout }: LinkMenuProps) {
-  const [a, b] = [layout.places.get(from), layout.places.get(to)];
+  const [a, b] = [layout.positions.get(from), layout.positions.get(to)];
   if (a === undefined || b === undefined) return null;
-  const ways = [
+  const directions = [
     [from, to],
     [to, from],
   ] as const;
-  const link = (way: readonly [number, number]) => recording.value.link(...way, shown.value.ms);
-  const isCut = ways.every((way) => link(way).isCut);
-  const isSlow = ways.some((way) => link(way).slowMs > 0);
+  const link = (direction: readonly [number, number]) => recording.value.link(...direction, shown.value.ms);
+  const isCut = directions.every((direction) => link(direction).isCut);
+  const isSlow = directions.some((direction) => link(direction).slowMs > 0);
   return (
     <Menu title={`Link between ${from} and ${to}`} layout={layout} x={(a.x + b.x) / 2} y={(a.y + b.y) / 2}>
       <div class="menu-rows">
         <Button
           aria-pressed={isCut}
           onClick={() => {
-            act(...ways.map(([server, other]) => ({ kind: isCut ? 'join' : 'cut', server, other }) as const));
+            act(...directions.map(([server, other]) => ({ kind: isCut ? 'join' : 'cut', server, other }) as const));
           }}
         >
           Cut both ways
@@ -38,18 +38,18 @@ export function LinkMenu({ from, to, layout }: LinkMenuProps) {
           aria-pressed={isSlow}
           onClick={() => {
             const ms = isSlow ? 0 : SLOW_MS;
-            act(...ways.map(([server, other]) => ({ kind: 'slow-link', server, other, ms }) as const));
+            act(...directions.map(([server, other]) => ({ kind: 'slow-link', server, other, ms }) as const));
           }}
         >
           Slow down
         </Button>
-        {ways.map((way) => {
-          const [server, other] = way;
+        {directions.map((direction) => {
+          const [server, other] = direction;
           return (
             <Button
               key={server}
-              aria-pressed={link(way).isCut}
-              onClick={() => act({ kind: link(way).isCut ? 'join' : 'cut', server, other })}
+              aria-pressed={link(direction).isCut}
+              onClick={() => act({ kind: link(direction).isCut ? 'join' : 'cut', server, other })}
             >
               {`Cut ${server} → ${other}`}
             </Button>

@@ -3,13 +3,13 @@ import { selected } from './selection.ts';
 
 /** Click targets for the links, wide enough for touch. Keyboard users can cut links from a server's menu. */
 export function Links({ layout }: { readonly layout: Layout }) {
-  const { places, width, height } = layout;
-  const ids = [...places.keys()];
+  const { positions, width, height } = layout;
+  const ids = [...positions.keys()];
   const pairs = ids.flatMap((from) => ids.filter((to) => to > from).map((to) => [from, to] as const));
   return (
     <svg class="links" width={width} height={height} aria-hidden="true">
       {pairs.map(([from, to]) => {
-        const [a, b] = [places.get(from), places.get(to)];
+        const [a, b] = [positions.get(from), positions.get(to)];
         return (
           <line
             key={`${from}-${to}`}

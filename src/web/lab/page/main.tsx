@@ -2,5 +2,5 @@ import { render } from 'preact';
 import { App } from './app.tsx';
 import './lab.css';
 
-const place = document.getElementById('page');
-if (place !== null) render(<App />, place);
+const container = document.getElementById('page');
+if (container !== null) render(<App />, container);

@@ -1,5 +1,5 @@
 import type { MessageKind, ServerState } from '../changes.ts';
-import { laneOf, type Lane, type Layout, type Place } from './layout.ts';
+import { laneOf, type Lane, type Layout, type Position } from './layout.ts';
 import type { Palette } from './palette.ts';
 import type { Link, Message, Recording } from './recording.ts';
 
@@ -23,10 +23,10 @@ const SLOW_MS = 15;
 export function paint(picture: Picture): void {
   const { context, layout, recording, ms } = picture;
   context.clearRect(0, 0, layout.width, layout.height);
-  const ids = [...layout.places.keys()];
+  const ids = [...layout.positions.keys()];
   for (const a of ids) for (const b of ids) if (a < b) paintLink(picture, a, b);
   for (const message of recording.messages(ms)) paintMessage(picture, message);
-  for (const id of ids) paintPatience(picture, id);
+  for (const id of ids) paintElectionTimer(picture, id);
 }
 
 /** Draws a single line if both directions are in the same state, and two lines otherwise. */
@@ -169,26 +169,26 @@ function letter(context: CanvasRenderingContext2D, text: string, [x, y]: Point, 
 }
 
 /** Draws the election timer as a ring that shrinks until the timer is reset. */
-function paintPatience(picture: Picture, id: number): void {
+function paintElectionTimer(picture: Picture, id: number): void {
   const { context, layout, palette, recording, ms } = picture;
-  const place = layout.places.get(id);
+  const position = layout.positions.get(id);
   const patience = recording.patience(id, ms);
   const state = recording.server(id, ms);
-  if (place === undefined || patience === undefined || state?.isUp !== true) return;
+  if (position === undefined || patience === undefined || state?.isUp !== true) return;
   const share = Math.min(1, Math.max(0, (patience.untilMs - ms) / (patience.untilMs - patience.fromMs)));
   context.lineWidth = 3;
   context.lineCap = 'round';
   context.strokeStyle = ringColour(palette, state, share, id);
   context.beginPath();
-  context.arc(place.x, place.y, layout.radius + 5, -FULL / 4, -FULL / 4 + FULL * share);
+  context.arc(position.x, position.y, layout.radius + 5, -FULL / 4, -FULL / 4 + FULL * share);
   context.stroke();
   context.lineCap = 'butt';
-  if (state.role === 'leader') for (const heard of state.heard) paintHeard(picture, place, heard);
+  if (state.role === 'leader') for (const heard of state.heard) paintHeard(picture, position, heard);
 }
 
 /** Draws a dot on the leader's ring, facing a follower that has responded since the last quorum check. */
-function paintHeard({ context, layout, palette }: Picture, { x, y }: Place, heard: number): void {
-  const other = layout.places.get(heard);
+function paintHeard({ context, layout, palette }: Picture, { x, y }: Position, heard: number): void {
+  const other = layout.positions.get(heard);
   if (other === undefined) return;
   const angle = Math.atan2(other.y - y, other.x - x);
   const distance = layout.radius + 5;

@@ -27,9 +27,9 @@ export const isPreparing = signal(false);
 export const fault = signal<string | null>(null);
 /** True if the user has intervened at or before the displayed moment. */
 export const isTakenOver = computed(() => {
-  const { takenOverMs = null, deeds = [] } = play.value ?? {};
+  const { takenOverMs = null, actions = [] } = play.value ?? {};
   const { ms } = shown.value;
-  return (takenOverMs !== null && takenOverMs <= ms) || (deeds[0] !== undefined && deeds[0].atMs <= ms);
+  return (takenOverMs !== null && takenOverMs <= ms) || (actions[0] !== undefined && actions[0].atMs <= ms);
 });
 
 /** The update interval for text and tables, in real milliseconds. */
@@ -75,10 +75,10 @@ const engine = new Engine({
     if (next !== null) showNext(next);
     else if (awaitedFlights > 0) showNextStep();
   },
-  onAction(deed) {
+  onAction(action) {
     const current = play.value;
     if (current === null) return;
-    setPlay({ ...current, deeds: [...current.deeds, deed] });
+    setPlay({ ...current, actions: [...current.actions, action] });
     show(recording.value.edgeMs);
   },
   onFailure: (message) => (fault.value = `The simulator crashed: ${message}`),
@@ -180,21 +180,21 @@ export function act(...done: readonly Action[]): void {
   if (current === null) return;
   const { edgeMs, end } = recording.value;
   const isAtEdge = nowMs.value >= edgeMs - 3 * aheadMs();
-  if (isAtEdge && !isPreparing.value && !hasFailed()) return done.forEach((deed) => engine.do(deed));
+  if (isAtEdge && !isPreparing.value && !hasFailed()) return done.forEach((action) => engine.do(action));
   const atMs = nowMs.value;
-  const { takenOverMs, deeds } = current;
+  const { takenOverMs, actions } = current;
   const scriptEndsMs = takenOverMs ?? end?.atMs ?? Infinity;
   const changed: Play = {
     ...current,
     takenOverMs: atMs < scriptEndsMs ? atMs : takenOverMs,
-    deeds: [...deeds.filter((deed) => deed.atMs <= atMs), ...done.map((deed) => ({ ...deed, atMs }))],
+    actions: [...actions.filter((action) => action.atMs <= atMs), ...done.map((action) => ({ ...action, atMs }))],
   };
   open(formatPlay(changed), atMs);
   wanted = changed;
 }
 
 /** Resumes playback after a caption. */
-export function goOn(): void {
+export function resume(): void {
   isReading.value = false;
   isPlaying.value = true;
 }

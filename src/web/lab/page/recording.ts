@@ -4,7 +4,7 @@ import { countUpTo, Track } from './track.ts';
 type Of<Type extends Change['type']> = Extract<Change, { readonly type: Type }>;
 export type Message = Of<'message'>;
 export type Sentence = Of<'sentence'>;
-export type Patience = Of<'patience'>;
+export type ElectionTimer = Of<'patience'>;
 export type Link = Pick<Of<'link'>, 'isCut' | 'slowMs'>;
 
 export interface Request extends Of<'request'> {
@@ -26,7 +26,7 @@ const calm: ReadonlySet<string> = new Set(['heartbeat', 'heartbeat-answer', 'oth
 /** The recorded events of a run, which can be queried at any point in time. */
 export class Recording {
   readonly #servers = new Map<number, Track<ServerState>>();
-  readonly #patience = new Map<number, Track<Patience>>();
+  readonly #patience = new Map<number, Track<ElectionTimer>>();
   readonly #links = new Map<string, Track<Link>>();
   readonly #entries = new Map<string, string>();
   /** The leader of each term. A term has at most one leader (paper §5.2). */
@@ -100,7 +100,7 @@ export class Recording {
     return this.#servers.get(id)?.at(ms);
   }
 
-  patience(id: number, ms: number): Patience | undefined {
+  patience(id: number, ms: number): ElectionTimer | undefined {
     return this.#patience.get(id)?.at(ms);
   }
 
@@ -143,8 +143,8 @@ export class Recording {
 
   /** The last requests up to the given time, newest first. */
   history(ms: number, count: number): Request[] {
-    const asked = this.#requests.filter(({ atMs }) => atMs >= this.openingMs && atMs <= ms);
-    return asked.slice(-count).reverse();
+    const recordRequest = this.#requests.filter(({ atMs }) => atMs >= this.openingMs && atMs <= ms);
+    return recordRequest.slice(-count).reverse();
   }
 
   /** The last trace lines up to the given time. */
@@ -183,7 +183,7 @@ export class Recording {
     }
     if (before?.isUp === true && !state.isUp)
       this.marks.push({ atMs, kind: 'down', title: `Server ${id} is down` });
-    if (before === undefined || sightOf(before) !== sightOf(state)) this.#step(atMs);
+    if (before === undefined || fingerprintOf(before) !== fingerprintOf(state)) this.#step(atMs);
   }
 
   #addMessage(message: Message): void {
@@ -204,7 +204,7 @@ export class Recording {
 }
 
 /** A fingerprint of the visible parts of a server's state. */
-const sightOf = ({
+const fingerprintOf = ({
   isUp,
   role,
   term,

@@ -19,13 +19,13 @@ export function ServerMenu({ id, layout }: { readonly id: number; readonly layou
   const key = useSignal('x');
   const value = useSignal(String(lastValue + 1));
   if (state === undefined) return null;
-  const { x = 0, y = 0 } = layout.places.get(id) ?? {};
-  const others = [...layout.places.keys()].filter((other) => other !== id);
+  const { x = 0, y = 0 } = layout.positions.get(id) ?? {};
+  const others = [...layout.positions.keys()].filter((other) => other !== id);
   const isCut = (other: number): boolean =>
     recording.value.link(id, other, ms).isCut || recording.value.link(other, id, ms).isCut;
   const isAlone = others.every(isCut);
   const has = (trouble: string): boolean => state.troubles.includes(trouble);
-  const deed = (given: Omit<Action, 'server'>) => () => act({ server: id, ...given });
+  const action = (given: Omit<Action, 'server'>) => () => act({ server: id, ...given });
   const write = (event: Event): void => {
     event.preventDefault();
     lastValue = Math.max(lastValue, Number(value.value) || 0);
@@ -36,30 +36,30 @@ export function ServerMenu({ id, layout }: { readonly id: number; readonly layou
     <Menu title={`Server ${id}`} layout={layout} x={x} y={y}>
       <div class="menu-rows">
         {state.isUp ? (
-          <Button icon="close" onClick={deed({ kind: 'kill' })}>
+          <Button icon="close" onClick={action({ kind: 'kill' })}>
             Kill
           </Button>
         ) : (
-          <Button icon="play" onClick={deed({ kind: 'start' })}>
+          <Button icon="play" onClick={action({ kind: 'start' })}>
             Start
           </Button>
         )}
-        <Button aria-pressed={isAlone} onClick={deed({ kind: isAlone ? 'rejoin' : 'isolate' })}>
+        <Button aria-pressed={isAlone} onClick={action({ kind: isAlone ? 'rejoin' : 'isolate' })}>
           Isolate
         </Button>
-        <Button disabled={!state.isUp} onClick={deed({ kind: 'pause', ms: FREEZE_MS })}>
+        <Button disabled={!state.isUp} onClick={action({ kind: 'pause', ms: FREEZE_MS })}>
           Freeze 1 s
         </Button>
-        <Button onClick={deed({ kind: 'jump-clock', ms: HOUR_MS })}>Clock +1 h</Button>
+        <Button onClick={action({ kind: 'jump-clock', ms: HOUR_MS })}>Clock +1 h</Button>
         <Button
           aria-pressed={has('slow disk')}
-          onClick={deed({ kind: 'slow-disk', ms: has('slow disk') ? 0 : SLOW_SYNC_MS })}
+          onClick={action({ kind: 'slow-disk', ms: has('slow disk') ? 0 : SLOW_SYNC_MS })}
         >
           Slow disk
         </Button>
         <Button
           aria-pressed={has('full disk')}
-          onClick={deed({ kind: has('full disk') ? 'empty-disk' : 'fill-disk' })}
+          onClick={action({ kind: has('full disk') ? 'empty-disk' : 'fill-disk' })}
         >
           Full disk
         </Button>

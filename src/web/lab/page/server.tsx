@@ -1,6 +1,6 @@
 import { Badge, Icon } from '../../ui/index.ts';
 import type { ServerState } from '../changes.ts';
-import type { Place } from './layout.ts';
+import type { Position } from './layout.ts';
 import { colourOf } from './palette.ts';
 import { recording, serverCount, shown } from './player.ts';
 import type { Request } from './recording.ts';
@@ -10,7 +10,7 @@ import { roleWords } from './titles.ts';
 
 interface ServerProps {
   readonly id: number;
-  readonly place: Place;
+  readonly position: Position;
   readonly radius: number;
   /** True if the current caption refers to this server. */
   readonly isSpokenOf: boolean;
@@ -19,7 +19,7 @@ interface ServerProps {
 /** The number of requests that fit beside a server. */
 const REQUESTS_SHOWN = 3;
 
-export function Server({ id, place, radius, isSpokenOf }: ServerProps) {
+export function Server({ id, position, radius, isSpokenOf }: ServerProps) {
   const ms = shown.value.ms;
   const state = recording.value.server(id, ms);
   if (state === undefined) return null;
@@ -30,9 +30,9 @@ export function Server({ id, place, radius, isSpokenOf }: ServerProps) {
   return (
     <div
       class={`server is-${look} ${isSpokenOf ? 'is-spoken-of' : ''}`}
-      data-side={place.side}
+      data-side={position.side}
       style={{
-        transform: `translate(${place.x}px, ${place.y}px)`,
+        transform: `translate(${position.x}px, ${position.y}px)`,
         '--own': colourOf(id),
         '--radius': `${radius}px`,
       }}

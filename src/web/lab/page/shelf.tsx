@@ -35,7 +35,7 @@ export function Shelf() {
             ))}
           </p>
         </section>
-        <RandomWorld />
+        <RandomSimulation />
       </div>
       <details class="scenarios">
         <summary>
@@ -71,7 +71,7 @@ const Scene = ({
 );
 
 /** A form that opens the simulation that `kvraft sim --seed` runs. */
-function RandomWorld() {
+function RandomSimulation() {
   const seed = useSignal('1');
   const watch = (event: Event): void => {
     event.preventDefault();

@@ -43,11 +43,11 @@ export function Stage() {
         <>
           <Canvas layout={layout} />
           <Links layout={layout} />
-          {[...layout.places].map(([id, place]) => (
+          {[...layout.positions].map(([id, position]) => (
             <Server
               key={id}
               id={id}
-              place={place}
+              position={position}
               radius={layout.radius}
               isSpokenOf={spokenOf.includes(id)}
             />

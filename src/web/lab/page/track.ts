@@ -13,8 +13,8 @@ export class Track<T> {
   /** Returns the value at the given time, or undefined before the first value. */
   at(ms: number): T | undefined {
     const next = this.#times[this.#at + 1] ?? Infinity;
-    const isThere = (this.#times[this.#at] ?? Infinity) <= ms && ms < next;
-    if (!isThere) this.#at = countUpTo(this.#times, ms) - 1;
+    const isCached = (this.#times[this.#at] ?? Infinity) <= ms && ms < next;
+    if (!isCached) this.#at = countUpTo(this.#times, ms) - 1;
     return this.#values[this.#at];
   }
 }

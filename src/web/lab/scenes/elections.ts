@@ -9,45 +9,45 @@ const nodeOf = ({ open }: SimServer): RawNode | undefined => open?.replica.node;
 function leaderDies(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(`Server ${old.id} is the leader. Its heartbeats show the followers that it is alive.`, old);
+  stage.narrate(`Server ${old.id} is the leader. Its heartbeats show the followers that it is alive.`, old);
   stage.run(110);
   old.crash();
   stage.run(2);
-  stage.tell(`The leader’s process is killed. The followers see their connections close.`, old);
+  stage.narrate(`The leader’s process is killed. The followers see their connections close.`, old);
   stage.until('a server becomes a candidate', () =>
     others.some((server) => nodeOf(server)?.role === 'candidate'),
   );
   const candidate = others.find((server) => nodeOf(server)?.role === 'candidate') as SimServer;
-  stage.tell(
+  stage.narrate(
     `Server ${candidate.id} starts a new term and requests votes. Each server can vote once per term.`,
     candidate,
   );
   const next = stage.leader(others);
-  stage.tell(
+  stage.narrate(
     `Three of five votes are a majority, even with a server down. Server ${next.id} is the new leader.`,
     next,
   );
   const done = stage.put('client A', next, 'x', '1');
   stage.until('the write completes', () => done.ended);
-  stage.tell('Clients can write again. The failover took less than a second.', next);
+  stage.narrate('Clients can write again. The failover took less than a second.', next);
   stage.run(60);
   old.start();
   stage.until('the old leader has caught up', () => stage.cluster.isConverged(stage.servers));
-  stage.tell(`Server ${old.id} restarts as a follower and receives the entries that it missed.`, old);
+  stage.narrate(`Server ${old.id} restarts as a follower and receives the entries that it missed.`, old);
 }
 
 /** Two simultaneous candidates get two votes each. */
 function splitVote(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(
+  stage.narrate(
     `Server ${old.id} is the leader. Each follower’s ring is its election timer, which every heartbeat resets.`,
     ...others,
   );
   stage.run(60);
   stage.partition([old], others);
   stage.run(40);
-  stage.tell('The leader is cut off. When a follower’s timer expires, it starts an election.', old);
+  stage.narrate('The leader is cut off. When a follower’s timer expires, it starts an election.', old);
   stage.until('an election timer expires', () =>
     others.some((server) => nodeOf(server)?.role === 'pre-candidate'),
   );
@@ -59,7 +59,7 @@ function splitVote(stage: LabStage): void {
   b.run(() => nodeOf(b)?.campaign());
   const asks = (server: SimServer): boolean => nodeOf(server)?.role === 'candidate';
   stage.until('both servers are candidates', () => asks(a) && asks(b));
-  stage.tell(
+  stage.narrate(
     `Servers ${a.id} and ${b.id} become candidates at the same moment. Each votes for itself.`,
     a,
     b,
@@ -70,16 +70,16 @@ function splitVote(stage: LabStage): void {
       .length;
   stage.until('the votes are split', () => votes(a) === 2 && votes(b) === 2);
   stage.run(12);
-  stage.tell(
+  stage.narrate(
     'Each has two votes but needs three. Votes cannot be changed, so this term has no leader.',
     a,
     b,
   );
   for (const { id } of others) for (const other of others) stage.network.slowDown(id, other.id, 0);
   stage.run(60);
-  stage.tell('Every server restarts its timer with a new random timeout.', ...others);
+  stage.narrate('Every server restarts its timer with a new random timeout.', ...others);
   const next = stage.leader(others);
-  stage.tell(
+  stage.narrate(
     `Server ${next.id} collects its votes before another candidate appears, and becomes the leader. Random timeouts broke the tie.`,
     next,
   );

@@ -19,7 +19,7 @@ function winner(stage: LabStage, among: readonly SimServer[], termAbove: number)
 function play(stage: LabStage): void {
   const s1 = stage.leader();
   const [s2, ...rest] = stage.others(s1) as [SimServer, ...SimServer[]];
-  stage.tell(
+  stage.narrate(
     'Figure 8 of the Raft paper shows a subtle case: an entry can be stored on a majority of servers and still be lost.',
     s1,
   );
@@ -29,7 +29,7 @@ function play(stage: LabStage): void {
   const answer = stage.put('client A', s1, 'x', alone('1'));
   stage.until('two servers have stored the entry', () => s2.open?.wal.durableIndex === index);
   const term = termOf(s1);
-  stage.tell(
+  stage.narrate(
     `Server ${s1.id} is the leader in term ${term}. Its entry x = 1 reaches only server ${s2.id}.`,
     s1,
     s2,
@@ -41,7 +41,7 @@ function play(stage: LabStage): void {
   stage.partition();
   stage.until('the new leader has stored its entry', () => s5.open?.wal.durableIndex === index);
   const later = termOf(s5);
-  stage.tell(
+  stage.narrate(
     `Both servers crash. Server ${s5.id} wins term ${later} and writes its own entry at the same index.`,
     s5,
   );
@@ -58,7 +58,7 @@ function play(stage: LabStage): void {
       message.entries.some((entry) => entry.term > later) &&
       lastOf(stage.server(to)) >= index,
   );
-  stage.tell(
+  stage.narrate(
     `Server ${s5.id} crashes, and the first two restart. Server ${again.id} wins term ${termOf(again)} and replicates the old entry.`,
     again,
   );
@@ -71,7 +71,7 @@ function play(stage: LabStage): void {
     (again.open?.replica.node.commitIndex ?? 0) < index,
     'an entry of an old term is not committed',
   );
-  stage.tell(
+  stage.narrate(
     `A majority now has x = 1, but the entry is from term ${term}. The leader must not commit it yet, and does not acknowledge the write.`,
     again,
     s3,
@@ -81,19 +81,19 @@ function play(stage: LabStage): void {
   release('drop');
   s5.start();
   const replacing = winner(stage, [s5], termOf(s4));
-  stage.tell(
+  stage.narrate(
     `Here is why: the first two crash again, and server ${replacing.id} restarts. Its last entry is from the newer term ${later}, so it can win the election.`,
     replacing,
   );
   stage.until('the entry is replaced', () => s3.open?.replica.node.termAt(index) !== term);
   stage.expect(!answer.ok, 'the write was not acknowledged');
-  stage.tell(
+  stage.narrate(
     'The new leader overwrites x = 1. That write was never acknowledged, so no guarantee is broken.',
     s3,
     replacing,
   );
   stage.leader([s5, s3, s4]);
-  stage.tell(
+  stage.narrate(
     'This is why a new leader first appends an entry in its own term: once a majority has that entry, all earlier entries are committed too.',
     replacing,
   );

@@ -10,13 +10,13 @@ function slowDisk(stage: LabStage): void {
   const others = stage.others(slow);
   Object.assign(slow.disk.faults, { syncMsMin: 150, syncMsMax: 150 });
   stage.recorder.look(slow);
-  stage.tell(`Server ${slow.id} is the leader, and its disk has become slow: each sync takes 150 ms.`, slow);
+  stage.narrate(`Server ${slow.id} is the leader, and its disk has become slow: each sync takes 150 ms.`, slow);
   stage.run(60);
   const startMs = stage.scheduler.nowMs;
   const quick = stage.put('client A', slow, 'x', '1');
   stage.until('the write completes', () => quick.ended);
   const tookMs = Math.round(stage.scheduler.nowMs - startMs);
-  stage.tell(
+  stage.narrate(
     `A write still takes only ${tookMs} ms. The leader replicates entries in parallel with its own disk write, and three followers are a majority.`,
     ...others,
   );
@@ -25,7 +25,7 @@ function slowDisk(stage: LabStage): void {
   stage.recorder.look(slow);
   const stuck = stage.put('client A', slow, 'x', '2');
   stage.run(60);
-  stage.tell(
+  stage.narrate(
     'Now the disk stalls completely. Writes still commit, but a server that cannot store data should not remain the leader.',
     slow,
   );
@@ -34,11 +34,11 @@ function slowDisk(stage: LabStage): void {
     return leader !== null && leader !== slow;
   });
   const next = stage.leader(others);
-  stage.tell(`After one second, the leader steps down. Server ${next.id} takes over.`, slow, next);
+  stage.narrate(`After one second, the leader steps down. Server ${next.id} takes over.`, slow, next);
   stage.until('the pending write completes', () => stuck.ended);
   const done = stage.put('client B', next, 'x', '3');
   stage.until('the next write completes', () => done.ended);
-  stage.tell('Four healthy disks remain, and clients keep writing.', ...others);
+  stage.narrate('Four healthy disks remain, and clients keep writing.', ...others);
 }
 
 /** Keys expire by the cluster's log time, not by the wall clock. */
@@ -47,30 +47,30 @@ function clock(stage: LabStage): void {
   const ttlMs = 900;
   const { clients } = stage;
   const set = { kind: 'set', key: 'lock', value: 'mine', ttlMs } as const;
-  stage.tell('A client acquires a lock for 900 ms by writing a key with a TTL.', leader);
+  stage.narrate('A client acquires a lock for 900 ms by writing a key with a TTL.', leader);
   clients.mustCall('client A', leader, set, 'versioned');
   const endMs = stage.scheduler.nowMs + ttlMs;
   stage.run(60);
   leader.skew.wallOffsetMs += HOUR_MS;
   stage.recorder.look(leader);
-  stage.tell(`The clock of server ${leader.id} jumps one hour ahead.`, leader);
+  stage.narrate(`The clock of server ${leader.id} jumps one hour ahead.`, leader);
   const read = (server: SimServer): string =>
     clients.mustCall('client B', server, { kind: 'getm', key: 'lock' }, 'versioned').status;
   stage.expect(read(leader) === 'ok', 'a clock jump does not expire the lock');
-  stage.tell(
+  stage.narrate(
     'By that clock, the lock has expired. But it is still held, because TTLs count elapsed time and ignore the time of day.',
     leader,
   );
   leader.crash();
   const next = stage.leader(stage.others(leader));
   stage.expect(read(next) === 'ok', 'a failover does not expire the lock early');
-  stage.tell(
+  stage.narrate(
     `The leader crashes. Server ${next.id} knows how much time had elapsed, and continues the countdown.`,
     next,
   );
   stage.run(Math.max(0, endMs + 150 - stage.scheduler.nowMs));
   stage.expect(read(next) === 'not-found', 'the lock expires');
-  stage.tell('After 900 ms, the lock expires on time.', next);
+  stage.narrate('After 900 ms, the lock expires on time.', next);
 }
 
 /** Scenes about faulty disks and clocks. */

@@ -9,7 +9,7 @@ const commitOf = ({ open }: SimServer): number => open?.replica.node.commitIndex
 function write(stage: LabStage): void {
   const leader = stage.leader();
   const [follower] = stage.others(leader) as [SimServer];
-  stage.tell(
+  stage.narrate(
     `Five servers hold the same data. Server ${leader.id} is the leader: every write goes through it.`,
     leader,
   );
@@ -17,23 +17,23 @@ function write(stage: LabStage): void {
   const index = lastOf(leader) + 1;
   const first = stage.put('client A', leader, 'x', '1');
   stage.until('the leader has the entry', () => lastOf(leader) >= index);
-  stage.tell(
+  stage.narrate(
     'A client writes x = 1. The leader appends an entry to its log and sends it to the followers.',
     leader,
   );
   stage.until('the entry is committed', () => commitOf(leader) >= index);
-  stage.tell(
+  stage.narrate(
     'Three of five servers have the entry on disk. That is a majority, so the entry is committed and cannot be lost.',
     ...stage.servers.filter((server) => server.open?.wal.durableIndex === index),
   );
   stage.until('the write completes', () => first.ended);
-  stage.tell('Only now does the leader acknowledge the write to the client.', leader);
+  stage.narrate('Only now does the leader acknowledge the write to the client.', leader);
   stage.until('all servers have committed the first write', () =>
     stage.servers.every((server) => commitOf(server) >= index),
   );
   const second = stage.put('client B', follower, 'x', '2');
   stage.run(9);
-  stage.tell(
+  stage.narrate(
     `A client can connect to any server. Server ${follower.id} forwards this write to the leader.`,
     follower,
   );
@@ -41,14 +41,14 @@ function write(stage: LabStage): void {
   stage.until('all servers have committed the second write', () =>
     stage.servers.every((server) => commitOf(server) > index),
   );
-  stage.tell('All five servers now have x = 2.', ...stage.servers);
+  stage.narrate('All five servers now have x = 2.', ...stage.servers);
 }
 
 /** An isolated leader can serve neither writes nor reads. A viewer should grasp this scene within a minute. */
 function cutOff(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(
+  stage.narrate(
     `Server ${old.id} is the leader. A write is committed once three of the five servers have it.`,
     old,
   );
@@ -59,38 +59,38 @@ function cutOff(stage: LabStage): void {
   const index = lastOf(old) + 1;
   stage.until('the leader has the entry', () => lastOf(old) >= index);
   stage.run(10);
-  stage.tell(
+  stage.narrate(
     `Now the leader is cut off. A client writes x = 1 to it, but the entry reaches no other server.`,
     old,
   );
   stage.until('a server becomes a candidate', () =>
     others.some(({ open }) => open?.replica.node.role === 'candidate'),
   );
-  stage.tell('The other four servers stop receiving heartbeats. One of them starts an election.', ...others);
+  stage.narrate('The other four servers stop receiving heartbeats. One of them starts an election.', ...others);
   const next = stage.leader(others);
-  stage.tell(
+  stage.narrate(
     `Three votes are a majority, so server ${next.id} is the new leader. Server ${old.id} does not know this.`,
     next,
     old,
   );
   const won = stage.put('client B', next, 'x', '2');
   stage.until('the majority commits a write', () => won.ended);
-  stage.tell('Three servers have stored x = 2, so that write is committed.', next);
+  stage.narrate('Three servers have stored x = 2, so that write is committed.', next);
   const read = stage.get('client C', old, 'x');
   stage.run(14);
-  stage.tell(
+  stage.narrate(
     `A client reads x from server ${old.id}, which still has the stale value 0. Before responding, a leader must confirm its leadership with a majority.`,
     old,
   );
   stage.until('the old leader steps down', () => !old.leads);
-  stage.tell(
+  stage.narrate(
     `No follower responds, so server ${old.id} cannot serve the read. An error is better than a wrong result.`,
     old,
   );
   stage.until('both requests to the old leader have ended', () => lost.ended && read.ended);
   stage.heal();
   stage.until('all servers converge', () => stage.cluster.isConverged(stage.servers));
-  stage.tell(
+  stage.narrate(
     `The partition heals. Server ${old.id} discards x = 1, which was never acknowledged, and receives x = 2.`,
     ...stage.servers,
   );
@@ -100,37 +100,37 @@ function cutOff(stage: LabStage): void {
 function staleRead(stage: LabStage): void {
   const leader = stage.leader();
   const [late] = stage.others(leader) as [SimServer];
-  stage.tell('A client can read from any server, not only from the leader.', ...stage.servers);
+  stage.narrate('A client can read from any server, not only from the leader.', ...stage.servers);
   stage.run(60);
   const release = stage.hold((message, _from, to) => message.type === 'AppendEntries' && to === late.id);
   const index = lastOf(leader) + 1;
   const written = stage.put('client A', leader, 'x', '1');
   stage.until('the write is acknowledged', () => written.ended);
-  stage.tell(
+  stage.narrate(
     `The write x = 1 is acknowledged. Only server ${late.id} lacks it, because a message is delayed.`,
     late,
   );
   const read = stage.get('client B', late, 'x');
   stage.run(10);
-  stage.tell(
+  stage.narrate(
     `A client now reads x from server ${late.id}. Returning x = 0 would be a stale read, because x = 1 has already been acknowledged.`,
     late,
   );
   stage.run(12);
-  stage.tell(
+  stage.narrate(
     'So the follower asks the leader for the commit index. The leader confirms that it is still the leader, then responds.',
     late,
     leader,
   );
   stage.run(60);
   stage.expect(!read.ended, 'the read waits for the entry');
-  stage.tell(
+  stage.narrate(
     `The commit index is ${index}. Server ${late.id} does not have that entry yet, so the read waits.`,
     late,
   );
   release('deliver');
   stage.until('the read completes', () => read.ended);
-  stage.tell(
+  stage.narrate(
     'The delayed message arrives, and the client reads x = 1. A read always sees every write acknowledged before it began.',
     late,
   );
@@ -140,34 +140,34 @@ function staleRead(stage: LabStage): void {
 function frozenLeader(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(`Server ${old.id} is the leader, and x is 0 on every server.`, old);
+  stage.narrate(`Server ${old.id} is the leader, and x is 0 on every server.`, old);
   stage.run(60);
   const wakesMs = stage.scheduler.nowMs + 900;
   old.process?.pause(900);
   stage.recorder.look(old);
   stage.run(20);
-  stage.tell(
+  stage.narrate(
     'The leader’s process freezes, as in a long garbage collection pause. The leader cannot detect this.',
     old,
   );
   const next = stage.leader(others);
-  stage.tell(`The followers receive no heartbeats, and elect server ${next.id}.`, next);
+  stage.narrate(`The followers receive no heartbeats, and elect server ${next.id}.`, next);
   const written = stage.put('client A', next, 'x', '1');
   stage.until('the new value is written', () => written.ended);
-  stage.tell('The write x = 1 is acknowledged. Every read from now on must see it.', next);
+  stage.narrate('The write x = 1 is acknowledged. Every read from now on must see it.', next);
   const read = stage.get('client B', old, 'x');
   stage.run(wakesMs - 5 - stage.scheduler.nowMs);
-  stage.tell(
+  stage.narrate(
     `Server ${old.id} is about to resume. It still considers itself the leader, has x = 0, and has a read of x waiting.`,
     old,
   );
   stage.until('the old leader steps down', () => !old.leads);
-  stage.tell(
+  stage.narrate(
     'A leader never serves a read without checking with a majority. The first message from another server reveals the new term.',
     old,
   );
   stage.until('the read completes', () => read.ended);
-  stage.tell('The old leader steps down and checks with the new leader, and the client reads x = 1.', old);
+  stage.narrate('The old leader steps down and checks with the new leader, and the client reads x = 1.', old);
 }
 
 /** Scenes about quorums. */

@@ -1,7 +1,7 @@
 import { timings } from './timings.ts';
 
 /** The requests in flight on a connection. */
-export interface UnderWay {
+export interface InFlight {
   /** The number of requests that expect a prompt reply. */
   readonly urgent: number;
   /** The number of all requests, including long polls. */
@@ -18,7 +18,7 @@ export type Diagnosis = 'fine' | 'ask' | 'dead';
  * is considered dead if nothing arrives afterwards. Time is counted in ticks, so that a pause of this process
  * counts as only one.
  */
-export class VitalSigns {
+export class Liveness {
   /** The ticks since data last arrived. The connection resets this to 0 whenever it receives data. */
   silentTicks = 0;
   #ticksSinceAsked = 0;
@@ -40,7 +40,7 @@ export class VitalSigns {
     this.#leaderlessTicks = knowsLeader ? 0 : Math.max(1, this.#leaderlessTicks);
   }
 
-  tick({ urgent, count, bytes }: UnderWay): Diagnosis {
+  tick({ urgent, count, bytes }: InFlight): Diagnosis {
     const { pingTicks, idlePingTicks, silentTicksMax, bytesPerTickMin } = timings;
     this.silentTicks++;
     // Keep the leaderless count while idle: a server that fails every request quickly is idle most of the time.

@@ -6,7 +6,7 @@ import type { Change } from '../changes.ts';
 import { Recorder } from './recorder.ts';
 
 /** Wraps a client transport to record requests and responses. */
-export class WatchedWay implements ClientWay<SimServer> {
+export class RecordingTransport implements ClientWay<SimServer> {
   readonly #way: ClientWay<SimServer>;
   readonly #recorder: Recorder;
   readonly #prng: Prng;
@@ -25,7 +25,7 @@ export class WatchedWay implements ClientWay<SimServer> {
     const { kind, key, value = '' } = invocation;
     const reads = kind === 'get' || kind === 'getm';
     const text = reads ? `read ${key}` : `${key} ${kind === 'append' ? '+=' : '='} ${value}`;
-    const ended = this.#recorder.asked(client, server.id, text, key);
+    const ended = this.#recorder.recordRequest(client, server.id, text, key);
     this.#way.ask({ ...request, servers: [server] }, (answer) => {
       if (!answer.ok) ended(answer.outcome === 'not-applied' ? 'failed' : 'unknown', answer.code);
       else ended('ok', reads ? `${key} = ${answer.result.value ?? '(not found)'}` : 'done');
@@ -38,6 +38,6 @@ export class WatchedWay implements ClientWay<SimServer> {
 export function watchClients(stage: Stage, write: (change: Change) => void): Recorder {
   const { cluster, scheduler, clients, prng } = stage;
   const recorder = new Recorder(cluster, scheduler, write);
-  clients.way = new WatchedWay(clients.way, recorder, prng);
+  clients.way = new RecordingTransport(clients.way, recorder, prng);
   return recorder;
 }

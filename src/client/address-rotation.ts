@@ -14,7 +14,7 @@ interface Addresses {
  * Rotates through the addresses of a host. If a name resolves to several servers, the first may accept
  * connections but never give a useful response, so the next attempt starts with the other addresses.
  */
-export class AddressTurns {
+export class AddressRotation {
   readonly #resolve: Lookup;
   readonly #hosts = new Map<string, Addresses>();
 
@@ -26,7 +26,7 @@ export class AddressTurns {
   readonly lookup: Lookup = (host, options, done) => {
     this.#resolve(host, { ...options, all: true }, (error, answer) => {
       if (error !== null || typeof answer === 'string') return done(error, answer);
-      const addresses = this.#inTurn(host, answer);
+      const addresses = this.#rotate(host, answer);
       const [first] = addresses;
       if (options.all === true || first === undefined) done(null, addresses);
       else done(null, first.address, first.family);
@@ -51,7 +51,7 @@ export class AddressTurns {
   }
 
   /** Sorts untried addresses first, followed by the least recently tried. */
-  #inTurn(host: string, answer: readonly LookupAddress[]): LookupAddress[] {
+  #rotate(host: string, answer: readonly LookupAddress[]): LookupAddress[] {
     const tried = this.#hosts.get(host)?.tried ?? new Set();
     this.#hosts.set(host, { known: answer.map(({ address }) => address), tried });
     const order = [...tried];

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 
 /** The JSON body of an error response. */
-interface Told {
+interface ErrorBody {
   readonly code?: string;
   readonly message?: string;
   readonly outcome?: 'not-applied' | 'unknown';
@@ -9,7 +9,7 @@ interface Told {
 }
 
 /** A failed request to the HTTP API (see docs/http.md). */
-export class Refusal extends Error {
+export class ApiError extends Error {
   /** The HTTP status, or 0 if the server did not respond. */
   readonly status: number;
   readonly code: string;
@@ -20,13 +20,13 @@ export class Refusal extends Error {
   /** The index of the operation that failed, for a batch. */
   readonly index: number | undefined;
 
-  constructor(status: number, told: Told, version: number | null = null) {
+  constructor(status: number, body: ErrorBody, version: number | null = null) {
     const {
       code = 'INTERNAL',
       message = `the server responded with status ${status}`,
       outcome = 'unknown',
       index,
-    } = told;
+    } = body;
     super(message);
     this.status = status;
     this.code = code;
@@ -40,10 +40,10 @@ export class Refusal extends Error {
 export const isReached = signal(true);
 
 /** Incremented whenever the server becomes reachable again. */
-export const returns = signal(0);
+export const reconnects = signal(0);
 
 /** Incremented on every 401 response. */
-export const strangers = signal(0);
+export const unauthorizedCount = signal(0);
 
 interface Request {
   readonly body?: BodyInit;
@@ -52,7 +52,7 @@ interface Request {
 }
 
 /** Sends a request to the server that served this page. Rejects with an `ApiError` or the abort reason. */
-export async function ask(method: string, path: string, request: Request = {}): Promise<Response> {
+export async function callApi(method: string, path: string, request: Request = {}): Promise<Response> {
   const { body = null, headers = {}, signal = null } = request;
   let response: Response;
   try {
@@ -68,7 +68,7 @@ export async function ask(method: string, path: string, request: Request = {}): 
   } catch (error) {
     if (signal?.aborted === true) throw error;
     isReached.value = false;
-    throw new Refusal(0, {
+    throw new ApiError(0, {
       code: 'UNREACHABLE',
       message: 'the server is not responding',
       outcome: method === 'GET' ? 'not-applied' : 'unknown',
@@ -76,16 +76,16 @@ export async function ask(method: string, path: string, request: Request = {}): 
   }
   if (!isReached.peek()) {
     isReached.value = true;
-    returns.value++;
+    reconnects.value++;
   }
   if (response.ok) return response;
-  if (response.status === 401) strangers.value++;
-  throw await refusalOf(response);
+  if (response.status === 401) unauthorizedCount.value++;
+  throw await errorOf(response);
 }
 
-async function refusalOf(response: Response): Promise<Refusal> {
-  const told = (await response.json().catch(() => ({}))) as object;
-  return new Refusal(response.status, told, versionOf(response));
+async function errorOf(response: Response): Promise<ApiError> {
+  const body = (await response.json().catch(() => ({}))) as object;
+  return new ApiError(response.status, body, versionOf(response));
 }
 
 /** The version of a key from its ETag. A proxy that compresses the response marks the ETag as weak. */
@@ -94,13 +94,13 @@ export function versionOf(response: Response): number | null {
   return version === undefined ? null : Number(version);
 }
 
-export async function askJson<T>(
+export async function callJson<T>(
   method: string,
   path: string,
   request: Omit<Request, 'body'> & { readonly json?: object } = {},
 ): Promise<T> {
   const { json, headers, ...rest } = request;
-  const response = await ask(method, path, {
+  const response = await callApi(method, path, {
     ...rest,
     ...(json !== undefined && {
       body: JSON.stringify(json),
@@ -116,7 +116,7 @@ export const sentence = (text: string): string =>
 
 /** Formats an error as a sentence for display. */
 export function textOfError(error: unknown): string {
-  if (!(error instanceof Refusal)) return error instanceof Error ? error.message : String(error);
+  if (!(error instanceof ApiError)) return error instanceof Error ? error.message : String(error);
   const { message, outcome, status } = error;
   const text = sentence(message);
   return outcome === 'unknown' && status !== 0 ? `${text} The request may still have been applied.` : text;

@@ -7,7 +7,7 @@ export type View = (typeof views)[number];
 /** Query fields. Values stay percent-encoded, so they are identical in the console, the API and shared links. */
 export type Fields = Readonly<Record<string, string | undefined>>;
 
-export interface Place {
+export interface Route {
   readonly view: View;
   readonly fields: Fields;
 }
@@ -16,7 +16,7 @@ export interface Place {
 const escaped = (value: string): string => value.replaceAll(/[+#]/g, encodeURIComponent);
 
 /** Parses the route from the URL fragment, which browsers never send, so keys stay out of server logs. */
-function read(): Place {
+function read(): Route {
   const [name = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
   const pairs = query.split('&').map((pair) => pair.split('=', 2) as [string, string?]);
   return {
@@ -26,22 +26,22 @@ function read(): Place {
 }
 
 /** The current route. */
-export const place = signal(read());
+export const route = signal(read());
 
 /** True if both routes show the same view and key, so navigating between them loses no edits. */
-const areBeside = (a: Place, b: Place): boolean => a.view === b.view && a.fields['key'] === b.fields['key'];
+const isSameDocument = (a: Route, b: Route): boolean => a.view === b.view && a.fields['key'] === b.fields['key'];
 
 addEventListener('hashchange', () => {
-  const here = place.peek();
+  const here = route.peek();
   const next = read();
-  if (areBeside(next, here)) {
+  if (isSameDocument(next, here)) {
     leaving.value = null;
-    place.value = next;
+    route.value = next;
     return;
   }
   leave(
     () => {
-      place.value = next;
+      route.value = next;
     },
     () => history.replaceState(null, '', linkTo(here.view, here.fields)),
   );
@@ -62,5 +62,5 @@ export function goTo(view: View, fields: Fields = {}): void {
 /** Navigates without adding a history entry. Used while the user is typing. */
 export function replaceWith(view: View, fields: Fields = {}): void {
   history.replaceState(null, '', linkTo(view, fields));
-  place.value = read();
+  route.value = read();
 }

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../base/node-clock.ts';
 import { createPrng } from '../base/prng.ts';
 import { encodeRefusal, encodeWelcome } from '../protocols/rpc/wire/rpc-handshake.ts';
-import { AddressTurns } from './address-turns.ts';
+import { AddressRotation } from './address-rotation.ts';
 import { openClient } from './open-client.ts';
 import { tcpDial } from './tcp-dial.ts';
 
@@ -73,22 +73,22 @@ test('connect fails immediately if every address of a host rejects the client', 
 });
 
 test('untried addresses come first in DNS order, followed by the least recently tried', () => {
-  const turns = new AddressTurns((_name, _options, done) => done(null, answer));
+  const rotation = new AddressRotation((_name, _options, done) => done(null, answer));
   const order = (): string => {
     let given = '';
-    turns.lookup('kv', { all: true }, (_error, addresses) => {
+    rotation.lookup('kv', { all: true }, (_error, addresses) => {
       if (typeof addresses !== 'string') given = addresses.map(({ address }) => address.at(-1)).join('');
     });
     return given;
   };
   assert.equal(order(), '123');
-  turns.tried('kv', hosts[0]!);
-  assert.equal(turns.hasOthers('kv'), true);
+  rotation.tried('kv', hosts[0]!);
+  assert.equal(rotation.hasOthers('kv'), true);
   assert.equal(order(), '231');
-  turns.tried('kv', hosts[2]!);
+  rotation.tried('kv', hosts[2]!);
   assert.equal(order(), '213');
-  turns.tried('kv', hosts[1]!);
-  assert.equal(turns.hasOthers('kv'), false);
+  rotation.tried('kv', hosts[1]!);
+  assert.equal(rotation.hasOthers('kv'), false);
   assert.equal(order(), '123');
-  assert.equal(turns.hasOthers('127.0.0.1'), false, 'an IP address is not looked up');
+  assert.equal(rotation.hasOthers('127.0.0.1'), false, 'an IP address is not looked up');
 });

@@ -1,8 +1,8 @@
 import { rawOf } from '../keys/key-text.ts';
-import { account, type Grant, type Right } from './account.ts';
+import { account, type Grant, type Permission } from './account.ts';
 
 /** Each permission includes the ones before it. */
-const rights: readonly Right[] = ['read', 'write', 'manage'];
+const permissions: readonly Permission[] = ['read', 'write', 'manage'];
 
 function covers({ prefix, start = '', end = null }: Grant, keys: string): boolean {
   if (prefix !== undefined) return keys.startsWith(rawOf(prefix));
@@ -10,17 +10,17 @@ function covers({ prefix, start = '', end = null }: Grant, keys: string): boolea
   return keys >= rawOf(start) && (endRaw === null || (keys < endRaw && !endRaw.startsWith(keys)));
 }
 
-const grantsFor = (right: Right): readonly Grant[] =>
-  (account.value?.rights ?? []).filter((grant) => rights.indexOf(grant.right) >= rights.indexOf(right));
+const grantsFor = (right: Permission): readonly Grant[] =>
+  (account.value?.rights ?? []).filter((grant) => permissions.indexOf(grant.right) >= permissions.indexOf(right));
 
 /**
  * True if the user has the permission on all keys with this prefix, including the key equal to it. The
  * console uses this only to enable controls; the server enforces permissions.
  */
-export function may(right: Right, prefix: string): boolean {
+export function can(right: Permission, prefix: string): boolean {
   const keys = rawOf(prefix);
   return grantsFor(right).some((grant) => covers(grant, keys));
 }
 
 /** True if the user has the permission on at least one key. */
-export const maySome = (right: Right): boolean => grantsFor(right).length > 0;
+export const canAny = (right: Permission): boolean => grantsFor(right).length > 0;
