@@ -174,7 +174,11 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
   move(): void {
     this.crash();
     const { advertised } = this.#cluster;
-    advertised[this.id] = { id: this.id, host: 'fake', port: Math.max(...advertised.map(({ port }) => port)) + 1 };
+    advertised[this.id] = {
+      id: this.id,
+      host: 'fake',
+      port: Math.max(...advertised.map(({ port }) => port)) + 1,
+    };
     this.isUp = true;
   }
 

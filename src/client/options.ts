@@ -33,6 +33,7 @@ export interface ConnectOptions {
   readonly tls?: TlsFiles;
   /** The user to authenticate as, together with `password`. Both are sent as they are, so use TLS. */
   readonly user?: string;
+  /** The password of `user`. */
   readonly password?: string;
   /** A token from `kvraft token create`, as an alternative to `user` and `password`. */
   readonly token?: string;

@@ -17,7 +17,8 @@ const simulations = [3, 8].map((seed) => {
 });
 
 test('the engine embedded in the lab produces the same events as the simulator', () => {
-  for (const { seed, lines } of simulations) assert.deepEqual(eventsInNode(`seed=${seed}`), lines, `seed ${seed}`);
+  for (const { seed, lines } of simulations)
+    assert.deepEqual(eventsInNode(`seed=${seed}`), lines, `seed ${seed}`);
 });
 
 test('kvraft sim prints a lab URL for a failure', async () => {
@@ -74,7 +75,8 @@ describe('in a browser', { skip: noBrowser }, () => {
     await page.getByLabel('Speed').selectOption('8');
     const next = page.getByRole('link', { name: /^Next:/ });
     const continueButton = page.getByRole('button', { name: 'Continue', exact: true });
-    while (!(await next.isVisible())) if (await continueButton.isVisible()) await continueButton.click().catch(() => undefined);
+    while (!(await next.isVisible()))
+      if (await continueButton.isVisible()) await continueButton.click().catch(() => undefined);
     await seen(page, /The partition heals/);
     await next.click();
     await seen(page, /A client can read from any server/);

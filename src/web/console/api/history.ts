@@ -47,7 +47,11 @@ function bytesOf({ value, base64 }: Written): Uint8Array<ArrayBuffer> | null {
 const CHANGES = 20;
 
 /** Fetches a page of a key's history: the versions older than `before`, or the latest ones. */
-export async function readRevisions(key: string, before: number | null, signal: AbortSignal): Promise<RevisionPage> {
+export async function readRevisions(
+  key: string,
+  before: number | null,
+  signal: AbortSignal,
+): Promise<RevisionPage> {
   const from = before === null ? '' : `&before=${before}`;
   const path = `v1/history/?key=${key}&values=text&limit=${CHANGES}${from}`;
   const { changes, next = null } = await callJson<ResponseBody>('GET', path, { signal });

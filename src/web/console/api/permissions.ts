@@ -11,7 +11,9 @@ function covers({ prefix, start = '', end = null }: Grant, keys: string): boolea
 }
 
 const grantsFor = (right: Permission): readonly Grant[] =>
-  (account.value?.rights ?? []).filter((grant) => permissions.indexOf(grant.right) >= permissions.indexOf(right));
+  (account.value?.rights ?? []).filter(
+    (grant) => permissions.indexOf(grant.right) >= permissions.indexOf(right),
+  );
 
 /**
  * True if the user has the permission on all keys with this prefix, including the key equal to it. The

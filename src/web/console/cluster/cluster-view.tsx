@@ -132,7 +132,9 @@ export function ClusterView() {
         empty="No servers."
       />
       <Expected servers={state.expected ?? []} onChangeRequest={setPendingChange} />
-      {chosen !== undefined && <ServerDetails server={chosen} leaderId={state.leaderId} onChangeRequest={setPendingChange} />}
+      {chosen !== undefined && (
+        <ServerDetails server={chosen} leaderId={state.leaderId} onChangeRequest={setPendingChange} />
+      )}
       <Charts />
       {pendingChange !== null && <MemberDialog {...pendingChange} onClose={() => setPendingChange(null)} />}
     </div>

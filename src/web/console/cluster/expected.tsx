@@ -16,7 +16,10 @@ export const Expected = ({ servers, onChangeRequest }: ExpectedProps) => (
       <Notice key={id}>
         <ServerText text={remains} />
         {!isMove && account.value?.manages === true && (
-          <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'remove', server: id })}>
+          <Button
+            disabled={isLeaderless.value}
+            onClick={() => onChangeRequest({ change: 'remove', server: id })}
+          >
             Remove pending server
           </Button>
         )}

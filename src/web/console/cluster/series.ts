@@ -44,9 +44,13 @@ async function readHistory(id: number, signal: AbortSignal): Promise<void> {
   const known = histories.get(id);
   const last = known === undefined ? 0 : Math.max(0, ...known.slots.keys());
   const since = known === undefined ? '' : `&since=${last * known.everyMs + known.offsetMs}`;
-  const { everyMs, fromMs, series } = await callJson<ResponseBody>('GET', `v1/cluster/series?server=${id}${since}`, {
-    signal,
-  });
+  const { everyMs, fromMs, series } = await callJson<ResponseBody>(
+    'GET',
+    `v1/cluster/series?server=${id}${since}`,
+    {
+      signal,
+    },
+  );
   const slots =
     known?.everyMs === everyMs ? known.slots : new Map<number, Partial<Record<SeriesName, number | null>>>();
   // Keep the first offset, so that small clock adjustments do not move a sample to another slot.

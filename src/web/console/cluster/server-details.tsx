@@ -61,14 +61,23 @@ export function ServerDetails({ server, leaderId, onChangeRequest }: ServerDetai
       {account.value?.manages === true && (
         <div class="server-actions">
           {!isLeader && isHealthy(server) && (
-            <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'transfer', server: id })}>
+            <Button
+              disabled={isLeaderless.value}
+              onClick={() => onChangeRequest({ change: 'transfer', server: id })}
+            >
               Make leader
             </Button>
           )}
-          <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'move', server: id })}>
+          <Button
+            disabled={isLeaderless.value}
+            onClick={() => onChangeRequest({ change: 'move', server: id })}
+          >
             {server.up ? 'Move to another machine' : 'Replace with another machine'}
           </Button>
-          <Button disabled={isLeaderless.value} onClick={() => onChangeRequest({ change: 'remove', server: id })}>
+          <Button
+            disabled={isLeaderless.value}
+            onClick={() => onChangeRequest({ change: 'remove', server: id })}
+          >
             Remove
           </Button>
         </div>

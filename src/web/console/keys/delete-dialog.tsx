@@ -40,7 +40,9 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
     }
   };
   const isSure =
-    count !== null && count > 0 && (count <= UNCONFIRMED_MAX || typed.replaceAll(/\D/g, '') === String(count));
+    count !== null &&
+    count > 0 &&
+    (count <= UNCONFIRMED_MAX || typed.replaceAll(/\D/g, '') === String(count));
   return (
     <Dialog
       title={prefix === '' ? 'Delete all keys?' : 'Delete all keys with this prefix?'}

@@ -29,7 +29,8 @@ function read(): Route {
 export const route = signal(read());
 
 /** True if both routes show the same view and key, so navigating between them loses no edits. */
-const isSameDocument = (a: Route, b: Route): boolean => a.view === b.view && a.fields['key'] === b.fields['key'];
+const isSameDocument = (a: Route, b: Route): boolean =>
+  a.view === b.view && a.fields['key'] === b.fields['key'];
 
 addEventListener('hashchange', () => {
   const here = route.peek();

@@ -49,7 +49,12 @@ export function History({ open, entry }: HistoryProps) {
       {revisions?.length === 0 && <p class="quiet">The history contains no changes to this key.</p>}
       <ol>
         {revisions?.map((revision) => (
-          <RevisionRow key={revision.version} open={open} revision={revision} isNow={revision.version === version} />
+          <RevisionRow
+            key={revision.version}
+            open={open}
+            revision={revision}
+            isNow={revision.version === version}
+          />
         ))}
       </ol>
       {next !== null && (

@@ -37,7 +37,10 @@ describe('scenes', () => {
         );
         return sentences.length;
       });
-      assert.ok(new Set(captionCounts).size === 1 && (captionCounts[0] ?? 0) > 4, `${captionCounts.join()} sentences`);
+      assert.ok(
+        new Set(captionCounts).size === 1 && (captionCounts[0] ?? 0) > 4,
+        `${captionCounts.join()} sentences`,
+      );
     });
   }
 });

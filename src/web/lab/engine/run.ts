@@ -162,7 +162,10 @@ export class Run {
       const { servers } = cluster;
       const way = new SessionWay<SimServer>({ world, scheduler, prng, servers }, prng);
       const look = (server: SimServer): void => recorder.look(server);
-      this.#watch(scheduler, new Operator({ cluster, way: new RecordingTransport(way, recorder, prng), look }));
+      this.#watch(
+        scheduler,
+        new Operator({ cluster, way: new RecordingTransport(way, recorder, prng), look }),
+      );
     };
     const onLine = (line: string): void => {
       this.#onLine(line);

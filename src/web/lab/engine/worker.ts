@@ -32,7 +32,8 @@ function open(number: number, text: string): void {
   changes = [];
   const run = new Run(play, (change) => {
     changes.push(change);
-    if (changes.length >= CHANGES_AT_ONCE && 'atMs' in change) postChanges(number, change.atMs, { isDone: false });
+    if (changes.length >= CHANGES_AT_ONCE && 'atMs' in change)
+      postChanges(number, change.atMs, { isDone: false });
   });
   current = { number, run };
   run.begin();

@@ -29,7 +29,11 @@ export function LinkMenu({ from, to, layout }: LinkMenuProps) {
         <Button
           aria-pressed={isCut}
           onClick={() => {
-            act(...directions.map(([server, other]) => ({ kind: isCut ? 'join' : 'cut', server, other }) as const));
+            act(
+              ...directions.map(
+                ([server, other]) => ({ kind: isCut ? 'join' : 'cut', server, other }) as const,
+              ),
+            );
           }}
         >
           Cut both ways

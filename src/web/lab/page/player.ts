@@ -187,7 +187,10 @@ export function act(...done: readonly Action[]): void {
   const changed: Play = {
     ...current,
     takenOverMs: atMs < scriptEndsMs ? atMs : takenOverMs,
-    actions: [...actions.filter((action) => action.atMs <= atMs), ...done.map((action) => ({ ...action, atMs }))],
+    actions: [
+      ...actions.filter((action) => action.atMs <= atMs),
+      ...done.map((action) => ({ ...action, atMs })),
+    ],
   };
   open(formatPlay(changed), atMs);
   wanted = changed;

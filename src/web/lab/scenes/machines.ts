@@ -10,7 +10,10 @@ function slowDisk(stage: LabStage): void {
   const others = stage.others(slow);
   Object.assign(slow.disk.faults, { syncMsMin: 150, syncMsMax: 150 });
   stage.recorder.look(slow);
-  stage.narrate(`Server ${slow.id} is the leader, and its disk has become slow: each sync takes 150 ms.`, slow);
+  stage.narrate(
+    `Server ${slow.id} is the leader, and its disk has become slow: each sync takes 150 ms.`,
+    slow,
+  );
   stage.run(60);
   const startMs = stage.scheduler.nowMs;
   const quick = stage.put('client A', slow, 'x', '1');

@@ -66,7 +66,10 @@ function cutOff(stage: LabStage): void {
   stage.until('a server becomes a candidate', () =>
     others.some(({ open }) => open?.replica.node.role === 'candidate'),
   );
-  stage.narrate('The other four servers stop receiving heartbeats. One of them starts an election.', ...others);
+  stage.narrate(
+    'The other four servers stop receiving heartbeats. One of them starts an election.',
+    ...others,
+  );
   const next = stage.leader(others);
   stage.narrate(
     `Three votes are a majority, so server ${next.id} is the new leader. Server ${old.id} does not know this.`,
