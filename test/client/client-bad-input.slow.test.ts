@@ -166,7 +166,7 @@ test('the client handles bad input and unusual servers', async (t) => {
     await socket.send(Buffer.concat([RPC_PREAMBLE, encodeHello({ version: 0, features: 0, clusterId: '' })]));
     socket.socket.end();
     await socket.closed;
-    assert.match(socket.text, /UNSUPPORTED_VERSION.*version 1 of the protocol, not 0/);
+    assert.match(socket.text, /UNSUPPORTED_VERSION.*supports protocol version 1, not 0/);
   });
 
   await t.test('connections that are cut at various offsets neither lose nor duplicate a call', async () => {
