@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
 import { checkState } from '../kv/check-state.ts';
+import { Identity } from '../replica/members/identity.ts';
 import { openReadOnly } from '../store/lmdb-read-only.ts';
 import { lockDirectory } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
@@ -61,6 +62,7 @@ export function registerCheckStore(program: Command): void {
           `${directory} is not a server's data directory: it has no state/`,
         );
       }
+      Identity.checkRelease(nodeVfs, directory);
       if (options.unguarded !== true) return checkGuarded(directory, options);
       const state = openReadOnly(path);
       try {

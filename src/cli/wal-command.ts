@@ -1,5 +1,7 @@
+import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
+import { Identity } from '../replica/members/identity.ts';
 import { dumpWal, NOT_USABLE } from '../wal/dump.ts';
 import { SLOTS_FILE } from '../wal/hard-state-slots.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
@@ -23,6 +25,7 @@ export function registerWal(program: Command): void {
       if (!names.some((name) => name === SLOTS_FILE || sequenceOf(name) !== null)) {
         throw new KvraftError('INVALID_ARGUMENT', `${directory} contains no log`);
       }
+      Identity.checkRelease(nodeVfs, dirname(resolve(path)));
       for (const line of dumpWal(nodeVfs, path)) {
         console.log(line);
         if (line.startsWith(NOT_USABLE)) process.exitCode = exitCodes.damaged;

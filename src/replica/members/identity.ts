@@ -107,23 +107,23 @@ export class Identity {
       );
     }
     const identity = new Identity(vfs, directory, file, setup.release);
-    const { needs } = identity;
-    if (needs.release > identity.release) {
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `${directory} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${identity.release}: ` +
-          `run version ${needs.version} or newer; nothing was changed`,
-      );
-    }
-    if (isOtherDraft(needs)) {
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `${directory} holds data of ${describeRelease(needs)}, but this build implements ` +
-          `${describeRelease(needFor(needs.release))}; nothing was changed: run the build that wrote the directory, ` +
-          'or use that build to export the keys and load them into a new cluster',
-      );
-    }
+    requireSupported(directory, identity.needs, identity.release);
     return identity;
+  }
+
+  /**
+   * For tools that inspect a data directory: throws `UNSUPPORTED_VERSION` if this build could misread its data. A missing or damaged
+   * identity file does not prevent the inspection.
+   */
+  static checkRelease(vfs: Vfs, directory: string): void {
+    const path = `${directory}/${FILE}`;
+    let file: IdentityFile;
+    try {
+      file = parse(path, vfs.readFile(path));
+    } catch {
+      return;
+    }
+    requireSupported(directory, file.needs ?? RELEASE_1, RELEASE);
   }
 
   static exists(vfs: Vfs, directory: string): boolean {
@@ -263,6 +263,25 @@ export function randomHex(prng: Prng, words: number): string {
   let hex = '';
   for (let i = 0; i < words; i++) hex += prng.uint32().toString(16).padStart(8, '0');
   return hex;
+}
+
+/** Throws unless a build whose newest release is `release` supports the data of the directory. */
+function requireSupported(directory: string, needs: ReleaseNeed, release: number): void {
+    if (needs.release > release) {
+      throw new KvraftError(
+        'UNSUPPORTED_VERSION',
+        `${directory} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${release}: ` +
+          `run version ${needs.version} or newer; nothing was changed`,
+      );
+    }
+    if (isOtherDraft(needs)) {
+      throw new KvraftError(
+        'UNSUPPORTED_VERSION',
+        `${directory} holds data of ${describeRelease(needs)}, but this build implements ` +
+          `${describeRelease(needFor(needs.release))}; nothing was changed: run the build that wrote the directory, ` +
+          'or use that build to export the keys and load them into a new cluster',
+      );
+    }
 }
 
 const checksumOf = (file: IdentityFile): number => crc32(JSON.stringify(file));
