@@ -87,8 +87,8 @@ export const limits = {
   pinsMax: 64,
   pinMsMax: 60_000,
   pinnedBytesMax: 64 * MIB,
-  /** The highest version that a restore may continue from. Versions are exact up to 2^53, so this leaves 2^50 for later changes. */
-  restoredVersionMax: 2 ** 53 - 2 ** 50,
+  /** The highest version that a restore may continue from. Versions are exact up to 2^53, so this leaves 2^40 for later changes. */
+  restoredVersionMax: Number.MAX_SAFE_INTEGER - 2 ** 40,
   /** Levels of nesting in a request. A level of an etcd transaction takes three in JSON and two in Protocol Buffers. */
   jsonDepthMax: 256,
   protobufDepthMax: 128,

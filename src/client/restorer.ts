@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
 import { parseReply, type RpcRestore } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { RestoreRequest } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { ClientCore } from './core.ts';
@@ -19,7 +20,7 @@ const MARGIN_PER_MS = 1_000;
 /** Returns the version above which a restored cluster continues. Both times are wall-clock times. */
 export function versionAfter(version: number, takenAtMs: number, nowMs: number): number {
   const next = version + MARGIN + MARGIN_PER_MS * Math.max(0, Math.ceil(nowMs - takenAtMs));
-  if (next <= Number.MAX_SAFE_INTEGER - MARGIN) return next;
+  if (next <= limits.restoredVersionMax) return next;
   throw new KvraftError(
     'INVALID_ARGUMENT',
     `no version numbers are left above the backup's version ${version}: copy its keys with kvraft export and kvraft load`,

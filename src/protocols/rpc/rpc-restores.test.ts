@@ -60,3 +60,14 @@ test('a restore cannot raise the version so far that later changes would share o
   }
   assert.equal(bench.replicator.machine.version, limits.restoredVersionMax);
 });
+
+test('a server accepts the highest version that kvraft 0.2.0 restores to', () => {
+  const bench = new RpcBench();
+  bench.replicator.rise();
+  const client = bench.client();
+  client.greet();
+  client.stream.payloads.splice(0);
+  client.ask({ type: 'raise-versions', above: Number.MAX_SAFE_INTEGER - 2 ** 40 });
+  for (let turn = 0; turn < 3; turn++) bench.answer();
+  assert.equal(client.takeCode(), 'ok');
+});

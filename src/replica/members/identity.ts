@@ -267,21 +267,21 @@ export function randomHex(prng: Prng, words: number): string {
 
 /** Throws unless a build whose newest release is `release` supports the data of the directory. */
 function requireSupported(directory: string, needs: ReleaseNeed, release: number): void {
-    if (needs.release > release) {
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `${directory} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${release}: ` +
-          `run version ${needs.version} or newer; nothing was changed`,
-      );
-    }
-    if (isOtherDraft(needs)) {
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `${directory} holds data of ${describeRelease(needs)}, but this build implements ` +
-          `${describeRelease(needFor(needs.release))}; nothing was changed: run the build that wrote the directory, ` +
-          'or use that build to export the keys and load them into a new cluster',
-      );
-    }
+  if (needs.release > release) {
+    throw new KvraftError(
+      'UNSUPPORTED_VERSION',
+      `${directory} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${release}: ` +
+        `run version ${needs.version} or newer; nothing was changed`,
+    );
+  }
+  if (isOtherDraft(needs)) {
+    throw new KvraftError(
+      'UNSUPPORTED_VERSION',
+      `${directory} holds data of ${describeRelease(needs)}, but this build implements ` +
+        `${describeRelease(needFor(needs.release))}; nothing was changed: run the build that wrote the directory, ` +
+        'or use that build to export the keys and load them into a new cluster',
+    );
+  }
 }
 
 const checksumOf = (file: IdentityFile): number => crc32(JSON.stringify(file));
