@@ -42,7 +42,7 @@ export function mutate(prng: Prng, input: string, meaningful: readonly string[])
 }
 
 /** Splits the bytes into random chunks, from a single chunk down to one byte each. */
-export function* pieces(prng: Prng, input: Buffer): Generator<Buffer> {
+export function* chunks(prng: Prng, input: Buffer): Generator<Buffer> {
   const longest = pickWeighted(prng, [
     [2, input.length + 1],
     [2, 1 + prng.below(64)],

@@ -13,7 +13,7 @@ import { toJson } from '../../protocols/etcd/wire/json.ts';
 import { PutRequest } from '../../protocols/etcd/wire/messages/kv.ts';
 import { encodeMessage } from '../../protocols/etcd/wire/protobuf.ts';
 import { FakeStream, ManualClock } from '../../protocols/text/connection.test-support.ts';
-import { mutate, pick, pickWeighted, pieces, repeat } from './choices.ts';
+import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { expectSame } from './text.ts';
 
@@ -84,9 +84,9 @@ function answersTo(input: Iterable<Buffer>): string {
   };
   const connection = new GrpcConnection(setup, stream);
   assert(admission.join(connection), 'the connection must be admitted');
-  for (const piece of input) {
+  for (const chunk of input) {
     if (stream.ended || stream.destroyed) break;
-    connection.received(piece);
+    connection.received(chunk);
     while (clock.isBusy) clock.advance(0);
     assert(admission.inFlightBytes <= heldBytesMax, `holds ${admission.inFlightBytes} bytes`);
   }
@@ -103,6 +103,6 @@ export const etcdProtocol: FuzzProtocol = {
   run(prng) {
     const input = makeInput(prng);
     const bytes = Buffer.from(input, 'latin1');
-    expectSame(input, answersTo([Buffer.from(bytes)]), answersTo(pieces(prng, bytes)));
+    expectSame(input, answersTo([Buffer.from(bytes)]), answersTo(chunks(prng, bytes)));
   },
 };

@@ -10,7 +10,7 @@ import { Admission } from '../../listeners/admission.ts';
 import { HttpHosts } from '../../protocols/http/http-hosts.ts';
 import { HttpListener } from '../../protocols/http/http-listener.ts';
 import { LoginCookie } from '../../protocols/http/http-login-cookie.ts';
-import { mutate, pick, pickWeighted, pieces, repeat } from './choices.ts';
+import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 
 const patienceMs = 10_000;
@@ -191,7 +191,7 @@ async function exchange(port: number, input: Iterable<Buffer>): Promise<string> 
   });
   const closed = once(socket, 'close').catch(() => undefined);
   socket.on('end', () => socket.end());
-  for (const piece of input) socket.write(piece);
+  for (const chunk of input) socket.write(chunk);
   socket.end();
   await closed;
   patience.cancel();
@@ -206,16 +206,19 @@ export const httpProtocol: FuzzProtocol = {
     bench ??= started();
     const { store, listener } = await bench;
     const input = repeat(1 + prng.below(5), () => request(prng)).join('');
-    const received = await exchange(listener.port, pieces(prng, Buffer.from(input, 'latin1')));
-    const told = JSON.stringify(input);
-    assert(received === '' || received.startsWith('HTTP/1.1 '), `no valid response to ${told}`);
-    assert(!received.includes('"code":"INTERNAL"'), `internal error in the response ${received} to ${told}`);
-    assert(!received.includes(seeds['secrets/a']), `a forbidden value was returned for ${told}`);
+    const received = await exchange(listener.port, chunks(prng, Buffer.from(input, 'latin1')));
+    const quotedInput = JSON.stringify(input);
+    assert(received === '' || received.startsWith('HTTP/1.1 '), `no valid response to ${quotedInput}`);
+    assert(
+      !received.includes('"code":"INTERNAL"'),
+      `internal error in the response ${received} to ${quotedInput}`,
+    );
+    assert(!received.includes(seeds['secrets/a']), `a forbidden value was returned for ${quotedInput}`);
     for (const [key, value] of Object.entries(seeds))
-      assert(store.valueOf(key) === value, `${key} was changed by ${told}`);
+      assert(store.valueOf(key) === value, `${key} was changed by ${quotedInput}`);
     const { entries } = store.machine.range({ start: '', end: null, limit: 1_000, bytesMax: Infinity });
     const others = entries.filter(({ key }) => !key.startsWith('app/') && !Object.hasOwn(seeds, key));
-    assert(others.length === 0, `${others[0]?.key} was created by ${told}`);
+    assert(others.length === 0, `${others[0]?.key} was created by ${quotedInput}`);
   },
   async close(): Promise<void> {
     const running = await bench;

@@ -9,7 +9,7 @@ import {
 import { MemcachedStats } from '../../protocols/memcached/memcached-stats.ts';
 import { FakeStream, ManualClock } from '../../protocols/text/connection.test-support.ts';
 import { memcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
-import { pickWeighted, pieces } from './choices.ts';
+import { pickWeighted, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
 import { BinaryInput } from './memcached-binary-input.ts';
@@ -70,9 +70,9 @@ class Stage {
 
   /** Delivers the chunks as a socket would, calling `between` after each. */
   play(input: Iterable<Buffer>, between: () => void): void {
-    for (const piece of input) {
+    for (const chunk of input) {
       while (this.stream.paused && !this.stream.ended) this.settle();
-      if (!this.stream.ended) this.connection.received(piece);
+      if (!this.stream.ended) this.connection.received(chunk);
       assert(this.#admission.inFlightBytes <= heldBytesMax, `holds ${this.#admission.inFlightBytes} bytes`);
       between();
     }
@@ -80,7 +80,7 @@ class Stage {
   }
 
   /** Checks that the old connection leaves nothing behind and that a new one is served normally. */
-  expectSound(): void {
+  expectHealthy(): void {
     if (!this.stream.ended) this.connection.ended();
     assert(this.stream.ended, 'the connection must close when its client does');
     this.#admission.leave(this.connection);
@@ -114,7 +114,7 @@ function play(prng: Prng, { input, isWhole }: ReturnType<MemcachedInput['stream'
   const whole = new Stage();
   whole.play([Buffer.from(bytes)], () => undefined);
   const cut = new Stage();
-  cut.play(pieces(prng, bytes), () => happen(prng, cut));
+  cut.play(chunks(prng, bytes), () => happen(prng, cut));
   expectSame(input, whole.stream.received, cut.stream.received);
   assert(
     whole.stream.ended === cut.stream.ended,
@@ -123,7 +123,7 @@ function play(prng: Prng, { input, isWhole }: ReturnType<MemcachedInput['stream'
   for (const stage of [whole, cut]) {
     if (isWhole)
       assert(stage.service.get(evilKey) === undefined, `a value was executed as a request: ${input}`);
-    stage.expectSound();
+    stage.expectHealthy();
   }
 }
 

@@ -9,7 +9,7 @@ import { decodeAnswer, encodeHello, RPC_PREAMBLE } from '../../protocols/rpc/wir
 import { rpcLimits } from '../../protocols/rpc/wire/rpc-limits.ts';
 import { decodeReply } from '../../protocols/rpc/wire/rpc-replies.ts';
 import { encodeRequest, type Op, type RpcRequest } from '../../protocols/rpc/wire/rpc-requests.ts';
-import { mutate, pick, pickWeighted, pieces, repeat } from './choices.ts';
+import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 
 const serverBytesMax = 20_000;
@@ -165,8 +165,8 @@ function playGarbage(prng: Prng): void {
 }
 
 function play(prng: Prng, bench: RpcBench, client: RpcTestClient, input: Buffer, bytesMax: number): void {
-  for (const piece of pieces(prng, input)) {
-    client.send(piece);
+  for (const chunk of chunks(prng, input)) {
+    client.send(chunk);
     assert(bench.admission.inFlightBytes < bytesMax, `${bench.admission.inFlightBytes} bytes are held`);
     happen(prng, bench, client);
   }

@@ -81,11 +81,11 @@ export class TextInput {
     if (prng.chance(0.05))
       return repeat(prng.below(300), () => String.fromCodePoint(prng.below(256))).join('');
     if (prng.chance(0.1)) return repeat(prng.below(150), () => pick(prng, words)).join('');
-    const stream = repeat(1 + prng.below(12), () => this.#piece()).join('');
+    const stream = repeat(1 + prng.below(12), () => this.#request()).join('');
     return prng.chance(0.35) ? mutate(prng, stream, words) : stream;
   }
 
-  #piece(): string {
+  #request(): string {
     const prng = this.#prng;
     const end = prng.chance(0.8) ? '\r\n' : '\n';
     return pickWeighted(prng, [

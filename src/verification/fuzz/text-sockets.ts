@@ -10,7 +10,7 @@ import { FakeService } from '../../protocols/text/connection.test-support.ts';
 import { textListener } from '../../protocols/text/text-listener.ts';
 import { textDialects } from '../../protocols/text/wire/text-dialects.ts';
 import { textRequestLimits } from '../../protocols/text/wire/text-requests.ts';
-import { pieces } from './choices.ts';
+import { chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { expectSame } from './text.ts';
 import { TextInput } from './text-input.ts';
@@ -65,8 +65,8 @@ async function exchange(port: number, stream: Iterable<Buffer>): Promise<string>
   socket.on('data', (chunk) => (received += chunk.toString('latin1')));
   const ended = once(socket, 'end');
   await once(socket, 'connect');
-  for (const piece of stream) {
-    if (!socket.write(piece)) await once(socket, 'drain');
+  for (const chunk of stream) {
+    if (!socket.write(chunk)) await once(socket, 'drain');
   }
   socket.end();
   await ended;
@@ -81,7 +81,7 @@ export const textSocketsProtocol: FuzzProtocol = {
   async run(prng: Prng): Promise<void> {
     const { service, listener } = await started();
     const input = new TextInput(prng, { ...textRequestLimits, skippedBytesMax: 5_000 }).stream();
-    const received = await exchange(listener.port, pieces(prng, Buffer.from(input, 'latin1')));
+    const received = await exchange(listener.port, chunks(prng, Buffer.from(input, 'latin1')));
     expectSame(input, new TextReference(textRequestLimits, dialect, null).answer(input).replies, received);
     service.reset();
   },

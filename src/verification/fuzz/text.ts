@@ -5,7 +5,7 @@ import { Redirects } from '../../listeners/redirects.ts';
 import { makeServer, TestClient, type TestServer } from '../../protocols/text/connection.test-support.ts';
 import { textDialectNames, textDialects, type TextDialect } from '../../protocols/text/wire/text-dialects.ts';
 import { textRequestLimits, type TextRequestLimits } from '../../protocols/text/wire/text-requests.ts';
-import { pick, pickWeighted, pieces } from './choices.ts';
+import { pick, pickWeighted, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { TextInput } from './text-input.ts';
 import { TextReference } from './text-reference.ts';
@@ -93,15 +93,15 @@ function play(prng: Prng): void {
   const input = new TextInput(prng, fuzzLimits).stream();
   const client = new TestClient(server);
   const { stream, connection } = client;
-  const rest = pieces(prng, Buffer.from(input, 'latin1'));
-  for (let piece = rest.next(); !piece.done;) {
+  const rest = chunks(prng, Buffer.from(input, 'latin1'));
+  for (let chunk = rest.next(); !chunk.done;) {
     // A paused socket buffers its input. After the connection has ended, input is read and dropped.
     if (stream.paused && !stream.ended) {
       stage.leader = leader;
       settle(stage, client);
     } else {
-      connection.received(piece.value);
-      piece = rest.next();
+      connection.received(chunk.value);
+      chunk = rest.next();
     }
     assert(server.admission.inFlightBytes <= heldBytesMax, `holds ${server.admission.inFlightBytes} bytes`);
     happen(prng, stage, client);
@@ -115,17 +115,17 @@ function play(prng: Prng): void {
   assert(stream.ended, 'the connection must close when its client does');
   client.vanish();
   assert(server.admission.inFlightBytes === 0, 'a closed connection must hold no bytes');
-  expectSound(stage);
+  expectHealthy(stage);
 }
 
 /** Checks that a new connection is served normally. */
-function expectSound(stage: Stage): void {
+function expectHealthy(stage: Stage): void {
   stage.leader = ownId;
   const next = new TestClient(stage.server);
   next.send('delete sound noreply\r\nset sound 0 2\r\nok\r\nget sound\r\n');
   settle(stage, next);
-  const isSound = /^OK \d+\r\nVALUE 2\r\nok\r\n$/.test(next.stream.received);
-  assert(isSound, `a new connection received ${JSON.stringify(next.stream.received)}`);
+  const isHealthy = /^OK \d+\r\nVALUE 2\r\nok\r\n$/.test(next.stream.received);
+  assert(isHealthy, `a new connection received ${JSON.stringify(next.stream.received)}`);
   next.vanish();
 }
 

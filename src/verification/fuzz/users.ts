@@ -11,7 +11,7 @@ import { FakeStream, ManualClock } from '../../protocols/text/connection.test-su
 import { TextConnection } from '../../protocols/text/text-connection.ts';
 import { textDialects } from '../../protocols/text/wire/text-dialects.ts';
 import { textRequestLimits } from '../../protocols/text/wire/text-requests.ts';
-import { pick, pieces } from './choices.ts';
+import { pick, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { BinaryInput } from './memcached-binary-input.ts';
 import { MemcachedInput } from './memcached-input.ts';
@@ -110,21 +110,24 @@ function play(prng: Prng): void {
   const { store, stream, connection } = stage;
   const isKnown = prng.chance(0.7);
   const text = `${login(isKnown ? 'word' : 'guess')}${input(prng)}${prng.chance(0.3) ? login('guess') : ''}${input(prng)}`;
-  for (const piece of pieces(prng, Buffer.from(text, 'latin1'))) {
-    if (!stream.ended) connection.received(piece);
+  for (const chunk of chunks(prng, Buffer.from(text, 'latin1'))) {
+    if (!stream.ended) connection.received(chunk);
     if (prng.chance(0.3)) stage.pass();
     if (prng.chance(0.02)) store.change({ action: 'set-user', user: 'app', roles: [] });
   }
   stage.finish();
   const seen = stream.received;
-  const told = JSON.stringify(text);
+  const quotedInput = JSON.stringify(text);
   const kept = isKnown ? (['b', 'c'] as const) : (['a', 'b', 'c'] as const);
-  for (const key of kept) assert(store.valueOf(key) === seeds[key], `${key} was changed by ${told}`);
-  assert(!seen.includes(seeds.c), `a forbidden value was returned for ${told}`);
-  assert(isKnown || !seen.includes(seeds.b), `a value was returned to an unauthenticated client: ${told}`);
+  for (const key of kept) assert(store.valueOf(key) === seeds[key], `${key} was changed by ${quotedInput}`);
+  assert(!seen.includes(seeds.c), `a forbidden value was returned for ${quotedInput}`);
+  assert(
+    isKnown || !seen.includes(seeds.b),
+    `a value was returned to an unauthenticated client: ${quotedInput}`,
+  );
   const { entries } = store.machine.range({ start: '', end: null, limit: 100, bytesMax: Infinity });
   const others = entries.filter(({ key }) => !key.startsWith('a') && !Object.hasOwn(seeds, key));
-  assert(others.length === 0, `${others[0]?.key} was created by ${told}`);
+  assert(others.length === 0, `${others[0]?.key} was created by ${quotedInput}`);
 }
 
 export const usersProtocol: FuzzProtocol = {

@@ -92,12 +92,12 @@ export class PrimaryBackupInvariants {
     if (view.number !== before.view.number + 1) return; // Some views were not observed.
     const { primary, backup } = before.view;
     if (primary === null || view.primary === null) return;
-    const restarts = (life: Incarnation | null): boolean =>
-      life !== null &&
+    const restarts = (incarnation: Incarnation | null): boolean =>
+      incarnation !== null &&
       view.primary !== null &&
-      life.server === view.primary.server &&
-      life.folder === view.primary.folder &&
-      life.boot < view.primary.boot;
+      incarnation.server === view.primary.server &&
+      incarnation.folder === view.primary.folder &&
+      incarnation.boot < view.primary.boot;
     if (!isAcknowledged(before)) {
       assert(restarts(primary), `view ${view.number} follows one that was not acknowledged`);
       return;

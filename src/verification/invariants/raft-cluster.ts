@@ -16,7 +16,7 @@ import { LogMirror } from './log-mirror.ts';
 import type { AppendEntriesResponse, Entry, MemberId, Message } from '../../raft/types.ts';
 
 /** A member's state when it was last observed. A crashed member keeps its last observation. */
-interface Sight {
+interface Observation {
   summary: NodeSummary | null;
   readonly log: LogMirror;
   persistedIndex: number;
@@ -53,12 +53,12 @@ export function checksumOf(entry: Entry): number {
  * passed to a state machine. The cost is proportional to what the step changed.
  */
 export class ClusterInvariants {
-  #sights = new Map<MemberId, Sight>();
+  #observations = new Map<MemberId, Observation>();
   /**
    * The last observation of members that lost all their data. They no longer vote, so a leader needs a
    * majority without them.
    */
-  #emptied = new Map<MemberId, Sight>();
+  #emptied = new Map<MemberId, Observation>();
   #leaders = new Map<number, MemberId>();
   /** The votes that have been sent, by term. */
   #votes = new Map<number, Map<MemberId, MemberId>>();
@@ -84,20 +84,20 @@ export class ClusterInvariants {
   /** Checks a member after a call into its core. */
   observe(node: ObservedNode): void {
     checkNode(node);
-    const sight = this.#sights.get(node.id) ?? this.#firstSight(node);
-    const before = sight.summary;
+    const observation = this.#observations.get(node.id) ?? this.#firstObservation(node);
+    const before = observation.summary;
     if (before !== null) checkStep(before, node);
-    this.#followLog(sight, node);
-    sight.persistedIndex = node.persistedIndex;
+    this.#followLog(observation, node);
+    observation.persistedIndex = node.persistedIndex;
     const promised = this.#acknowledged.get(node.id);
     check(
       promised === undefined || promised.term !== node.term || promised.index <= node.lastIndex,
       () => `${describeState(node)}: lost entry ${promised?.index}, which it acknowledged in this term`,
     );
-    this.#followCommit(sight, node);
+    this.#followCommit(observation, node);
     if (node.role === 'leader' && (before?.role !== 'leader' || before.term !== node.term))
       this.#elected(node);
-    sight.summary = summaryOf(node);
+    observation.summary = summaryOf(node);
   }
 
   /**
@@ -105,17 +105,17 @@ export class ClusterInvariants {
    * lost. If the member lost its disk, its earlier acknowledgements still count.
    */
   restarted(node: ObservedNode, isEmptied = false): void {
-    const before = this.#sights.get(node.id);
+    const before = this.#observations.get(node.id);
     if (isEmptied && before !== undefined && !this.#emptied.has(node.id)) this.#emptied.set(node.id, before);
-    this.#sights.delete(node.id);
-    this.#firstSight(node);
+    this.#observations.delete(node.id);
+    this.#firstObservation(node);
     this.observe(node);
   }
 
   /** Checks a member's whole log at the end of a run. `observe` assumes that the log is unchanged if its tail is. */
   checkWhole(node: ObservedNode): void {
     checkLog(node);
-    const log = this.#sights.get(node.id)?.log;
+    const log = this.#observations.get(node.id)?.log;
     for (let index = node.firstIndex; index <= node.lastIndex; index++) {
       check(
         log?.termAt(index) === node.termAt(index),
@@ -124,30 +124,30 @@ export class ClusterInvariants {
     }
   }
 
-  #firstSight(node: ObservedNode): Sight {
-    const sight: Sight = {
+  #firstObservation(node: ObservedNode): Observation {
+    const observation: Observation = {
       summary: null,
       log: new LogMirror(node.id, node.firstIndex - 1),
       persistedIndex: 0,
       appliedIndex: node.appliedIndex,
     };
-    this.#sights.set(node.id, sight);
-    return sight;
+    this.#observations.set(node.id, observation);
+    return observation;
   }
 
   /** Updates the mirror, checks the new entries, and checks that only a suffix of the log was replaced. */
-  #followLog(sight: Sight, node: ObservedNode): void {
-    const { log } = sight;
+  #followLog(observation: Observation, node: ObservedNode): void {
+    const { log } = observation;
     if (node.firstIndex > log.firstIndex) log.compact(node.firstIndex - 1);
     let kept = node.lastIndex;
     while (kept >= node.firstIndex && (kept > log.lastIndex || log.termAt(kept) !== node.termAt(kept)))
       kept--;
-    if (kept < log.lastIndex) this.#truncated(sight, node, kept);
+    if (kept < log.lastIndex) this.#truncated(observation, node, kept);
     if (kept < node.lastIndex) this.#appended(log, node, kept);
   }
 
-  #truncated(sight: Sight, node: ObservedNode, kept: number): void {
-    const before = sight.summary;
+  #truncated(observation: Observation, node: ObservedNode, kept: number): void {
+    const before = observation.summary;
     check(
       before === null || kept >= before.commitIndex,
       () => `${describeState(node)}: committed entry ${kept + 1} was removed or replaced`,
@@ -156,7 +156,7 @@ export class ClusterInvariants {
       before === null || before.role !== 'leader' || node.role !== 'leader',
       () => `${describeState(node)}: §5.3 a leader replaced its entry ${kept + 1}`,
     );
-    sight.log.truncate(kept);
+    observation.log.truncate(kept);
   }
 
   #appended(log: LogMirror, node: ObservedNode, kept: number): void {
@@ -196,11 +196,11 @@ export class ClusterInvariants {
     );
   }
 
-  #followCommit(sight: Sight, node: ObservedNode): void {
-    const before = sight.summary;
+  #followCommit(observation: Observation, node: ObservedNode): void {
+    const before = observation.summary;
     const from = Math.max(before?.commitIndex ?? 0, node.firstIndex - 1);
     for (let index = from + 1; index <= node.commitIndex; index++) {
-      this.#committed(node, index, sight.log.termAt(index));
+      this.#committed(node, index, observation.log.termAt(index));
     }
     // A member may first be observed with a compacted log, whose commits were never observed.
     while (before === null && this.commitIndex < node.commitIndex) this.#push(undefined, node.term);
@@ -238,9 +238,9 @@ export class ClusterInvariants {
       () => `${describeState(node)}: §5.4.2 committed by counting an entry of term ${node.termAt(index)}`,
     );
     const holds = (member: MemberId): boolean =>
-      [this.#sights.get(member), this.#emptied.get(member)].some((sight) => {
-        if (sight === undefined || sight.persistedIndex < index) return false;
-        return sight.log.firstIndex > index || sight.log.termAt(index) === node.term;
+      [this.#observations.get(member), this.#emptied.get(member)].some((observation) => {
+        if (observation === undefined || observation.persistedIndex < index) return false;
+        return observation.log.firstIndex > index || observation.log.termAt(index) === node.term;
       });
     check(
       holdsQuorum(node.confState(), holds),
@@ -300,9 +300,9 @@ export class ClusterInvariants {
       before === undefined || term > before.term || (term === before.term && index > before.index);
     if (isNews) this.#acknowledged.set(from, { term, index });
     // The member may crash before it is observed again. `checkDurable` verified that the entry is durable.
-    const sight = this.#sights.get(from);
-    if (sight !== undefined && sight.log.termAt(index) === term) {
-      sight.persistedIndex = Math.max(sight.persistedIndex, index);
+    const observation = this.#observations.get(from);
+    if (observation !== undefined && observation.log.termAt(index) === term) {
+      observation.persistedIndex = Math.max(observation.persistedIndex, index);
     }
   }
 
@@ -321,12 +321,12 @@ export class ClusterInvariants {
 
   /** State machine safety (§5.4.3): all members apply the same entries in index order. */
   applied(member: MemberId, entry: Entry): void {
-    const sight = this.#sights.get(member);
+    const observation = this.#observations.get(member);
     check(
-      sight !== undefined && entry.index === sight.appliedIndex + 1,
-      () => `member ${describeMember(member)} applies ${entry.index} after ${sight?.appliedIndex}`,
+      observation !== undefined && entry.index === observation.appliedIndex + 1,
+      () => `member ${describeMember(member)} applies ${entry.index} after ${observation?.appliedIndex}`,
     );
-    sight.appliedIndex = entry.index;
+    observation.appliedIndex = entry.index;
     const known = this.#committedTerms[entry.index];
     check(
       entry.index <= this.commitIndex && (known === undefined || known === entry.term),
@@ -343,12 +343,12 @@ export class ClusterInvariants {
 
   /** Records that a member installed a snapshot at `index`. */
   installed(member: MemberId, index: number): void {
-    const sight = this.#sights.get(member);
+    const observation = this.#observations.get(member);
     check(
-      sight !== undefined && index > sight.appliedIndex && index <= this.commitIndex,
-      () => `member ${describeMember(member)} installs ${index} over ${sight?.appliedIndex}`,
+      observation !== undefined && index > observation.appliedIndex && index <= this.commitIndex,
+      () => `member ${describeMember(member)} installs ${index} over ${observation?.appliedIndex}`,
     );
-    sight.appliedIndex = index;
+    observation.appliedIndex = index;
   }
 
   /** Records a read request. Each `context` must be unique. */

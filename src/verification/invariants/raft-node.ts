@@ -80,19 +80,23 @@ const checkedConfs = new WeakSet<ConfState>();
 export function checkConfState(conf: ConfState): void {
   if (checkedConfs.has(conf)) return;
   const { voters, votersOutgoing, learners, learnersNext } = conf;
-  const tell = (rule: string) => `configuration ${describeConfState(conf)}: ${rule}`;
+  const describeFailure = (rule: string) => `configuration ${describeConfState(conf)}: ${rule}`;
   check(
     [voters, votersOutgoing, learners, learnersNext].every(isSortedSet),
-    tell,
+    describeFailure,
     'member lists must be sorted sets',
   );
   const isEmpty = votersOutgoing.length + learners.length + learnersNext.length === 0;
-  check(voters.length > 0 || isEmpty, tell, 'there must be a voter');
-  check(!learners.some((m) => voters.includes(m)), tell, 'a learner must not be a voter');
-  check(!learners.some((m) => votersOutgoing.includes(m)), tell, 'a learner must not be an outgoing voter');
+  check(voters.length > 0 || isEmpty, describeFailure, 'there must be a voter');
+  check(!learners.some((m) => voters.includes(m)), describeFailure, 'a learner must not be a voter');
+  check(
+    !learners.some((m) => votersOutgoing.includes(m)),
+    describeFailure,
+    'a learner must not be an outgoing voter',
+  );
   check(
     learnersNext.every((m) => votersOutgoing.includes(m) && !voters.includes(m)),
-    tell,
+    describeFailure,
     'a future learner must be an outgoing voter only',
   );
   checkedConfs.add(conf);
@@ -100,17 +104,18 @@ export function checkConfState(conf: ConfState): void {
 
 /** Checks a membership change: consecutive configurations must not have disjoint majorities (thesis §4.1, §4.3). */
 export function checkConfStep(before: ConfState, after: ConfState): void {
-  const tell = (rule: string) => `${describeConfState(before)} → ${describeConfState(after)}: ${rule}`;
+  const describeFailure = (rule: string) =>
+    `${describeConfState(before)} → ${describeConfState(after)}: ${rule}`;
   const same = (a: readonly MemberId[], b: readonly MemberId[]) => a.join() === b.join();
   if (before.votersOutgoing.length > 0) {
     check(
       after.votersOutgoing.length === 0,
-      tell,
+      describeFailure,
       'a joint configuration must be left before the next change',
     );
     check(
       same(before.voters, after.voters),
-      tell,
+      describeFailure,
       'leaving a joint configuration must keep its incoming voters',
     );
     return;
@@ -118,14 +123,14 @@ export function checkConfStep(before: ConfState, after: ConfState): void {
   if (after.votersOutgoing.length > 0) {
     check(
       same(before.voters, after.votersOutgoing),
-      tell,
+      describeFailure,
       'a joint configuration must start from the previous voters',
     );
     return;
   }
   const added = after.voters.filter((m) => !before.voters.includes(m)).length;
   const removed = before.voters.filter((m) => !after.voters.includes(m)).length;
-  check(added + removed <= 1, tell, 'more than one voter changes without a joint configuration');
+  check(added + removed <= 1, describeFailure, 'more than one voter changes without a joint configuration');
 }
 
 /** Whether `holds` is true for a majority of the voters (of both halves, in a joint configuration). */
@@ -139,65 +144,69 @@ const hasVote = (conf: ConfState, member: MemberId): boolean =>
 
 /** Checks that one state is consistent. The cost depends on the size of the configuration, not of the log. */
 export function checkNode(node: ObservedNode): void {
-  const tell = (rule: string) => `${describeState(node)}: ${rule}`;
-  check(node.commitIndex <= node.lastIndex, tell, 'commit index must be within the log');
-  check(node.appliedIndex <= node.commitIndex, tell, 'only committed entries may be applied');
-  check(node.persistedIndex <= node.lastIndex, tell, 'persisted index must be within the log');
-  check(node.firstIndex <= node.appliedIndex + 1, tell, 'only applied entries may be compacted');
-  check(node.lastIndex >= node.firstIndex - 1, tell, 'the log must not end before it starts');
-  check(node.termAt(node.lastIndex) === node.lastTerm, tell, 'last term must be the term of the last entry');
-  check(node.lastTerm <= node.term, tell, 'no entry may have a term above the current one');
-  check(node.logBytes >= 0 && node.uncommittedBytes >= 0, tell, 'sizes must not be negative');
+  const describeFailure = (rule: string) => `${describeState(node)}: ${rule}`;
+  check(node.commitIndex <= node.lastIndex, describeFailure, 'commit index must be within the log');
+  check(node.appliedIndex <= node.commitIndex, describeFailure, 'only committed entries may be applied');
+  check(node.persistedIndex <= node.lastIndex, describeFailure, 'persisted index must be within the log');
+  check(node.firstIndex <= node.appliedIndex + 1, describeFailure, 'only applied entries may be compacted');
+  check(node.lastIndex >= node.firstIndex - 1, describeFailure, 'the log must not end before it starts');
+  check(
+    node.termAt(node.lastIndex) === node.lastTerm,
+    describeFailure,
+    'last term must be the term of the last entry',
+  );
+  check(node.lastTerm <= node.term, describeFailure, 'no entry may have a term above the current one');
+  check(node.logBytes >= 0 && node.uncommittedBytes >= 0, describeFailure, 'sizes must not be negative');
   checkConfState(node.confState());
   checkRole(node);
 }
 
 function checkRole(node: ObservedNode): void {
-  const tell = (rule: string) => `${describeState(node)}: ${rule}`;
+  const describeFailure = (rule: string) => `${describeState(node)}: ${rule}`;
   const conf = node.confState();
   switch (node.role) {
     case 'leader':
-      check(node.leaderId === node.id, tell, 'a leader must know itself as leader');
-      check(node.votedFor === node.id, tell, 'a leader must have its own vote');
+      check(node.leaderId === node.id, describeFailure, 'a leader must know itself as leader');
+      check(node.votedFor === node.id, describeFailure, 'a leader must have its own vote');
       checkProgress(node, conf);
       return;
     case 'candidate':
     case 'pre-candidate':
       check(
         node.role === 'pre-candidate' || node.votedFor === node.id,
-        tell,
+        describeFailure,
         '§5.2 a candidate votes for itself',
       );
-      check(node.leaderId === NO_MEMBER, tell, 'a candidate has no leader');
+      check(node.leaderId === NO_MEMBER, describeFailure, 'a candidate has no leader');
       // A member removed by an uncommitted change may campaign: it may be needed to commit the change (thesis §4.2.2).
       check(
         hasVote(conf, node.id) || hasVote(node.confStateAt(node.commitIndex), node.id),
-        tell,
+        describeFailure,
         'only voters may campaign',
       );
       break;
     case 'follower':
-      check(node.leaderId !== node.id, tell, 'a follower must not follow itself');
+      check(node.leaderId !== node.id, describeFailure, 'a follower must not follow itself');
   }
-  check(node.transferee === NO_MEMBER, tell, 'only a leader may transfer leadership');
-  check(node.progress().length === 0, tell, 'only a leader tracks progress');
+  check(node.transferee === NO_MEMBER, describeFailure, 'only a leader may transfer leadership');
+  check(node.progress().length === 0, describeFailure, 'only a leader tracks progress');
 }
 
 function checkProgress(node: ObservedNode, conf: ConfState): void {
   const progress = node.progress();
   for (const { member, matchIndex, nextIndex, isLearner } of progress) {
-    const tell = (rule: string) =>
+    const describeFailure = (rule: string) =>
       `${describeState(node)}: progress of ${describeMember(member)} match ${matchIndex} next ${nextIndex}: ${rule}`;
-    check(matchIndex >= 0 && matchIndex < nextIndex, tell, 'match index must be below next index');
-    check(nextIndex <= node.lastIndex + 1, tell, 'next index must be at most one past the log');
+    check(matchIndex >= 0 && matchIndex < nextIndex, describeFailure, 'match index must be below next index');
+    check(nextIndex <= node.lastIndex + 1, describeFailure, 'next index must be at most one past the log');
     check(
       isLearner === conf.learners.includes(member),
-      tell,
+      describeFailure,
       'the learner flag must match the configuration',
     );
     check(
       member !== node.id || matchIndex <= node.persistedIndex,
-      tell,
+      describeFailure,
       'a leader may count only its durable entries',
     );
   }
@@ -245,53 +254,58 @@ export function checkLog(node: ObservedNode): void {
 
 /** Checks an entry against its index and the previous entry (null if the log has none). */
 export function checkEntry(node: ObservedNode, entry: Entry, index: number, previous: Entry | null): void {
-  const tell = (rule: string) => `${describeState(node)}: entry ${entry.index}/${entry.term}: ${rule}`;
-  check(entry.index === index, tell, `found at index ${index}`);
+  const describeFailure = (rule: string) =>
+    `${describeState(node)}: entry ${entry.index}/${entry.term}: ${rule}`;
+  check(entry.index === index, describeFailure, `found at index ${index}`);
   const previousTerm = previous?.term ?? node.termAt(index - 1) ?? 0;
-  check(entry.term >= previousTerm, tell, `term decreased from ${previousTerm}`);
-  check(entry.term <= node.term, tell, 'term is above the current one');
+  check(entry.term >= previousTerm, describeFailure, `term decreased from ${previousTerm}`);
+  check(entry.term <= node.term, describeFailure, 'term is above the current one');
   check(
     previous === null || entry.stampMs >= previous.stampMs,
-    tell,
+    describeFailure,
     `timestamp decreased from ${previous?.stampMs} to ${entry.stampMs}`,
   );
 }
 
 /** Checks one call into the core. `before` was captured before the call, with no restart in between. */
 export function checkStep(before: NodeSummary, after: ObservedNode): void {
-  const tell = (rule: string) =>
+  const describeFailure = (rule: string) =>
     `${describeState(after)}: ${rule} (before: ${before.role} t${before.term} vote ${describeMember(before.votedFor)}` +
     ` log ${before.firstIndex}..${before.lastIndex} commit ${before.commitIndex} applied ${before.appliedIndex})`;
-  check(after.term >= before.term, tell, 'term decreased');
-  check(after.commitIndex >= before.commitIndex, tell, 'commit index decreased');
-  check(after.appliedIndex >= before.appliedIndex, tell, 'applied index decreased');
-  check(after.firstIndex >= before.firstIndex, tell, 'first index decreased');
+  check(after.term >= before.term, describeFailure, 'term decreased');
+  check(after.commitIndex >= before.commitIndex, describeFailure, 'commit index decreased');
+  check(after.appliedIndex >= before.appliedIndex, describeFailure, 'applied index decreased');
+  check(after.firstIndex >= before.firstIndex, describeFailure, 'first index decreased');
   if (after.term > before.term) {
-    check(after.role !== 'leader', tell, 'became leader in the step that started the term');
+    check(after.role !== 'leader', describeFailure, 'became leader in the step that started the term');
     return;
   }
   check(
     before.votedFor === NO_MEMBER || after.votedFor === before.votedFor,
-    tell,
+    describeFailure,
     '§5.2 a member votes at most once per term',
   );
   check(
     before.leaderId === NO_MEMBER || after.leaderId === NO_MEMBER || after.leaderId === before.leaderId,
-    tell,
+    describeFailure,
     'the leader of a term changed',
   );
   if (before.role !== 'leader') {
     check(
       after.role !== 'leader' || before.role === 'candidate',
-      tell,
+      describeFailure,
       'became leader without being a candidate',
     );
     return;
   }
-  check(after.role === 'leader' || after.role === 'follower', tell, 'a leader must step down to follower');
+  check(
+    after.role === 'leader' || after.role === 'follower',
+    describeFailure,
+    'a leader must step down to follower',
+  );
   if (after.role !== 'leader') return;
-  check(after.lastIndex >= before.lastIndex, tell, '§5.3 a leader never deletes from its log');
-  check(after.lastStampMs >= before.lastStampMs, tell, "the leader's timestamp decreased");
+  check(after.lastIndex >= before.lastIndex, describeFailure, '§5.3 a leader never deletes from its log');
+  check(after.lastStampMs >= before.lastStampMs, describeFailure, "the leader's timestamp decreased");
 }
 
 /** The state on a server's disk at the moment it sends a message. */
@@ -308,7 +322,7 @@ export interface DurableState {
  * response. If the disk is already at a later term, only the term is checked.
  */
 export function checkDurable(message: Message, disk: DurableState): void {
-  const tell = (rule: string) =>
+  const describeFailure = (rule: string) =>
     `${message.type} t${message.term} from ${describeMember(message.from)} was sent before ${rule} was durable` +
     ` (term ${disk.term} vote ${describeMember(disk.votedFor)} last ${disk.lastIndex})`;
   const hasTerm = disk.term >= message.term;
@@ -316,21 +330,21 @@ export function checkDurable(message: Message, disk: DurableState): void {
   switch (message.type) {
     case 'RequestVote':
       if (message.preVote) return;
-      check(hasTerm, tell, 'its term');
-      check(!isCurrent || disk.votedFor === message.from, tell, 'its own vote');
+      check(hasTerm, describeFailure, 'its term');
+      check(!isCurrent || disk.votedFor === message.from, describeFailure, 'its own vote');
       return;
     case 'RequestVoteResponse':
       if (message.preVote || !message.granted) return;
-      check(hasTerm, tell, 'its term');
-      check(!isCurrent || disk.votedFor === message.to, tell, 'its vote');
+      check(hasTerm, describeFailure, 'its term');
+      check(!isCurrent || disk.votedFor === message.to, describeFailure, 'its vote');
       return;
     case 'AppendEntriesResponse':
       if (!message.success) return;
-      check(hasTerm, tell, 'its term');
-      check(!isCurrent || disk.lastIndex >= message.index, tell, `entry ${message.index}`);
+      check(hasTerm, describeFailure, 'its term');
+      check(!isCurrent || disk.lastIndex >= message.index, describeFailure, `entry ${message.index}`);
       return;
     case 'HeartbeatResponse':
-      check(hasTerm, tell, 'its term');
+      check(hasTerm, describeFailure, 'its term');
   }
 }
 

@@ -78,7 +78,7 @@ function outcomesOf(operation: Operation, cell: Cell): Cell[] {
   const found = cell.value !== null;
   const says = (...statuses: OperationResult['status'][]): boolean =>
     result === undefined || statuses.includes(result.status);
-  const tells = (text: string): boolean => result?.value === undefined || result.value === text;
+  const returns = (text: string): boolean => result?.value === undefined || result.value === text;
   const versions = Array.from({ length: cell.versions }, (_, i) => i + 1).filter(
     (each) => each > cell.lastVersion && (result?.version === undefined || result.version === each),
   );
@@ -136,23 +136,23 @@ function outcomesOf(operation: Operation, cell: Cell): Cell[] {
     case 'prepend':
       return says('ok') ? making(value + old, cell) : [];
     case 'getset':
-      return says('ok') && tells(old) ? making(value, lasting) : [];
+      return says('ok') && returns(old) ? making(value, lasting) : [];
     case 'put-hash':
-      return says('ok') && tells(old) ? making(`${hashOf(old + value)}`, lasting) : [];
+      return says('ok') && returns(old) ? making(`${hashOf(old + value)}`, lasting) : [];
     case 'check':
       return says('ok') && isThere(result?.version) ? [cell] : [];
     case 'touch':
-      return says('ok') && isThere(result?.version) && tells(old) ? [{ ...cell, ttlMs, expiryFromMs }] : [];
+      return says('ok') && isThere(result?.version) && returns(old) ? [{ ...cell, ttlMs, expiryFromMs }] : [];
     case 'delete':
       if (!says('ok')) return [];
       if (result?.version === undefined) return [absentAfter(cell, cell.lastVersion)];
       return versions.map((each) => absentAfter(cell, each));
     default: {
       const { initial = '', by } = operation;
-      if (!found) return says('ok') && tells(initial) ? making(initial, { ttlMs, expiryFromMs }) : [];
+      if (!found) return says('ok') && returns(initial) ? making(initial, { ttlMs, expiryFromMs }) : [];
       if (!/^\d+$/.test(old)) return says('not-a-number') ? [cell] : [];
       const made = Math.max(0, Number(old) + (kind === 'increment' ? Number(by) : -Number(by)));
-      return says('ok') && tells(`${made}`) ? making(`${made}`, cell) : [];
+      return says('ok') && returns(`${made}`) ? making(`${made}`, cell) : [];
     }
   }
 }

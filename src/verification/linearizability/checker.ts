@@ -153,7 +153,7 @@ interface Searched {
 
 /** A search that had not finished at the end of its last slice. */
 interface OpenSearch {
-  readonly place: number;
+  readonly position: number;
   readonly search: Search<unknown>;
 }
 
@@ -167,18 +167,18 @@ function searchAll(
 ): { readonly searched: Searched[]; readonly limit: Limit | undefined } {
   const searched: Searched[] = partitions.map((partition) => ({ partition, verdict: 'unknown', order: [] }));
   let limit: Limit | undefined;
-  const slice = ({ place, search }: OpenSearch, steps: number): boolean => {
+  const slice = ({ position, search }: OpenSearch, steps: number): boolean => {
     const verdict = budget.run(search, steps);
     const isOpen = verdict === 'open';
     if (!isOpen || budget.limit !== undefined) {
-      const { partition } = searched[place] as Searched;
-      searched[place] = { partition, verdict: isOpen ? 'unknown' : verdict, order: search.order };
+      const { partition } = searched[position] as Searched;
+      searched[position] = { partition, verdict: isOpen ? 'unknown' : verdict, order: search.order };
     }
     return isOpen;
   };
   let open: OpenSearch[] = [];
-  for (const [place, { candidates }] of partitions.entries()) {
-    const each = { place, search: openSearch(model, candidates, header) };
+  for (const [position, { candidates }] of partitions.entries()) {
+    const each = { position, search: openSearch(model, candidates, header) };
     if (slice(each, FIRST_SLICE_STEPS)) open.push(each);
     if (releaseMemory(open, memoryBytesMax)) limit = 'memory';
   }

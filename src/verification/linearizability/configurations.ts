@@ -39,8 +39,8 @@ export class ConfigurationSet {
     return true;
   }
 
-  #equals(place: number, length: number): boolean {
-    for (let i = 0; i < length; i++) if (this.#arena[place + 1 + i] !== this.#scratch[i]) return false;
+  #equals(offset: number, length: number): boolean {
+    for (let i = 0; i < length; i++) if (this.#arena[offset + 1 + i] !== this.#scratch[i]) return false;
     return true;
   }
 
@@ -62,11 +62,11 @@ export class ConfigurationSet {
     const old = this.#table;
     const table = new Int32Array(old.length * 2);
     const mask = table.length - 1;
-    for (const place of old) {
-      if (place === 0) continue;
-      let slot = (this.#arena[place] as number) & mask;
+    for (const offset of old) {
+      if (offset === 0) continue;
+      let slot = (this.#arena[offset] as number) & mask;
       while (table[slot] !== 0) slot = (slot + 1) & mask;
-      table[slot] = place;
+      table[slot] = offset;
     }
     this.#table = table;
   }

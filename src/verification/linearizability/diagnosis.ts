@@ -91,11 +91,11 @@ export function replay(
   candidates: readonly Candidate[],
   order: readonly Candidate[],
 ): unknown[] {
-  const places = new Map(candidates.map((candidate, i) => [candidate, i]));
+  const positions = new Map(candidates.map((candidate, i) => [candidate, i]));
   const states: unknown[] = [];
   let state = model.initial;
   for (const candidate of order) {
-    state = model.step(state, places.get(candidate) as number) ?? state;
+    state = model.step(state, positions.get(candidate) as number) ?? state;
     states.push(state);
   }
   return states;

@@ -20,7 +20,7 @@ import {
   type ResultStatus,
 } from './history.ts';
 import { batchKinds, kinds, stepFields } from './kinds.ts';
-import { takenWay, transactionOf } from './transactions.ts';
+import { takenBranch, transactionOf } from './transactions.ts';
 
 const kindNames = Object.keys(kinds) as OperationKind[];
 const BATCH_OPS_MAX = 1_000;
@@ -130,10 +130,10 @@ export function readResult(asked: KeyInvocation, value: unknown, isPart = false)
   if (result.ttlMs !== undefined && !(isOk && shape.value === 'needed'))
     throw new Error('"result.ttlMs" is only allowed for reads that are "ok"');
   const isAbsent = kind === 'check' && asked.when === 'absent';
-  const tellsVersion = isOk
+  const allowsVersion = isOk
     ? shape.hasVersion && !isAbsent
     : status === 'version-mismatch' || status === 'exists';
-  if (result.version !== undefined && !tellsVersion)
+  if (result.version !== undefined && !allowsVersion)
     throw new Error(`this ${kind} cannot have "result.version"`);
   if (status === 'not-applied' && !isPart && result.results === undefined)
     throw new Error('a batch that was not applied needs "result.results"');
@@ -185,7 +185,7 @@ function readTransactionResult(asked: KeyInvocation, fields: JsonObject): Operat
   const status = asOneOf(fields['status'] ?? 'ok', kinds.transaction.answers, 'result.status');
   const { held, results } = fields;
   if (typeof held !== 'boolean') throw new Error('a transaction that is "ok" needs "result.held"');
-  const steps = takenWay(asked, held);
+  const steps = takenBranch(asked, held);
   if (!Array.isArray(results) || results.length !== steps.length)
     throw new Error(
       '"result.results" must be a list with one result for each step that the transaction executed',

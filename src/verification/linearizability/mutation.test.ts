@@ -57,15 +57,15 @@ test('register: detects a read that is two puts old', () => {
   });
 });
 
-const pieces = (text: string): string[] => text.match(/[^;]*;/g) ?? [];
+const chunks = (text: string): string[] => text.match(/[^;]*;/g) ?? [];
 
 /** Finds a read and the positions in it of two chunks that were written in sequence, both before the read. */
-function orderedPieces(made: History): [index: number, read: string[], i: number, j: number] | undefined {
-  const writeOf = (key: string, piece: string): Operation =>
-    made.operations.find((each) => each.key === key && each.value === piece) as Operation;
+function orderedChunks(made: History): [index: number, read: string[], i: number, j: number] | undefined {
+  const writeOf = (key: string, chunk: string): Operation =>
+    made.operations.find((each) => each.key === key && each.value === chunk) as Operation;
   for (const [index, operation] of made.operations.entries()) {
-    const read = pieces(operation.result?.value ?? '');
-    const writes = read.map((piece) => writeOf(operation.key, piece));
+    const read = chunks(operation.result?.value ?? '');
+    const writes = read.map((chunk) => writeOf(operation.key, chunk));
     for (const [j, write] of writes.entries()) {
       if (!precedes(write, operation)) continue;
       const i = writes.findIndex((each) => precedes(each, write));
@@ -83,7 +83,7 @@ test('append: detects a lost, a duplicated and a misplaced append', () => {
   ];
   for (const fault of faults) {
     detects('append', (made) => {
-      const found = orderedPieces(made);
+      const found = orderedChunks(made);
       if (found === undefined) return undefined;
       const [index, read, i, j] = found;
       return answering(made, index, { status: 'ok', value: fault(read, i, j).join('') });

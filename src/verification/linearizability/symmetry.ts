@@ -18,13 +18,13 @@ export class Symmetry {
   /** Each candidate's group of equivalent operations, if it has one. */
   readonly #twins: (Twins | undefined)[];
   /** Each candidate's 1-based position in its group's list. */
-  readonly #place: Int32Array;
+  readonly #position: Int32Array;
 
   /** `effectOf` returns equal IDs for equivalent candidates, and undefined for unique ones. */
   constructor(candidates: readonly Candidate[], effectOf: (i: number) => string | number | undefined) {
     this.#candidates = candidates;
     this.#twins = new Array<Twins | undefined>(candidates.length).fill(undefined);
-    this.#place = new Int32Array(candidates.length);
+    this.#position = new Int32Array(candidates.length);
     const classes = new Map<string | number, number[]>();
     for (const i of candidates.keys()) {
       const effect = effectOf(i);
@@ -38,12 +38,12 @@ export class Symmetry {
 
   take(i: number): void {
     const twins = this.#twins[i];
-    if (twins !== undefined) this.#listOf(twins, i).lift(this.#place[i] as number);
+    if (twins !== undefined) this.#listOf(twins, i).lift(this.#position[i] as number);
   }
 
   untake(i: number): void {
     const twins = this.#twins[i];
-    if (twins !== undefined) this.#listOf(twins, i).restore(this.#place[i] as number);
+    if (twins !== undefined) this.#listOf(twins, i).restore(this.#position[i] as number);
   }
 
   /**
@@ -56,13 +56,13 @@ export class Symmetry {
     const { mandatory, mandatoryList, optionalList } = twins;
     const { returnMs } = this.#at(i);
     const deadline = deadlineMs();
-    for (let place = mandatoryList.first(); place !== 0; place = mandatoryList.next(place)) {
-      const other = mandatory[place - 1] as number;
+    for (let position = mandatoryList.first(); position !== 0; position = mandatoryList.next(position)) {
+      const other = mandatory[position - 1] as number;
       const { callMs, returnMs: otherReturnMs } = this.#at(other);
       if (callMs > deadline) break;
       if (other !== i && (otherReturnMs < returnMs || (otherReturnMs === returnMs && other < i))) return true;
     }
-    return isOptional(this.#at(i)) && optionalList.first() !== this.#place[i];
+    return isOptional(this.#at(i)) && optionalList.first() !== this.#position[i];
   }
 
   #makeTwins(members: number[]): void {
@@ -76,7 +76,7 @@ export class Symmetry {
       optionalList: new LinkedList(optional.length),
     };
     for (const list of [mandatory, optional])
-      for (const [place, i] of list.entries()) this.#place[i] = place + 1;
+      for (const [position, i] of list.entries()) this.#position[i] = position + 1;
     for (const i of members) this.#twins[i] = twins;
   }
 

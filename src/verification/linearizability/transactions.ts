@@ -3,7 +3,7 @@ import { isRead } from './kinds.ts';
 import type { Text } from './text.ts';
 
 /** Returns the steps that a transaction runs, given whether its conditions held. */
-export const takenWay = (
+export const takenBranch = (
   { ifHeld = [], otherwise = [] }: KeyInvocation,
   held: boolean,
 ): readonly Invocation[] => (held ? ifHeld : otherwise);
@@ -48,7 +48,7 @@ export interface KeyAnswer {
 export function* answersOf(asked: Invocation, result: OperationResult | undefined): Generator<KeyAnswer> {
   const { key, kind, value, ops } = asked;
   if (kind === 'transaction') {
-    const steps = result?.held === undefined ? [] : takenWay(asked, result.held);
+    const steps = result?.held === undefined ? [] : takenBranch(asked, result.held);
     for (const [at, step] of steps.entries()) yield* answersOf(step, result?.results?.[at]);
   } else if (ops === undefined) yield { key, kind, value, result };
   else

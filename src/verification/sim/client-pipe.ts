@@ -43,7 +43,7 @@ export class ClientPipe implements ClientStream {
     this.#handler = handler;
     this.#toServer = new PipeLine(network, scheduler, client.id, server.id);
     this.#toClient = new PipeLine(network, scheduler, server.id, client.id);
-    this.#toServer.enter(() => this.#knock());
+    this.#toServer.enter(() => this.#arrive());
   }
 
   write(bytes: Uint8Array): void {
@@ -58,32 +58,32 @@ export class ClientPipe implements ClientStream {
   }
 
   /** Called when the connection request reaches the server. */
-  #knock(): void {
+  #arrive(): void {
     const { process } = this.#server;
-    if (process === null) return this.#tell(() => this.#end(refused()));
+    if (process === null) return this.#notifyClient(() => this.#end(refused()));
     this.#acceptor = process;
     process.after(0, () => {
       const { id, certificate = null } = this.#client;
-      const way = {
+      const link = {
         send: (chunk: Buffer, left: () => void) => {
-          this.#tell(() => {
+          this.#notifyClient(() => {
             left();
             if (!this.#isClosed) this.#handler.received(chunk);
           });
         },
-        finish: () => this.#tell(() => this.#end(null)),
-        break: () => this.#tell(() => this.#end(reset())),
+        finish: () => this.#notifyClient(() => this.#end(null)),
+        break: () => this.#notifyClient(() => this.#end(reset())),
       };
-      const end = new PipeServerEnd(this.#server, process, way, { address: String(id), certificate });
+      const end = new PipeServerEnd(this.#server, process, link, { address: String(id), certificate });
       if (!end.open()) return;
       this.#serverEnd = end;
-      this.#tell(() => {
+      this.#notifyClient(() => {
         if (!this.#isClosed) this.#handler.opened();
       });
     });
   }
 
-  #tell(callback: () => void): void {
+  #notifyClient(callback: () => void): void {
     this.#toClient.enter(() => this.#client.process.after(0, callback));
   }
 

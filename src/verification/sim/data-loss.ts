@@ -8,7 +8,7 @@ import type { WorldOptions } from './world-options.ts';
 
 /** The key under which the replica stores the membership records from the log. */
 const MEMBERSHIP_KEY = `${namespaces.replica}membership`;
-const LOG_FOLDER = 'data/log';
+const LOG_DIRECTORY = 'data/log';
 
 /** A cluster that can restart or rebuild servers after data loss. */
 interface RecoveringCluster extends VulnerableCluster {
@@ -46,14 +46,14 @@ export class DataLoss {
       server.crash();
       server.disk.writeBack();
     }
-    const place = this.#placeToDamage(server);
-    if (place !== null) {
+    const target = this.#byteToDamage(server);
+    if (target !== null) {
       server.isDamaged = true;
       const mask = 1 + this.#prng.below(255);
-      server.disk.damage(place.path, place.offset, (byte) => byte ^ mask);
+      server.disk.damage(target.path, target.offset, (byte) => byte ^ mask);
     }
     this.#cluster.startAfter(server, this.#delayMs());
-    return place === null ? null : `of ${server.id}: ${place.path} at ${place.offset}`;
+    return target === null ? null : `of ${server.id}: ${target.path} at ${target.offset}`;
   }
 
   #delayMs(): number {
@@ -86,15 +86,15 @@ export class DataLoss {
   /** Whether all other servers have applied the record that binds this server to its data directory. */
   #isKnown(server: SimServer): boolean {
     const others = this.#cluster.servers.filter((other) => other !== server && other.isIntact);
-    return others.every((other) => knowsFolderOf(other, server));
+    return others.every((other) => knowsDirectoryOf(other, server));
   }
 
-  #placeToDamage({ disk }: SimServer): { path: string; offset: number } | null {
-    if (!disk.image().has(`${LOG_FOLDER}/hard-state`)) return null;
+  #byteToDamage({ disk }: SimServer): { path: string; offset: number } | null {
+    if (!disk.image().has(`${LOG_DIRECTORY}/hard-state`)) return null;
     // A power loss could still undo the record of how much of the log is durable, making the damage look like
     // a torn tail.
-    if (disk.unsyncedSectors().some(({ path }) => path.startsWith(LOG_FOLDER))) return null;
-    const { segments, knownDurable } = readLog(disk.peek(), LOG_FOLDER);
+    if (disk.unsyncedSectors().some(({ path }) => path.startsWith(LOG_DIRECTORY))) return null;
+    const { segments, knownDurable } = readLog(disk.peek(), LOG_DIRECTORY);
     const whole = segments.filter(({ header }) => header.sequence <= knownDurable.segment);
     const segment = whole[this.#prng.below(Math.max(1, whole.length))];
     if (segment === undefined) return null;
@@ -104,7 +104,7 @@ export class DataLoss {
 }
 
 /** Whether the first server is running and has applied the record that binds the second to its data directory. */
-export function knowsFolderOf({ open }: SimServer, { member }: SimServer): boolean {
+export function knowsDirectoryOf({ open }: SimServer, { member }: SimServer): boolean {
   const bytes = open?.store.get(MEMBERSHIP_KEY);
   return bytes !== undefined && Buffer.from(bytes).includes(`"${member}":`);
 }

@@ -76,19 +76,19 @@ const QUICK: DiskFaults = {
 type Names = Map<string, DiskFile>;
 
 /** A directory change that has not been synced yet. */
-interface FolderOperation {
-  readonly folder: string;
+interface DirectoryOperation {
+  readonly directory: string;
   readonly description: string;
   readonly apply: (names: Names) => void;
 }
 
-interface WriteUnderWay {
+interface PendingWrite {
   readonly file: DiskFile;
   readonly buffers: readonly Uint8Array[];
   readonly position: number;
 }
 
-const folderOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 const notFound = (path: string): Error => Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
 
 /** An error caused by an injected disk fault. */
@@ -133,11 +133,11 @@ export class SimDisk {
   onBlockingChange: () => void = () => undefined;
   readonly #prng: Prng;
   readonly #schedule: SimDiskOptions['schedule'];
-  readonly #folders = new Set<string>(['']);
+  readonly #directories = new Set<string>(['']);
   #names: Names = new Map();
   #durableNames: Names = new Map();
-  #unsyncedOperations: FolderOperation[] = [];
-  readonly #writesUnderWay = new Set<WriteUnderWay>();
+  #unsyncedOperations: DirectoryOperation[] = [];
+  readonly #pendingWrites = new Set<PendingWrite>();
   #mount = 0;
 
   constructor(options: SimDiskOptions) {
@@ -222,9 +222,9 @@ export class SimDisk {
     this.#names.clear();
     this.#durableNames.clear();
     this.#unsyncedOperations = [];
-    this.#writesUnderWay.clear();
-    this.#folders.clear();
-    this.#folders.add('');
+    this.#pendingWrites.clear();
+    this.#directories.clear();
+    this.#directories.add('');
   }
 
   /** All files as a process would read them. */
@@ -239,7 +239,7 @@ export class SimDisk {
       file.fill(bytes);
       this.#names.set(path, file);
       this.#durableNames.set(path, file);
-      this.#folders.add(folderOf(path));
+      this.#directories.add(directoryOf(path));
     }
   }
 
@@ -259,7 +259,7 @@ export class SimDisk {
   }
 
   #cutWritesShort(): void {
-    for (const write of this.#writesUnderWay) {
+    for (const write of this.#pendingWrites) {
       // Draw once per sector, because several buffers of a write may share one.
       const drawn = new Map<number, boolean>();
       const reaches = (sector: number): boolean => {
@@ -269,10 +269,10 @@ export class SimDisk {
       };
       this.#applyWrite(write, reaches);
     }
-    this.#writesUnderWay.clear();
+    this.#pendingWrites.clear();
   }
 
-  #applyWrite({ file, buffers, position }: WriteUnderWay, reaches: (sector: number) => boolean): void {
+  #applyWrite({ file, buffers, position }: PendingWrite, reaches: (sector: number) => boolean): void {
     let at = position;
     for (const buffer of buffers) {
       file.write(buffer, at, reaches);
@@ -280,9 +280,9 @@ export class SimDisk {
     }
   }
 
-  #change(folder: string, description: string, apply: (names: Names) => void): void {
+  #change(directory: string, description: string, apply: (names: Names) => void): void {
     apply(this.#names);
-    this.#unsyncedOperations.push({ folder, description, apply });
+    this.#unsyncedOperations.push({ directory, description, apply });
   }
 
   #latency(minMs: number, maxMs: number): number {
@@ -304,13 +304,13 @@ export class SimDisk {
     });
   }
 
-  #write(mount: number, write: WriteUnderWay, done: Done): void {
+  #write(mount: number, write: PendingWrite, done: Done): void {
     const bytes = write.buffers.reduce((sum, { length }) => sum + length, 0);
     const noSpace = this.#checkSpace(write.position + bytes - write.file.size);
     this.counts.writes++;
-    this.#writesUnderWay.add(write);
+    this.#pendingWrites.add(write);
     this.#later(mount, this.faults.writeMsMin, this.faults.writeMsMax, () => {
-      this.#writesUnderWay.delete(write);
+      this.#pendingWrites.delete(write);
       if (noSpace !== null) {
         done(noSpace);
       } else if (this.#prng.chance(this.faults.writeErrorChance)) {
@@ -341,9 +341,9 @@ export class SimDisk {
 
   #syncDirectory(path: string): void {
     this.counts.folderSyncs++;
-    this.#unsyncedOperations = this.#unsyncedOperations.filter(({ folder, apply }) => {
-      if (folder === path) apply(this.#durableNames);
-      return folder !== path;
+    this.#unsyncedOperations = this.#unsyncedOperations.filter(({ directory, apply }) => {
+      if (directory === path) apply(this.#durableNames);
+      return directory !== path;
     });
   }
 
@@ -354,7 +354,7 @@ export class SimDisk {
     done: (error: Error | null, file: VfsFile | null) => void,
   ): void {
     const file = new DiskFile();
-    this.#change(folderOf(path), `create ${path}`, (names) => names.set(path, file));
+    this.#change(directoryOf(path), `create ${path}`, (names) => names.set(path, file));
     this.#later(mount, this.faults.syncMsMin, this.faults.syncMsMax, () => {
       const noSpace = this.#checkSpace(size);
       if (noSpace !== null) {
@@ -381,31 +381,31 @@ export class SimDisk {
     const remove = (path: string): void => {
       this.onBlockingChange();
       lookUp(path);
-      this.#change(folderOf(path), `remove ${path}`, (names) => names.delete(path));
+      this.#change(directoryOf(path), `remove ${path}`, (names) => names.delete(path));
     };
     return {
       makeDirectory: (path) => {
         alive();
         const parts = path.split('/');
         for (let count = 1; count <= parts.length; count++)
-          this.#folders.add(parts.slice(0, count).join('/'));
+          this.#directories.add(parts.slice(0, count).join('/'));
       },
       list: (path) => {
         alive();
-        if (!this.#folders.has(path)) throw notFound(path);
-        const names = [...this.#names.keys()].filter((name) => folderOf(name) === path);
+        if (!this.#directories.has(path)) throw notFound(path);
+        const names = [...this.#names.keys()].filter((name) => directoryOf(name) === path);
         return names.map((name) => name.slice(path.length + 1)).sort();
       },
       exists: (path) => {
         alive();
-        return this.#names.has(path) || this.#folders.has(path);
+        return this.#names.has(path) || this.#directories.has(path);
       },
       open: (path, create) => {
         alive();
         if (create && !this.#names.has(path)) {
           this.onBlockingChange();
           const file = new DiskFile();
-          this.#change(folderOf(path), `create ${path}`, (names) => names.set(path, file));
+          this.#change(directoryOf(path), `create ${path}`, (names) => names.set(path, file));
         }
         return this.#handle(mount, lookUp(path));
       },
@@ -418,7 +418,7 @@ export class SimDisk {
       rename: (from, to) => {
         this.onBlockingChange();
         const file = lookUp(from);
-        this.#change(folderOf(to), `rename ${from} to ${to}`, (names) => {
+        this.#change(directoryOf(to), `rename ${from} to ${to}`, (names) => {
           names.delete(from);
           names.set(to, file);
         });

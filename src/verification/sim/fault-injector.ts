@@ -90,10 +90,10 @@ export class FaultInjector<Machine extends SimMachine<OpenParts>> {
   }
 
   #inject(kind: FaultKind): void {
-    const told = this.#do(kind);
-    if (told === null) return;
+    const description = this.#do(kind);
+    if (description === null) return;
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
-    this.#transcript.add(`fault: ${kind} ${told}`);
+    this.#transcript.add(`fault: ${kind} ${description}`);
   }
 
   /** Injects one fault. Returns a description, or null if it was not possible. */

@@ -14,7 +14,7 @@ const COUNTER = 'counter';
 type Outcome = Ending<readonly WriteResult[]>;
 
 /** One client: its random generator, and the key that it updates with put-hash. */
-interface Seat {
+interface Actor {
   readonly name: string;
   readonly prng: Prng;
   readonly operations: FurtherOperations;
@@ -30,7 +30,7 @@ export class FurtherClients {
   readonly #world: WorldOptions;
   readonly #counter = new CounterLog();
   readonly #twins = new TwinKeys();
-  readonly #seats: readonly Seat[];
+  readonly #actors: readonly Actor[];
   #working = true;
   #pending = 0;
   #wrong: string | null = null;
@@ -40,7 +40,7 @@ export class FurtherClients {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#world = world;
-    this.#seats = Array.from({ length: world.furtherClients }, (_, at) => {
+    this.#actors = Array.from({ length: world.furtherClients }, (_, at) => {
       const own = createPrng(prng.uint32());
       const name = `f${at}`;
       const chain = new HashChain();
@@ -53,7 +53,7 @@ export class FurtherClients {
         chains: 0,
       };
     });
-    for (const seat of this.#seats) this.#next(seat);
+    for (const actor of this.#actors) this.#next(actor);
   }
 
   stop(): void {
@@ -71,7 +71,7 @@ export class FurtherClients {
     const machine = this.#cluster.leader()?.open?.machine;
     const apart = machine === undefined ? null : this.#twins.check(machine);
     if (apart !== null) return apart;
-    const broken = this.#seats.find(({ chain, chainKey }) => !chain.mayBe(this.#valueOf(chainKey)));
+    const broken = this.#actors.find(({ chain, chainKey }) => !chain.mayBe(this.#valueOf(chainKey)));
     return broken === undefined
       ? null
       : `the value of ${broken.chainKey} is not the hash of the values written to it`;
@@ -82,21 +82,21 @@ export class FurtherClients {
     return record === undefined ? '' : Buffer.from(record.value).toString('latin1');
   }
 
-  #next(seat: Seat): void {
+  #next(actor: Actor): void {
     if (!this.#working) return;
-    const { prng } = seat;
+    const { prng } = actor;
     this.#scheduler.schedule(0.1 + prng.float() * this.#world.thinkMsMax * 2, () => {
       if (!this.#working) return;
       const kind = prng.below(4);
-      if (kind === 0) this.#increment(seat);
-      else if (kind === 1) this.#putHash(seat);
-      else if (kind === 2) this.#writeTwins(seat);
-      else this.#operate(seat);
+      if (kind === 0) this.#increment(actor);
+      else if (kind === 1) this.#putHash(actor);
+      else if (kind === 2) this.#writeTwins(actor);
+      else this.#operate(actor);
     });
   }
 
-  #increment(seat: Seat): void {
-    const by = 1 + seat.prng.below(10);
+  #increment(actor: Actor): void {
+    const by = 1 + actor.prng.below(10);
     const call = this.#counter.called(by, this.#scheduler.nowMs);
     const op = {
       op: 'increment',
@@ -106,45 +106,45 @@ export class FurtherClients {
       initial: BigInt(by),
       ttlMs: 0,
     } as const;
-    this.#send(seat, [op], (outcome) => {
+    this.#send(actor, [op], (outcome) => {
       if (outcome === 'failed') call.failed();
       else if (outcome !== 'unknown') call.ok(Number(textOf(outcome[0])), this.#scheduler.nowMs);
     });
   }
 
-  #putHash(seat: Seat): void {
-    if (seat.chain.isTangled) {
-      seat.chain = new HashChain();
-      seat.chainKey = `${seat.name}-${++seat.chains}`;
+  #putHash(actor: Actor): void {
+    if (actor.chain.isTangled) {
+      actor.chain = new HashChain();
+      actor.chainKey = `${actor.name}-${++actor.chains}`;
     }
-    const { chain, chainKey: key } = seat;
-    const value = String(seat.prng.below(1_000_000));
-    this.#send(seat, [{ op: 'put-hash', key, value: Buffer.from(value) }], (outcome) => {
+    const { chain, chainKey: key } = actor;
+    const value = String(actor.prng.below(1_000_000));
+    this.#send(actor, [{ op: 'put-hash', key, value: Buffer.from(value) }], (outcome) => {
       if (outcome === 'unknown') chain.unknown(value);
       else if (outcome !== 'failed' && !chain.answered(value, textOf(outcome[0])))
         this.#wrong ??= `${key}: put-hash returned a value that no order of calls can produce`;
     });
   }
 
-  #writeTwins(seat: Seat): void {
-    const { op, done } = this.#twins.draw(seat.prng);
-    this.#send(seat, [op], (outcome) => {
+  #writeTwins(actor: Actor): void {
+    const { op, done } = this.#twins.draw(actor.prng);
+    this.#send(actor, [op], (outcome) => {
       if (outcome === 'failed') return;
       const wrong = done(outcome === 'unknown' ? outcome : (outcome[0] as WriteResult));
       if (wrong !== null) this.#wrong ??= wrong;
     });
   }
 
-  #operate(seat: Seat): void {
-    this.#send(seat, seat.operations.draw(), (outcome) => {
+  #operate(actor: Actor): void {
+    this.#send(actor, actor.operations.draw(), (outcome) => {
       if (typeof outcome === 'string') return;
-      for (const { lease } of outcome) if (lease !== undefined) seat.operations.granted(lease);
+      for (const { lease } of outcome) if (lease !== undefined) actor.operations.granted(lease);
     });
   }
 
   /** Sends the operations as one request to a random server. Calls `done` once, then schedules the next request. */
-  #send(seat: Seat, ops: readonly WriteOp[], done: (outcome: Outcome) => void): void {
-    const { prng } = seat;
+  #send(actor: Actor, ops: readonly WriteOp[], done: (outcome: Outcome) => void): void {
+    const { prng } = actor;
     const { clientTimeoutMs: timeoutMs, requestTimeoutMs } = this.#world;
     const server = this.#cluster.servers[prng.below(this.#cluster.servers.length)] as ClientServer;
     this.#pending++;
@@ -163,7 +163,7 @@ export class FurtherClients {
         this.#pending--;
         this.counts[typeof outcome === 'string' ? outcome : 'ok'] += ops.length;
         done(outcome);
-        this.#next(seat);
+        this.#next(actor);
       },
     );
   }

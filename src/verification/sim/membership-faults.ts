@@ -59,8 +59,8 @@ export class MembershipFaults {
       result = node.proposeConfChange({ steps, context: new Uint8Array(0) }, node.lastStampMs);
     });
     if (typeof result !== 'number') return null;
-    const told = steps.map(({ type, member }) => `${type} ${serverOf(member)}`).join(', ');
-    return `on ${leader.id}: ${told}`;
+    const description = steps.map(({ type, member }) => `${type} ${serverOf(member)}`).join(', ');
+    return `on ${leader.id}: ${description}`;
   }
 
   /** Transfers leadership to a random voter, whether or not it has caught up. */
@@ -82,10 +82,10 @@ export class MembershipFaults {
   move(server: SimServer): string | null {
     const other = this.#cluster.otherMachineOf(server);
     if (server.isOutside || isOnTheMove(server, other)) return null;
-    const place = server.nextPlace;
+    const place = server.nextEndpoints;
     const next = other !== null && this.#prng.chance(0.7) ? other : null;
     const leader = this.#ask({ kind: 'move', server: server.serverId, place }, () => {
-      if (server.nextPlace.host !== place.host || isOnTheMove(server, other)) return;
+      if (server.nextEndpoints.host !== place.host || isOnTheMove(server, other)) return;
       this.moved++;
       if (next === null) return this.#cluster.moveTo(server, this.#prng.below(OUTAGE_MS_MAX));
       next.expect(server);
@@ -100,7 +100,7 @@ export class MembershipFaults {
       (each) => each.isOutside && this.#cluster.otherMachineOf(each)?.isOutside !== false,
     );
     if (server === undefined) return null;
-    const { serverId: id, place, isCopy: copy } = server;
+    const { serverId: id, endpoints: place, isCopy: copy } = server;
     const leader = this.#ask({ kind: 'add', server: id, place, copy }, () => {
       this.#cluster.joinAfter(server, this.#prng.below(ARRIVAL_MS_MAX));
     });

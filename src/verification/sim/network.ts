@@ -156,7 +156,7 @@ export class SimNetwork {
     const machine = target?.machine ?? serverOf(to);
     const leaves = (arrivesMs: number | null): void =>
       this.onDeparture(from.machine, machine, message, arrivesMs);
-    const isKnown = target === undefined || from.finds(target.serverId, target.place);
+    const isKnown = target === undefined || from.finds(target.serverId, target.host);
     if (this.isCut(from.machine, machine) || !isKnown) {
       this.counts.cut++;
       leaves(null);
@@ -201,15 +201,15 @@ export class SimNetwork {
     const callBack = (): void => {
       from.process.after(this.delayMs(), () => from.admits(other.identity(), other));
     };
-    if (from.finds(other.serverId, other.place)) {
+    if (from.finds(other.serverId, other.host)) {
       other.process.after(this.delayMs(), () => {
         if (other.admits(from.identity(), from)) callBack();
       });
-    } else if (other.finds(from.serverId, from.place)) callBack();
+    } else if (other.finds(from.serverId, from.host)) callBack();
   }
 
   /** Schedules a message's delivery and returns its arrival time. */
-  #deliver({ from, to, sender, bytes }: Letter): number {
+  #deliver({ from, to, sender, bytes }: Envelope): number {
     // Connections end with their process, so a message never reaches the recipient's next process.
     const receiver = this.#endpointOf(to);
     const machine = receiver?.machine ?? serverOf(to);
@@ -247,7 +247,7 @@ export class SimNetwork {
 }
 
 /** A message in flight. */
-interface Letter {
+interface Envelope {
   readonly from: SimTransport;
   readonly to: MemberId;
   /** The sender's identity at the time of sending. */
@@ -256,7 +256,7 @@ interface Letter {
 }
 
 /** Which server runs on which machine. */
-interface Seat {
+interface Placement {
   readonly machine: number;
   readonly serverId: number;
 }
@@ -271,8 +271,8 @@ export class SimTransport implements Transport {
    * This server's address, and whether it knows that another server is at a given address. It may not know of
    * a move yet.
    */
-  place = '';
-  finds: (serverId: number, place: string) => boolean = () => true;
+  host = '';
+  finds: (serverId: number, host: string) => boolean = () => true;
   /** Called with every outgoing message. */
   onSend: (message: PeerMessage) => void = () => undefined;
   #handler: TransportHandler | null = null;
@@ -282,7 +282,7 @@ export class SimTransport implements Transport {
     { readonly serverId: number; readonly name: string; readonly admitted: boolean }
   >();
 
-  constructor(network: SimNetwork, { machine, serverId }: Seat, process: SimProcess) {
+  constructor(network: SimNetwork, { machine, serverId }: Placement, process: SimProcess) {
     this.#network = network;
     this.machine = machine;
     this.serverId = serverId;
@@ -373,7 +373,7 @@ export class SimTransport implements Transport {
     return isWelcome && this.process.alive;
   }
 
-  broken({ machine, serverId }: Seat, refused: boolean): void {
+  broken({ machine, serverId }: Placement, refused: boolean): void {
     this.#peers.delete(machine);
     this.#handler?.onDisconnected(serverId, refused);
   }

@@ -16,7 +16,7 @@ export interface PipeServer {
 }
 
 /** The server-to-client direction of a connection. */
-export interface WayToClient {
+export interface LinkToClient {
   /** Sends bytes and calls `left` when they have arrived. */
   send(chunk: Buffer, left: () => void): void;
   /** Closes the connection after everything sent so far. */
@@ -29,7 +29,7 @@ export interface WayToClient {
 export class PipeServerEnd implements ConnectionStream {
   readonly #server: PipeServer;
   readonly #process: SimProcess;
-  readonly #way: WayToClient;
+  readonly #link: LinkToClient;
   /** Data that arrived while reading was paused. */
   readonly #unread = new RingQueue<Buffer>();
   #accepted: AcceptedConnection | null = null;
@@ -39,17 +39,17 @@ export class PipeServerEnd implements ConnectionStream {
   readonly peer: Peer;
   unsentBytes = 0;
 
-  constructor(server: PipeServer, process: SimProcess, way: WayToClient, peer: Peer) {
+  constructor(server: PipeServer, process: SimProcess, link: LinkToClient, peer: Peer) {
     this.peer = peer;
     this.#server = server;
     this.#process = process;
-    this.#way = way;
+    this.#link = link;
   }
 
   /** Offers the connection to the server, and resets it if the server declines. Runs in the server's process. */
   open(): boolean {
     this.#accepted = this.#server.accept(this);
-    if (this.#accepted === null) this.#way.break();
+    if (this.#accepted === null) this.#link.break();
     else this.#forgetEnd = this.#server.onEnd(() => this.#break());
     return this.#accepted !== null;
   }
@@ -76,7 +76,7 @@ export class PipeServerEnd implements ConnectionStream {
     if (this.#isOver) return;
     const chunk = Buffer.from(bytes);
     this.unsentBytes += chunk.length;
-    this.#way.send(chunk, () => {
+    this.#link.send(chunk, () => {
       this.unsentBytes -= chunk.length;
       this.#process.after(0, () => this.#accepted?.connection.drained());
     });
@@ -93,7 +93,7 @@ export class PipeServerEnd implements ConnectionStream {
 
   end(): void {
     if (this.#isOver) return;
-    this.#way.finish();
+    this.#link.finish();
     this.#isOver = true;
     this.#process.after(0, () => this.close());
   }
@@ -113,7 +113,7 @@ export class PipeServerEnd implements ConnectionStream {
   }
 
   #break(): void {
-    if (!this.#isOver) this.#way.break();
+    if (!this.#isOver) this.#link.break();
     this.#isOver = true;
   }
 }

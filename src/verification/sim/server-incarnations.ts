@@ -42,13 +42,13 @@ export class ServerIncarnations {
     this.#scheduler.schedule(delayMs, () => {
       if (!server.isOutside) return;
       const other = this.#cluster.servers.find(({ open }) => (open?.replica.status().clusterId ?? '') !== '');
-      const life = this.#nextLifeOf(server);
-      if (this.#cluster.held.has(server.id) || other?.open == null || life === null)
+      const incarnation = this.#nextIncarnationOf(server);
+      if (this.#cluster.held.has(server.id) || other?.open == null || incarnation === null)
         return this.joinAfter(server, RETRY_MS);
       const moves = this.#cluster.otherMachineOf(server)?.isOutside === false;
       if (!moves) this.added++;
       this.#transcript.add(`server ${server.serverId} joins${moves ? ' at its new address' : ''}`);
-      server.join(life.clusterId, life.generation, other.open.addressBook.servers);
+      server.join(incarnation.clusterId, incarnation.generation, other.open.addressBook.servers);
       if (moves) this.#giveUpAfter(server, GIVE_UP_MS);
     });
   }
@@ -95,12 +95,12 @@ export class ServerIncarnations {
 
   /** Rebuilds the server now. Returns false if no other server knows the cluster. */
   rebuild(server: SimServer): boolean {
-    const life = this.#nextLifeOf(server);
-    if (life === null) return false;
+    const incarnation = this.#nextIncarnationOf(server);
+    if (incarnation === null) return false;
     server.crash();
     this.rebuilds++;
-    this.#transcript.add(`server ${server.id} starts incarnation ${life.generation}`);
-    server.rebuild(life.clusterId, life.generation);
+    this.#transcript.add(`server ${server.id} starts incarnation ${incarnation.generation}`);
+    server.rebuild(incarnation.clusterId, incarnation.generation);
     this.#expectAgain(server);
     return true;
   }
@@ -112,7 +112,7 @@ export class ServerIncarnations {
       const leader = this.#cluster.leader();
       const { addressBook, replica } = leader?.open ?? {};
       if (addressBook?.isReplicated === true && addressBook.entryOf(server.serverId) === undefined) {
-        const { serverId, place, isCopy: copy } = server;
+        const { serverId, endpoints: place, isCopy: copy } = server;
         const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + RETRY_MS;
         const change = { kind: 'add', server: serverId, place, copy } as const;
         leader?.run(() => replica?.engine.changeMembers(change, deadlineMs, () => undefined));
@@ -125,7 +125,7 @@ export class ServerIncarnations {
    * Returns the cluster ID and the server's next generation according to the other servers, or null if none
    * knows the cluster.
    */
-  #nextLifeOf(server: SimServer): { readonly clusterId: string; readonly generation: number } | null {
+  #nextIncarnationOf(server: SimServer): { readonly clusterId: string; readonly generation: number } | null {
     const known = this.#cluster.servers
       .filter((other) => other !== server)
       .map(({ open }) => open?.replica.status())
@@ -134,9 +134,9 @@ export class ServerIncarnations {
     if (clusterId === undefined) return null;
     // The log may not yet include the incarnation on the server's other machine.
     const other = this.#cluster.otherMachineOf(server)?.member ?? NO_MEMBER;
-    const lives = [other, ...known.flatMap((status) => status?.members ?? [])].filter(
+    const incarnations = [other, ...known.flatMap((status) => status?.members ?? [])].filter(
       (member) => serverOf(member) === server.serverId,
     );
-    return { clusterId, generation: Math.max(0, ...lives.map(generationOf)) + 1 };
+    return { clusterId, generation: Math.max(0, ...incarnations.map(generationOf)) + 1 };
   }
 }

@@ -12,7 +12,7 @@ export const simAddress = (serverId: number): { host: string; port: number } => 
 export const simServerAt = ({ port }: { readonly port: number }): number => port - PORT_BASE;
 
 /** Returns the endpoints of a simulated server after the given number of moves. */
-export const simPlace = (serverId: number, moves: number): ServerEndpoints => ({
+export const simEndpoints = (serverId: number, moves: number): ServerEndpoints => ({
   host: `machine-${serverId}-${moves}`,
   logPort: PORT_BASE,
   clients: [`kvraft:${PORT_BASE + serverId}`],

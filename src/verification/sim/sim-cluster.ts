@@ -32,15 +32,15 @@ const RESTART_MS_MAX = 300;
 /** The maximum delay before a server that reports damage is rebuilt. */
 const REBUILD_MS_MAX = 2_000;
 /** The range of delays before the process at a moved server's old address is stopped. */
-const FAREWELL_MS_MIN = 500;
-const FAREWELL_MS_MAX = 3_000;
+const RETIRE_MS_MIN = 500;
+const RETIRE_MS_MAX = 3_000;
 
 /** The servers and network of one Raft simulation. All invariants are checked after every event. */
 export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   readonly network: SimNetwork;
   readonly servers: readonly SimServer[];
   readonly world: WorldOptions;
-  readonly #lives: ServerIncarnations;
+  readonly #incarnations: ServerIncarnations;
   #membership: MembershipFaults | null = null;
   #dataLoss: DataLoss | null = null;
   readonly #scheduler: Scheduler;
@@ -66,7 +66,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     this.#prng = prng;
     this.#transcript = transcript;
     const fork = (): Prng => createPrng(prng.uint32());
-    this.#lives = new ServerIncarnations(this, scheduler, transcript);
+    this.#incarnations = new ServerIncarnations(this, scheduler, transcript);
     this.network = new SimNetwork(scheduler, fork(), peerWireFormat(), world.network);
     this.network.onDelivery = (_from, _to, message, checksum) =>
       transcript.addLater(checksum, () => describePeerMessage(_from, _to, message));
@@ -86,7 +86,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   get counts(): Record<string, number> {
-    const { rebuilds, added, left } = this.#lives;
+    const { rebuilds, added, left } = this.#incarnations;
     const moved = this.#membership?.moved ?? 0;
     return {
       ...{ deaths: this.deaths, rebuilds },
@@ -145,7 +145,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     this.#scheduler.schedule(0, () => {
       server.crash();
       server.move();
-      this.#transcript.add(`server ${server.id} moves to ${server.place.host}`);
+      this.#transcript.add(`server ${server.id} moves to ${server.endpoints.host}`);
       this.startAfter(server, delayMs);
     });
   }
@@ -159,17 +159,17 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
 
   /** Starts an added or moving server as soon as another server can provide the cluster's configuration. */
   joinAfter(server: SimServer, delayMs: number): void {
-    this.#lives.joinAfter(server, delayMs);
+    this.#incarnations.joinAfter(server, delayMs);
   }
 
   /** After a delay, rebuilds a server that lost its data, as soon as another server can provide the cluster ID. */
   rebuildAfter(server: SimServer, delayMs: number): void {
-    this.#lives.rebuildAfter(server, delayMs);
+    this.#incarnations.rebuildAfter(server, delayMs);
   }
 
   /** Rebuilds the server now. Returns false if no other server knows the cluster. */
   rebuild(server: SimServer): boolean {
-    return this.#lives.rebuild(server);
+    return this.#incarnations.rebuild(server);
   }
 
   /** Draws servers at random until they form a quorum in every configuration that may be in force. */
@@ -204,14 +204,14 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   survives(confs: readonly ConfState[], lost: (server: SimServer) => boolean): boolean {
     const machineOf = (member: MemberId): SimServer | undefined =>
       this.servers.find((server) => server.member === member);
-    const lives = (member: MemberId): boolean => machineOf(member) !== undefined;
+    const isCurrent = (member: MemberId): boolean => machineOf(member) !== undefined;
     const holds = (member: MemberId): boolean => {
       const machine = machineOf(member);
       return machine !== undefined && !lost(machine);
     };
     return confs.every((conf) => {
       const maybeVoters = [...conf.learners, ...conf.learnersNext].filter(
-        (member) => generationOf(member) > 0 && lives(member) && !holds(member),
+        (member) => generationOf(member) > 0 && isCurrent(member) && !holds(member),
       );
       return jointVoteResult({ ...conf, voters: [...conf.voters, ...maybeVoters] }, holds) === 'won';
     });
@@ -335,7 +335,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     server.isRebuilt = false;
     const other = this.otherMachineOf(server);
     if (other?.isOutside === false)
-      this.#lives.leaveAfter(other, FAREWELL_MS_MIN + this.#prng.below(FAREWELL_MS_MAX - FAREWELL_MS_MIN));
+      this.#incarnations.leaveAfter(other, RETIRE_MS_MIN + this.#prng.below(RETIRE_MS_MAX - RETIRE_MS_MIN));
   }
 
   log(server: SimServer, text: string): void {

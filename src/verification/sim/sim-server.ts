@@ -12,11 +12,11 @@ import { Identity } from '../../replica/members/identity.ts';
 import { openReplica, type OpenReplica } from '../../replica/open-replica.ts';
 import { SimMachine, type MachineEvents, type MachineOptions, type Surroundings } from './machine.ts';
 import type { SimProcess } from './process.ts';
-import { simAddress, simPlace } from './sim-address.ts';
+import { simAddress, simEndpoints } from './sim-address.ts';
 import type { ServerEndpoints } from '../../net/server-address.ts';
 import { HISTORY_LIMITS, machineOptions } from './world-options.ts';
 
-const FOLDER = 'data';
+const DIRECTORY = 'data';
 const REQUEST_TIMEOUT_MS = 30_000;
 
 /** The events that a server reports to the simulation. */
@@ -56,7 +56,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   /** True for a read replica, which never votes. */
   readonly isCopy: boolean;
   /** The other servers' endpoints when this one joined. */
-  #toldPlaces: ReadonlyMap<number, ServerEndpoints> | null = null;
+  #joinEndpoints: ReadonlyMap<number, ServerEndpoints> | null = null;
 
   constructor(options: SimServerOptions) {
     super(options);
@@ -78,8 +78,8 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   }
 
   /** The endpoints at which the process runs or will run. */
-  get place(): ServerEndpoints {
-    return simPlace(this.serverId, this.#moves);
+  get endpoints(): ServerEndpoints {
+    return simEndpoints(this.serverId, this.#moves);
   }
 
   /** Whether the server is still at its address from the bootstrap configuration. */
@@ -88,8 +88,8 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   }
 
   /** The endpoints that the server will have after its next move. */
-  get nextPlace(): ServerEndpoints {
-    return simPlace(this.serverId, this.#moves + 1);
+  get nextEndpoints(): ServerEndpoints {
+    return simEndpoints(this.serverId, this.#moves + 1);
   }
 
   /** Gives the machine its next address. No process may be running. */
@@ -158,7 +158,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
 
   /** Like `kvraft server --join`, with the endpoints that the other servers report. */
   join(clusterId: string, generation: number, places: ReadonlyMap<number, ServerEndpoints>): void {
-    this.#toldPlaces = places;
+    this.#joinEndpoints = places;
     this.isOutside = false;
     this.isExpected = false;
     this.rebuild(clusterId, generation);
@@ -171,7 +171,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     const { serverIds: foundingServers, prng, serverId } = this.#options;
     this.disk.wipe();
     const setup = { serverId, foundingServers, prng: createPrng(prng.uint32()) };
-    Identity.create(this.disk.mount(), FOLDER, setup, { generation, clusterId });
+    Identity.create(this.disk.mount(), DIRECTORY, setup, { generation, clusterId });
     this.member = memberId(serverId, generation);
     this.lastConfs = [];
     this.promised = { term: 0, votedFor: NO_MEMBER, lastIndex: 0 };
@@ -194,23 +194,23 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   protected override opened(surroundings: Surroundings, { clock }: SimProcess): OpenReplica<KvStateMachine> {
     const { serverId, serverIds, world, passwords = plainPasswords } = this.#options;
     const { transport } = surroundings;
-    const own = this.place;
+    const own = this.endpoints;
     // Bootstrap members use the original configuration, which is never edited.
-    const servers = this.#toldPlaces ?? new Map(serverIds.map((id) => [id, simPlace(id, 0)]));
-    transport.place = own.host;
+    const servers = this.#joinEndpoints ?? new Map(serverIds.map((id) => [id, simEndpoints(id, 0)]));
+    transport.host = own.host;
     const open = openReplica({
       ...surroundings,
       addresses: { own, servers, changed: new Set() },
       serverId,
       servers: serverIds,
-      directory: FOLDER,
+      directory: DIRECTORY,
       makeMachine: (storage) =>
         new KvStateMachine(storage, machineOptions(world), world.historyLimits ?? HISTORY_LIMITS),
       options: world.replica,
       segmentBytes: world.segmentBytes,
     });
     transport.finds = (server, host) =>
-      open.addressBook.addressesOf(server).some((place) => place.host === host);
+      open.addressBook.addressesOf(server).some((endpoints) => endpoints.host === host);
     this.member = open.replica.node.id;
     this.#service = new Service({ ...open, clock, passwords: passwords(clock) });
     this.#rpc = this.#rpcService(open, this.#service, clock);

@@ -40,22 +40,22 @@ export class TokenLog {
    */
   check(key: string, value: string): string | null {
     const tokens = this.#keys.get(key) ?? new Map<string, never>();
-    const places = new Map<string, number>();
-    for (const [place, text] of value.split(';').slice(0, -1).entries()) {
+    const positions = new Map<string, number>();
+    for (const [position, text] of value.split(';').slice(0, -1).entries()) {
       const token = `${text};`;
-      if (places.has(token)) return `${key}: ${token} was appended twice`;
+      if (positions.has(token)) return `${key}: ${token} was appended twice`;
       if (!tokens.has(token)) return `${key}: ${token} was never appended`;
-      places.set(token, place);
+      positions.set(token, position);
     }
     const lastOf = new Map<string, number>();
     for (const [token, { lane, fate }] of tokens) {
-      const place = places.get(token);
-      if (fate === 'not-applied' && place !== undefined)
+      const position = positions.get(token);
+      if (fate === 'not-applied' && position !== undefined)
         return `${key}: ${token} is present although its append failed`;
       if (fate !== 'ok') continue;
-      if (place === undefined) return `${key}: ${token} was acknowledged but has been lost`;
-      if (place < (lastOf.get(lane) ?? -1)) return `${key}: ${token} is out of order`;
-      lastOf.set(lane, place);
+      if (position === undefined) return `${key}: ${token} was acknowledged but has been lost`;
+      if (position < (lastOf.get(lane) ?? -1)) return `${key}: ${token} is out of order`;
+      lastOf.set(lane, position);
     }
     return null;
   }

@@ -65,9 +65,9 @@ export class TypedClients {
     this.#recorder = new HistoryRecorder(() => scheduler.nowMs, { model: 'append' });
     this.#batches = new AtomicBatches(BATCH_KEY, () => scheduler.nowMs, world.clockDrift);
     this.#servers = servers;
-    for (let seat = 1; seat <= world.typedClients; seat++) {
+    for (let clientNumber = 1; clientNumber <= world.typedClients; clientNumber++) {
       const own = createPrng(prng.uint32());
-      scheduler.schedule(own.float() * 100, () => this.#start(seat, own));
+      scheduler.schedule(own.float() * 100, () => this.#start(clientNumber, own));
     }
   }
 
@@ -109,9 +109,9 @@ export class TypedClients {
     return null;
   }
 
-  #start(seat: number, prng: Prng): void {
+  #start(clientNumber: number, prng: Prng): void {
     const { core, process } = makeTypedClient({
-      id: -seat,
+      id: -clientNumber,
       network: this.#cluster.network,
       scheduler: this.#scheduler,
       prng,
@@ -124,12 +124,19 @@ export class TypedClients {
       if (error !== null) throw new SimFailure(`a typed client cannot connect: ${error.message}`);
     });
     // Each client has up to three calls in flight, one per lane.
-    this.#next({ core, process, prng, name: `t${seat}.own`, key: `${SHARED_KEY}-${seat}`, number: 0 });
-    this.#next({ core, process, prng, name: `t${seat}.all`, key: SHARED_KEY, number: 0 });
-    this.#next({ core, process, prng, name: `t${seat}.batch`, key: null, number: 0 });
+    this.#next({
+      core,
+      process,
+      prng,
+      name: `t${clientNumber}.own`,
+      key: `${SHARED_KEY}-${clientNumber}`,
+      number: 0,
+    });
+    this.#next({ core, process, prng, name: `t${clientNumber}.all`, key: SHARED_KEY, number: 0 });
+    this.#next({ core, process, prng, name: `t${clientNumber}.batch`, key: null, number: 0 });
     this.#watching.push(
       new WatchingClient({
-        name: `t${seat}.watch`,
+        name: `t${clientNumber}.watch`,
         core,
         process,
         prng,

@@ -111,8 +111,9 @@ export class WatchLog {
     if (this.#prefix === '' && changes.length !== through - start.version)
       return `reported ${changes.length} changes from ${start.version + 1} to ${through}`;
     for (const { key, version } of confirmed) {
-      const isTold = version > start.version && version <= through && key.startsWith(this.#prefix);
-      if (isTold && keys.get(version)?.includes(key) !== true) return `missed change ${version} of ${key}`;
+      const isExpected = version > start.version && version <= through && key.startsWith(this.#prefix);
+      if (isExpected && keys.get(version)?.includes(key) !== true)
+        return `missed change ${version} of ${key}`;
     }
     return null;
   }

@@ -88,7 +88,7 @@ export interface WorldOptions {
  * The default state machine limits. They are small, so that writes are sometimes deferred and expired keys
  * wait to be purged.
  */
-const LITTLE: Partial<KvOptions> = { longValueBytes: 40, rewrittenBytesMax: 200, expiredKeysMax: 1 };
+const SMALL_LIMITS: Partial<KvOptions> = { longValueBytes: 40, rewrittenBytesMax: 200, expiredKeysMax: 1 };
 
 /** The history limits of all simulations. They are small, so that compaction happens constantly. */
 export const HISTORY_LIMITS: HistoryLimits = { bytesMax: 256 * 1024, msMax: 10_000 };
@@ -98,7 +98,7 @@ export const machineOptions = ({
   sessionTtlMs,
   sessionsMax = limits.sessionsMax,
   changeLogBytesMax = limits.changeLogBytesMax,
-  kvLimits = LITTLE,
+  kvLimits = SMALL_LIMITS,
 }: Pick<WorldOptions, 'sessionTtlMs'> &
   Partial<Pick<WorldOptions, 'sessionsMax' | 'changeLogBytesMax'>> & {
     readonly kvLimits?: Partial<KvOptions>;

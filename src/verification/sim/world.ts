@@ -147,7 +147,7 @@ export class World<
     let failure: string | null = null;
     let stack: string | null = null;
     try {
-      this.#sufferFaults();
+      this.#runWithFaults();
       this.#recover();
     } catch (error) {
       if (!(error instanceof Error)) throw error;
@@ -172,7 +172,7 @@ export class World<
     };
   }
 
-  #sufferFaults(): void {
+  #runWithFaults(): void {
     for (const server of this.cluster.machines) {
       this.cluster.startAfter(server, this.#prng.float() * 20);
     }

@@ -235,8 +235,8 @@ export class ModelCluster implements Control {
           : fault === 'redirects to the wrong server'
             ? this.#servers.at(-1)
             : leader;
-      const told = wrong ?? leader;
-      const reply = line(dialect.redirect({ id: told.id, host: '127.0.0.1', port: told.port }));
+      const target = wrong ?? leader;
+      const reply = line(dialect.redirect({ id: target.id, host: '127.0.0.1', port: target.port }));
       if (fault === 'executes redirected writes') this.#execute(leader, request);
       if (!noreply) return reply;
       if (fault === 'redirects noreply') return reply;

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { textDialects, type TextDialectName } from '../../protocols/text/wire/text-dialects.ts';
 import { ReplyReader, type Reply } from './reply.ts';
 
-function read(name: TextDialectName, ...pieces: readonly string[]): Reply[] {
+function read(name: TextDialectName, ...chunks: readonly string[]): Reply[] {
   const reader = new ReplyReader(textDialects[name]);
-  return pieces.flatMap((piece) => reader.push(Buffer.from(piece, 'latin1')));
+  return chunks.flatMap((chunk) => reader.push(Buffer.from(chunk, 'latin1')));
 }
 
 test('replies are parsed however the stream is split', () => {

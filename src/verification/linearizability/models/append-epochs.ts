@@ -21,7 +21,7 @@ interface EpochReads {
 export class Epochs {
   readonly #epochOf: Int32Array;
   readonly #epochs = new Map<number, EpochReads>();
-  readonly #placeInEpoch: Int32Array;
+  readonly #positionInEpoch: Int32Array;
   /** The epochs that have begun. The last one is the current epoch. */
   readonly #past: number[] = [];
   readonly #hasBegun = new Set<number>();
@@ -33,14 +33,14 @@ export class Epochs {
 
   constructor(candidates: readonly Candidate[], text: readonly (string | undefined)[]) {
     this.#epochOf = Int32Array.from(epochsOf(candidates, text));
-    this.#placeInEpoch = new Int32Array(candidates.length);
+    this.#positionInEpoch = new Int32Array(candidates.length);
     for (const [i, { operation }] of candidates.entries()) {
       if (operation.kind === 'get') this.#addRead(i);
     }
     const lengthOf = (i: number): number => text[i]?.length ?? -1;
     for (const epoch of this.#epochs.values()) {
       epoch.reads.sort((a, b) => lengthOf(a) - lengthOf(b) || a - b);
-      for (const [place, i] of epoch.reads.entries()) this.#placeInEpoch[i] = place + 1;
+      for (const [position, i] of epoch.reads.entries()) this.#positionInEpoch[i] = position + 1;
       epoch.list = new LinkedList(epoch.reads.length);
       epoch.left = epoch.reads.length;
     }
@@ -69,7 +69,7 @@ export class Epochs {
       this.#severalLeft--;
       return;
     }
-    epoch.list.lift(this.#placeInEpoch[i] as number);
+    epoch.list.lift(this.#positionInEpoch[i] as number);
     epoch.left--;
     if (this.#hasBegun.has(this.#epochOf[i] as number)) this.#due--;
   }
@@ -82,7 +82,7 @@ export class Epochs {
       this.#severalLeft++;
       return;
     }
-    epoch.list.restore(this.#placeInEpoch[i] as number);
+    epoch.list.restore(this.#positionInEpoch[i] as number);
     epoch.left++;
     if (this.#hasBegun.has(this.#epochOf[i] as number)) this.#due++;
   }

@@ -18,7 +18,7 @@ export class AppendGuide implements Guide<ValueNode> {
   readonly #readList: LinkedList;
   readonly #putList: LinkedList;
   /** Each operation's 1-based position in the list of reads or puts. */
-  readonly #place: Int32Array;
+  readonly #position: Int32Array;
   readonly #epochs: Epochs;
 
   constructor(candidates: readonly Candidate[], text: readonly (string | undefined)[]) {
@@ -33,20 +33,20 @@ export class AppendGuide implements Guide<ValueNode> {
       .sort((a, b) => this.#at(a).callMs - this.#at(b).callMs);
     this.#readList = new LinkedList(this.#reads.length);
     this.#putList = new LinkedList(this.#puts.length);
-    this.#place = new Int32Array(candidates.length);
+    this.#position = new Int32Array(candidates.length);
     for (const list of [this.#reads, this.#puts])
-      for (const [place, i] of list.entries()) this.#place[i] = place + 1;
+      for (const [position, i] of list.entries()) this.#position[i] = position + 1;
     this.#epochs = new Epochs(candidates, text);
   }
 
   take(i: number): void {
     switch (this.#kind(i)) {
       case 'get':
-        this.#readList.lift(this.#place[i] as number);
+        this.#readList.lift(this.#position[i] as number);
         this.#epochs.take(i);
         return;
       case 'put':
-        this.#putList.lift(this.#place[i] as number);
+        this.#putList.lift(this.#position[i] as number);
         this.#epochs.begin(i);
     }
   }
@@ -54,11 +54,11 @@ export class AppendGuide implements Guide<ValueNode> {
   untake(i: number): void {
     switch (this.#kind(i)) {
       case 'get':
-        this.#readList.restore(this.#place[i] as number);
+        this.#readList.restore(this.#position[i] as number);
         this.#epochs.untake(i);
         return;
       case 'put':
-        this.#putList.restore(this.#place[i] as number);
+        this.#putList.restore(this.#position[i] as number);
         this.#epochs.undoBegin(i);
     }
   }
@@ -94,8 +94,8 @@ export class AppendGuide implements Guide<ValueNode> {
     const text = this.#text[i];
     if (text === undefined) return false;
     const { returnMs } = this.#at(i);
-    for (let place = this.#putList.first(); place !== 0; place = this.#putList.next(place)) {
-      const put = this.#puts[place - 1] as number;
+    for (let position = this.#putList.first(); position !== 0; position = this.#putList.next(position)) {
+      const put = this.#puts[position - 1] as number;
       if (this.#at(put).callMs > returnMs) return false;
       if (text.startsWith(this.#text[put] as string)) return true;
     }

@@ -14,7 +14,7 @@ export const appendModel: Model = {
 
 class AppendLog implements PreparedModel<ValueNode> {
   /** The state of a missing key, which is the root of all other states. */
-  readonly initial: ValueNode = { id: 0, parent: undefined, piece: '', length: 0, children: new Map() };
+  readonly initial: ValueNode = { id: 0, parent: undefined, chunk: '', length: 0, children: new Map() };
   readonly #candidates: readonly Candidate[];
   /** The value that each operation writes or read. Undefined for a read of a missing key. */
   readonly #text: readonly (string | undefined)[];
@@ -59,7 +59,7 @@ class AppendLog implements PreparedModel<ValueNode> {
       node !== undefined && end.length < shown;
       node = node.parent
     ) {
-      end = node.piece + end;
+      end = node.chunk + end;
     }
     if (end.length === state.length && end.length <= shown) return this.#show(end);
     return `${state.length} ${this.#isBinary ? 'bytes' : 'characters'} that end in ${this.#show(end.slice(-shown))}`;
@@ -86,13 +86,13 @@ class AppendLog implements PreparedModel<ValueNode> {
     return true;
   }
 
-  #child(parent: ValueNode, piece: string): ValueNode {
-    let child = parent.children.get(piece);
+  #child(parent: ValueNode, chunk: string): ValueNode {
+    let child = parent.children.get(chunk);
     if (child === undefined) {
       const isPut = parent === this.initial;
-      const length = parent.length + piece.length;
-      child = { id: this.#nodes++, parent: isPut ? undefined : parent, piece, length, children: new Map() };
-      parent.children.set(piece, child);
+      const length = parent.length + chunk.length;
+      child = { id: this.#nodes++, parent: isPut ? undefined : parent, chunk, length, children: new Map() };
+      parent.children.set(chunk, child);
     }
     return child;
   }

@@ -46,7 +46,7 @@ export class BranchingStore implements PreparedModel<States> {
       const from = to;
       to += own.length;
       if (kind !== 'batch' || result?.status !== 'not-applied') return { from, to, supposedFrom: to };
-      const known = own.findIndex(({ operation }) => !tells(operation));
+      const known = own.findIndex(({ operation }) => !onlyObserves(operation));
       return { from, to, supposedFrom: known < 0 ? to : from + known };
     });
     const isInBatch = parts.flatMap((own, i) =>
@@ -71,7 +71,7 @@ export class BranchingStore implements PreparedModel<States> {
   isObserver(i: number): boolean {
     const operation = this.operation(i);
     const isUndone = operation.result !== undefined && operation.result.status !== 'ok';
-    return isUndone || isRead(operation.kind) || tells(operation);
+    return isUndone || isRead(operation.kind) || onlyObserves(operation);
   }
 
   effectOf(i: number): string | undefined {
@@ -204,7 +204,7 @@ function partsOf(candidate: Candidate): Candidate[] {
 }
 
 /** Whether the operation only observes the key: a check, or an operation that was rejected. */
-function tells({ kind, result }: Operation): boolean {
+function onlyObserves({ kind, result }: Operation): boolean {
   return (
     kind === 'check' || (result !== undefined && result.status !== 'ok' && result.status !== 'not-applied')
   );

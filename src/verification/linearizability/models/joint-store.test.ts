@@ -259,10 +259,10 @@ test('the verdict matches brute force on small histories with transactions', () 
       return isChanged ? { ...each, result: otherAnswer(prng, each.result) } : each;
     });
     const lost = JSON.stringify(sample.filter(({ outcome }) => outcome === 'unknown'));
-    const told = [...JSON.stringify(sample).matchAll(/"version":(\d+)/g)].map(([, version]) =>
+    const mentioned = [...JSON.stringify(sample).matchAll(/"version":(\d+)/g)].map(([, version]) =>
       Number(version),
     );
-    versionMax = Math.max(0, ...told) + [...lost.matchAll(/"kind":"set"/g)].length;
+    versionMax = Math.max(0, ...mentioned) + [...lost.matchAll(/"kind":"set"/g)].length;
     const expected = isLegal(sample, nothing) ? 'ok' : 'illegal';
     verdicts[expected]++;
     const header = { model: 'versioned', versionScope: 'key' } as const;

@@ -80,7 +80,7 @@ export class JointStore implements PreparedModel<Joints> {
   }
 
   isObserver(i: number): boolean {
-    return this.#onlyTells(this.#asked[i] as Part | Plan);
+    return this.#onlyObserves(this.#asked[i] as Part | Plan);
   }
 
   effectOf(i: number): string | undefined {
@@ -162,7 +162,7 @@ export class JointStore implements PreparedModel<Joints> {
         return answer === undefined && isRead(step.kind) ? [] : [add(step, answer)];
       });
     return {
-      conditions: conditions.map((condition) => add(...sightOf(condition))),
+      conditions: conditions.map((condition) => add(...observationOf(condition))),
       held: result?.held ?? null,
       ifHeld: stepsOf(ifHeld, result?.held === true),
       otherwise: stepsOf(otherwise, result?.held === false),
@@ -207,10 +207,10 @@ export class JointStore implements PreparedModel<Joints> {
           ? [{ joint, parts: [...parts, step] }]
           : this.#choose(joint, step).map((inner) => ({ ...inner, parts: [...parts, ...inner.parts] })),
       );
-    const ways = held === null ? [true, false] : [held];
-    return ways.flatMap((way) =>
-      this.#decided(joint, conditions, way).flatMap((joint) =>
-        (way ? ifHeld : otherwise).reduce(add, [{ joint, parts: [] }]),
+    const branches = held === null ? [true, false] : [held];
+    return branches.flatMap((branch) =>
+      this.#decided(joint, conditions, branch).flatMap((joint) =>
+        (branch ? ifHeld : otherwise).reduce(add, [{ joint, parts: [] }]),
       ),
     );
   }
@@ -234,10 +234,10 @@ export class JointStore implements PreparedModel<Joints> {
     return [other === state ? joint : joint.with(condition.key, other)];
   }
 
-  #onlyTells(asked: Part | Plan): boolean {
+  #onlyObserves(asked: Part | Plan): boolean {
     if ('i' in asked) return this.#single.isObserver(asked.i);
     const { held, ifHeld, otherwise } = asked;
-    return held !== null && (held ? ifHeld : otherwise).every((step) => this.#onlyTells(step));
+    return held !== null && (held ? ifHeld : otherwise).every((step) => this.#onlyObserves(step));
   }
 
   /** Returns the lowest version that the operation wrote or saw, by key number. */
@@ -255,7 +255,7 @@ export class JointStore implements PreparedModel<Joints> {
 }
 
 /** Expresses a condition that held as an equivalent successful operation. */
-function sightOf({ key, version, value, when }: KeyCondition): [Invocation, OperationResult] {
+function observationOf({ key, version, value, when }: KeyCondition): [Invocation, OperationResult] {
   if (version !== undefined) return [{ kind: 'check', key, version }, { status: 'ok' }];
   if (when === 'absent') return [{ kind: 'check', key, when }, { status: 'ok' }];
   return [{ kind: 'get', key }, value === undefined ? { status: 'ok' } : { status: 'ok', value }];

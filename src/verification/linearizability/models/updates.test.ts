@@ -15,7 +15,7 @@ const get = (span: Span, value: string | null): Operation =>
   ask(span, { kind: 'get' }, value === null ? { status: 'not-found' } : { value });
 
 /** Asserts that after `first` and `asked`, reading `read` is legal and reading a different value is not. */
-function tells(
+function assertUpdate(
   first: Operation,
   asked: KeyInvocation,
   right: Partial<OperationResult>,
@@ -26,15 +26,25 @@ function tells(
 }
 
 test('append and prepend extend the existing value, whatever its bytes', () => {
-  tells(set([0, 1], 'b'), { kind: 'append', value: 'c' }, {}, 'bc');
-  tells(set([0, 1], 'b'), { kind: 'prepend', value: 'a' }, {}, 'ab');
-  tells(get([0, 1], null), { kind: 'prepend', value: 'a' }, {}, 'a');
+  assertUpdate(set([0, 1], 'b'), { kind: 'append', value: 'c' }, {}, 'bc');
+  assertUpdate(set([0, 1], 'b'), { kind: 'prepend', value: 'a' }, {}, 'ab');
+  assertUpdate(get([0, 1], null), { kind: 'prepend', value: 'a' }, {}, 'a');
   const half = '\ud800\u00c3';
   const otherHalf = '\ud800\u00a9';
-  tells(set([0, 1], half), { kind: 'append', value: otherHalf }, {}, 'é');
-  tells(get([0, 1], null), { kind: 'append', value: 'a', when: 'present' }, { status: 'not-found' }, null);
-  tells(set([0, 1], 'b', 4), { kind: 'append', value: 'c', version: 4 }, { version: 6 }, 'bc');
-  tells(set([0, 1], 'b', 4), { kind: 'append', value: 'c', version: 3 }, { status: 'version-mismatch' }, 'b');
+  assertUpdate(set([0, 1], half), { kind: 'append', value: otherHalf }, {}, 'é');
+  assertUpdate(
+    get([0, 1], null),
+    { kind: 'append', value: 'a', when: 'present' },
+    { status: 'not-found' },
+    null,
+  );
+  assertUpdate(set([0, 1], 'b', 4), { kind: 'append', value: 'c', version: 4 }, { version: 6 }, 'bc');
+  assertUpdate(
+    set([0, 1], 'b', 4),
+    { kind: 'append', value: 'c', version: 3 },
+    { status: 'version-mismatch' },
+    'b',
+  );
 });
 
 test('two completed appends are both visible, in the same order for all readers', () => {
@@ -57,15 +67,15 @@ test('appending to a key that may have expired can produce either value', () => 
 });
 
 test('increment and decrement use unsigned 64-bit integers', () => {
-  tells(set([0, 1], '5'), { kind: 'increment', by: '3' }, { value: '8' }, '8');
-  tells(set([0, 1], '5'), { kind: 'decrement', by: '3' }, { value: '2' }, '2');
-  tells(set([0, 1], '5'), { kind: 'decrement', by: '9' }, { value: '0' }, '0');
-  tells(set([0, 1], '18446744073709551615'), { kind: 'increment', by: '2' }, { value: '1' }, '1');
-  tells(set([0, 1], '5  '), { kind: 'increment', by: '3' }, {}, '8');
-  tells(set([0, 1], '000000000000000000005'), { kind: 'increment', by: '3' }, {}, '8');
-  tells(get([0, 1], null), { kind: 'increment', by: '3', initial: '7' }, { value: '7' }, '7');
-  tells(get([0, 1], null), { kind: 'decrement', by: '3' }, { status: 'not-found' }, null);
-  tells(set([0, 1], 'x'), { kind: 'increment', by: '3' }, { status: 'not-a-number' }, 'x');
+  assertUpdate(set([0, 1], '5'), { kind: 'increment', by: '3' }, { value: '8' }, '8');
+  assertUpdate(set([0, 1], '5'), { kind: 'decrement', by: '3' }, { value: '2' }, '2');
+  assertUpdate(set([0, 1], '5'), { kind: 'decrement', by: '9' }, { value: '0' }, '0');
+  assertUpdate(set([0, 1], '18446744073709551615'), { kind: 'increment', by: '2' }, { value: '1' }, '1');
+  assertUpdate(set([0, 1], '5  '), { kind: 'increment', by: '3' }, {}, '8');
+  assertUpdate(set([0, 1], '000000000000000000005'), { kind: 'increment', by: '3' }, {}, '8');
+  assertUpdate(get([0, 1], null), { kind: 'increment', by: '3', initial: '7' }, { value: '7' }, '7');
+  assertUpdate(get([0, 1], null), { kind: 'decrement', by: '3' }, { status: 'not-found' }, null);
+  assertUpdate(set([0, 1], 'x'), { kind: 'increment', by: '3' }, { status: 'not-a-number' }, 'x');
   assert.equal(
     verdictOf(set([0, 1], '5'), ask([2, 3], { kind: 'increment', by: '3' }, { value: '9' })),
     'illegal',
@@ -101,8 +111,8 @@ test('a touch changes only the TTL', () => {
 });
 
 test('getset returns the old value, stores the new one, and clears the TTL', () => {
-  tells(get([0, 1], null), { kind: 'getset', value: 'a' }, { value: '' }, 'a');
-  tells(set([0, 1], 'foo'), { kind: 'getset', value: 'bar' }, { value: 'foo' }, 'bar');
+  assertUpdate(get([0, 1], null), { kind: 'getset', value: 'a' }, { value: '' }, 'a');
+  assertUpdate(set([0, 1], 'foo'), { kind: 'getset', value: 'bar' }, { value: 'foo' }, 'bar');
   const getset = (value: string): Operation => ask([2, 3], { kind: 'getset', value: 'b' }, { value });
   assert.equal(verdictOf(set([0, 1], 'a'), getset('')), 'illegal');
   const short = ask([0, 1], { kind: 'set', value: 'a', ttlMs: 5 });
@@ -112,8 +122,8 @@ test('getset returns the old value, stores the new one, and clears the TTL', () 
 
 test('put-hash stores the hash of the old and the new value', () => {
   // The published FNV-1a test vectors for "a" and "foobar".
-  tells(get([0, 1], null), { kind: 'put-hash', value: 'a' }, { value: '' }, String(0xe40c292c));
-  tells(set([0, 1], 'foo'), { kind: 'put-hash', value: 'bar' }, { value: 'foo' }, String(0xbf9cf968));
+  assertUpdate(get([0, 1], null), { kind: 'put-hash', value: 'a' }, { value: '' }, String(0xe40c292c));
+  assertUpdate(set([0, 1], 'foo'), { kind: 'put-hash', value: 'bar' }, { value: 'foo' }, String(0xbf9cf968));
   assert.equal(
     verdictOf(set([0, 1], 'foo'), ask([2, 3], { kind: 'put-hash', value: 'bar' }, { value: '' })),
     'illegal',

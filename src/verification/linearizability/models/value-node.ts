@@ -8,7 +8,7 @@ export interface ValueNode {
   readonly id: number;
   /** The value that the chunk was appended to, or undefined for a value written by a put. */
   readonly parent: ValueNode | undefined;
-  readonly piece: string;
+  readonly chunk: string;
   readonly length: number;
   /** The values derived from this one, by appended chunk. */
   readonly children: Map<string, ValueNode>;
@@ -27,7 +27,7 @@ export function isBeginning(value: ValueNode, text: string): boolean {
       if (!text.startsWith(node.whole)) return false;
       break;
     }
-    if (!text.startsWith(node.piece, node.length - node.piece.length)) return false;
+    if (!text.startsWith(node.chunk, node.length - node.chunk.length)) return false;
   }
   value.beginningOf = text;
   return true;

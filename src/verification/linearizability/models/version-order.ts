@@ -10,7 +10,7 @@ export class VersionOrder {
   /** The version at each 1-based list position. */
   readonly #versions: readonly number[];
   /** Each operation's position in the list, or 0 if it is not listed. */
-  readonly #place: Int32Array;
+  readonly #position: Int32Array;
 
   /** `versionOf` returns the lowest version that the operation requires to be current, or creates. */
   constructor(
@@ -24,19 +24,19 @@ export class VersionOrder {
     known.sort((a, b) => a.version - b.version);
     this.#list = new LinkedList(known.length);
     this.#versions = [0, ...known.map(({ version }) => version)];
-    this.#place = new Int32Array(candidates.length);
-    for (const [place, { i }] of known.entries()) this.#place[i] = place + 1;
+    this.#position = new Int32Array(candidates.length);
+    for (const [position, { i }] of known.entries()) this.#position[i] = position + 1;
   }
 
   take(i: number): void {
-    const place = this.#place[i] as number;
-    if (place > 0) this.#list.lift(place);
+    const position = this.#position[i] as number;
+    if (position > 0) this.#list.lift(position);
   }
 
   /** Undoes the last `take`. */
   untake(i: number): void {
-    const place = this.#place[i] as number;
-    if (place > 0) this.#list.restore(place);
+    const position = this.#position[i] as number;
+    if (position > 0) this.#list.restore(position);
   }
 
   /** Whether a remaining operation needs a version below `floor`. */

@@ -3,7 +3,7 @@ import { isRead, kinds } from '../kinds.ts';
 import { BranchingStore } from './branching-store.ts';
 import { JointStore } from './joint-store.ts';
 import type { Candidate, Guide, Model, PreparedModel } from './model.ts';
-import { narrowBySight } from './sight-narrowing.ts';
+import { narrowByReads } from './read-narrowing.ts';
 import { VersionedGuide } from './versioned-guide.ts';
 import { absentFromStart, type VersionedState } from './versioned-state.ts';
 import { VersionedSteps } from './versioned-steps.ts';
@@ -23,7 +23,7 @@ export const DEFAULT_CLOCK_TOLERANCE_MS = 50;
 export const versionedModel: Model = {
   name: 'versioned',
   narrow(candidates) {
-    if (candidates.some(isTransaction)) return narrowBySight(candidates);
+    if (candidates.some(isTransaction)) return narrowByReads(candidates);
     // A value derived from other values can arise in many ways, so narrowing by value does not apply.
     return candidates.some(isBranching) ? candidates : narrowByValue(candidates, effectOf, false);
   },

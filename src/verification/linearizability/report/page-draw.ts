@@ -146,8 +146,8 @@ export function drawStates(ctx: Canvas2d, { camera, layout, theme }: Scene): voi
     ctx.fillRect(left, axis + 5, Math.max(1, right - left - 1), states - 9);
     ctx.fillStyle = theme.text;
     const visibleLeft = Math.max(left, gutter);
-    const room = Math.min(right, camera.width) - visibleLeft - 10;
-    if (room > 14) fillTextWithin(ctx, span.text, visibleLeft + 5, axis + states / 2 + 1, room);
+    const labelWidth = Math.min(right, camera.width) - visibleLeft - 10;
+    if (labelWidth > 14) fillTextWithin(ctx, span.text, visibleLeft + 5, axis + states / 2 + 1, labelWidth);
   }
   ctx.restore();
   ctx.strokeStyle = theme.line;
@@ -214,12 +214,12 @@ export function drawBar(
     ctx.stroke();
   }
   const visibleLeft = Math.max(left, gutter);
-  const room = Math.min(right, camera.width) - visibleLeft - 12;
-  if (room < 18) return;
+  const labelWidth = Math.min(right, camera.width) - visibleLeft - 12;
+  if (labelWidth < 18) return;
   ctx.fillStyle = paint.text;
   ctx.font = '12px system-ui, sans-serif';
   ctx.textAlign = 'left';
-  fillTextWithin(ctx, labelOf(operation), visibleLeft + 6, top + height / 2 + 0.5, room);
+  fillTextWithin(ctx, labelOf(operation), visibleLeft + 6, top + height / 2 + 0.5, labelWidth);
 }
 
 /** Returns a bar's label: the request, followed by the result unless that is just "ok". */

@@ -43,10 +43,10 @@ test('every operation has one bar, and bars of one row do not overlap', () => {
 test('linearization points increase, and each lies between its call and return', () => {
   const layout = layOut(made, 0);
   assert.ok(layout.order.length > 100);
-  for (const [place, index] of layout.order.entries()) {
+  for (const [position, index] of layout.order.entries()) {
     const bar = layout.barOf.get(index) as Bar;
-    assert.equal(bar.place, place + 1);
-    assert.ok(place === 0 || (layout.orderPoints[place - 1] as number) < (bar.point as number));
+    assert.equal(bar.position, position + 1);
+    assert.ok(position === 0 || (layout.orderPoints[position - 1] as number) < (bar.point as number));
     assert.ok(bar.from < (bar.point as number));
     if (made.operations[index]?.outcome === 'ok') assert.ok((bar.point as number) < bar.to);
   }

@@ -14,7 +14,7 @@ export interface Bar {
   /** The linearization point as a fractional rank, or null if the operation is not linearized. */
   readonly point: number | null;
   /** The 1-based position in the linearization, or 0 if the operation is not in it. */
-  readonly place: number;
+  readonly position: number;
   readonly status: 'placed' | 'blocked' | 'left-out' | 'failed' | 'later';
   readonly row: number;
 }
@@ -83,7 +83,7 @@ export function layOut(data: ReportData, key: number): Layout {
       from,
       to: returns.get(index) ?? Math.min(from + 2, (nextCalls.get(index) ?? Infinity) - 0.2),
       point: points.get(index) ?? null,
-      place: placement.places.get(index) ?? 0,
+      position: placement.positions.get(index) ?? 0,
       status: placement.statusOf(index),
       row: 0,
     });
@@ -122,21 +122,21 @@ export function nextCallsOf(
 
 /** Returns each operation's position in its key's linearization, and its display status. */
 export function placementOf(data: ReportData): {
-  readonly places: ReadonlyMap<number, number>;
+  readonly positions: ReadonlyMap<number, number>;
   readonly statusOf: (index: number) => Bar['status'];
 } {
-  const places = new Map<number, number>();
+  const positions = new Map<number, number>();
   const blocked = new Set(data.keys.flatMap((key) => (key.blocked === null ? [] : [key.blocked.operation])));
   for (const fault of data.faults) for (const index of fault.operations) blocked.add(index);
-  for (const { order } of data.keys) for (const [i, index] of order.entries()) places.set(index, i + 1);
+  for (const { order } of data.keys) for (const [i, index] of order.entries()) positions.set(index, i + 1);
   const statusOf = (index: number): Bar['status'] => {
     if (blocked.has(index)) return 'blocked';
-    if (places.has(index)) return 'placed';
+    if (positions.has(index)) return 'placed';
     const operation = data.operations[index] as ReportOperation;
     if (operation.outcome === 'fail') return 'failed';
     return operation.outcome === 'unknown' ? 'left-out' : 'later';
   };
-  return { places, statusOf };
+  return { positions, statusOf };
 }
 
 /**

@@ -96,8 +96,8 @@ export class Page {
     const { order } = this.#layout;
     const blocked = this.#blocked();
     const all = blocked === undefined || order.includes(blocked.index) ? order : [...order, blocked.index];
-    const place = this.#chosen === undefined ? -1 : all.indexOf(this.#chosen.index);
-    const bar = this.#layout.barOf.get(all[Math.min(Math.max(0, place + by), all.length - 1)] ?? -1);
+    const position = this.#chosen === undefined ? -1 : all.indexOf(this.#chosen.index);
+    const bar = this.#layout.barOf.get(all[Math.min(Math.max(0, position + by), all.length - 1)] ?? -1);
     if (bar !== undefined) this.#choose(bar);
   }
 

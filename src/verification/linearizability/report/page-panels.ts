@@ -98,22 +98,22 @@ export function fillOrderList(
   const first = Math.max(0, Math.floor(list.scrollTop / rowHeight) - 4);
   const last = Math.min(indexes.length, Math.ceil((list.scrollTop + list.clientHeight) / rowHeight) + 4);
   const rows: PageElement[] = [];
-  for (let place = first; place < last; place++) {
-    const index = indexes[place] as number;
+  for (let position = first; position < last; position++) {
+    const index = indexes[position] as number;
     const bar = layout.barOf.get(index);
     const operation = data.operations[index] as ReportOperation;
-    const isBlocked = place === layout.order.length;
+    const isBlocked = position === layout.order.length;
     const row = element(
       'button',
       `step${isBlocked ? ' blocked' : ''}${index === chosen?.index ? ' chosen' : ''}`,
     );
-    row.style['top'] = `${place * rowHeight}px`;
+    row.style['top'] = `${position * rowHeight}px`;
     const what = element('span', 'what');
     what.append(element('span', 'label', labelOf(operation)));
     what.append(element('span', 'who', data.clients[operation.client]));
-    const state = isBlocked ? 'cannot be linearized' : (data.keys[key]?.states[place] ?? '');
+    const state = isBlocked ? 'cannot be linearized' : (data.keys[key]?.states[position] ?? '');
     row.append(
-      element('span', 'place', isBlocked ? '✗' : String(place + 1)),
+      element('span', 'place', isBlocked ? '✗' : String(position + 1)),
       what,
       element('span', 'state', state),
     );
@@ -129,9 +129,9 @@ export function revealInOrder(data: ReportData, layout: Layout, key: number, bar
   const rowHeight = 40;
   const list = document.getElementById('order');
   const isBlocked = data.keys[key]?.blocked?.operation === bar.index;
-  const place = isBlocked ? layout.order.length : layout.order.indexOf(bar.index);
-  if (place < 0) return;
-  const top = place * rowHeight;
+  const position = isBlocked ? layout.order.length : layout.order.indexOf(bar.index);
+  if (position < 0) return;
+  const top = position * rowHeight;
   if (top >= list.scrollTop && top + rowHeight <= list.scrollTop + list.clientHeight) return;
   list.scrollTop = top - list.clientHeight / 2;
 }
@@ -154,9 +154,9 @@ export function detailsOf(data: ReportData, bar: Bar): [label: string, text: str
     ['time', `${formatTime(callMs, 1)} – ${ended}${took}`],
     ['order', positionText(bar, key)],
   ];
-  if (bar.place > 0) {
-    const before = bar.place === 1 ? 'initial state' : (key.states[bar.place - 2] ?? '');
-    const after = key.states[bar.place - 1] ?? '';
+  if (bar.position > 0) {
+    const before = bar.position === 1 ? 'initial state' : (key.states[bar.position - 2] ?? '');
+    const after = key.states[bar.position - 1] ?? '';
     if (before === after) lines.push(['state', after]);
     else lines.push(['before', before], ['after', after]);
   }
@@ -171,9 +171,9 @@ export function detailsOf(data: ReportData, bar: Bar): [label: string, text: str
 export function positionText(bar: Bar, key: ReportKey): string {
   switch (bar.status) {
     case 'blocked':
-      return bar.place > 0 ? `${bar.place} of ${key.order.length}` : 'cannot be linearized';
+      return bar.position > 0 ? `${bar.position} of ${key.order.length}` : 'cannot be linearized';
     case 'placed':
-      return `${bar.place} of ${key.order.length}`;
+      return `${bar.position} of ${key.order.length}`;
     case 'left-out':
       return 'omitted: nothing shows that it took effect';
     case 'failed':

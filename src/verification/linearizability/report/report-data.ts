@@ -63,30 +63,33 @@ export function reportData(title: string, history: History, result: CheckResult)
   const { compare } = new Intl.Collator('en', { numeric: true });
   const rank = { illegal: 0, unknown: 1, ok: 2 };
   const checked = result.keys.toSorted((a, b) => rank[a.verdict] - rank[b.verdict] || compare(a.key, b.key));
-  const places = new Map(checked.flatMap(({ keys }, place) => keys.map((key) => [key, place] as const)));
+  const positions = new Map(
+    checked.flatMap(({ keys }, position) => keys.map((key) => [key, position] as const)),
+  );
   const keys = checked.map((key) => reportKey(key, history));
   // Also list the keys that had no operations to check.
   for (const { key } of history.operations) {
-    if (places.has(key)) continue;
-    places.set(key, keys.length);
+    if (positions.has(key)) continue;
+    positions.set(key, keys.length);
     keys.push({ name: showText(key), verdict: 'ok', operations: [], order: [], states: [], blocked: null });
   }
   const byKey = keys.map((): number[] => []);
-  for (const [index, { key }] of history.operations.entries()) byKey[places.get(key) as number]?.push(index);
+  for (const [index, { key }] of history.operations.entries())
+    byKey[positions.get(key) as number]?.push(index);
   const clients = [...new Set(history.operations.map(({ client }) => client))];
   clients.sort(compare);
-  const clientPlaces = new Map(clients.map((client, place) => [client, place]));
+  const clientIndexes = new Map(clients.map((client, position) => [client, position]));
   return {
     title,
     verdict: result.verdict,
     summary: summaryOf(history, result, keys.length, clients.length),
     clients: clients.map(clientName),
-    keys: keys.map((key, place) => ({ ...key, operations: byKey[place] ?? [] })),
+    keys: keys.map((key, position) => ({ ...key, operations: byKey[position] ?? [] })),
     operations: history.operations.map((operation) =>
       reportOperation(
         operation,
-        clientPlaces.get(operation.client) as number,
-        places.get(operation.key) as number,
+        clientIndexes.get(operation.client) as number,
+        positions.get(operation.key) as number,
       ),
     ),
     faults: result.versionFaults.map(({ message, operations }) => ({ message, operations })),
@@ -152,11 +155,11 @@ function conditionText({ key, version, value, when }: KeyCondition): string {
 }
 
 function transactionText({ conditions = [], ifHeld = [], otherwise = [] }: KeyInvocation): string {
-  const ways = [ifHeld, otherwise].map((steps) => steps.map(stepText).join('; ') || 'nothing');
+  const branches = [ifHeld, otherwise].map((steps) => steps.map(stepText).join('; ') || 'nothing');
   const condition = conditions.map(conditionText).join(' and ');
   return condition === ''
-    ? `transaction: ${ways[0]}`
-    : `transaction: if ${condition}: ${ways.join(', else: ')}`;
+    ? `transaction: ${branches[0]}`
+    : `transaction: if ${condition}: ${branches.join(', else: ')}`;
 }
 
 function askedText(asked: KeyInvocation): string {

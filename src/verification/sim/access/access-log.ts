@@ -1,6 +1,6 @@
 import type { AccessChange } from '../../../kv/access/access-change.ts';
 import type { Outcome } from '../../../base/errors.ts';
-import { PermissionsModel, type Badge } from './rights-model.ts';
+import { PermissionsModel, type Login } from './permissions-model.ts';
 
 /** The period in which a call was in flight: from an acknowledged permission change until a point in time. */
 export interface Span {
@@ -11,7 +11,7 @@ export interface Span {
 
 interface Write {
   readonly sentMs: number;
-  readonly isAllowed: (rights: PermissionsModel) => boolean;
+  readonly isAllowed: (permissions: PermissionsModel) => boolean;
   readonly change: AccessChange | null;
   fate: 'ok' | Outcome;
   /** The version that was reported to the caller. */
@@ -21,16 +21,16 @@ interface Write {
 interface Claim {
   readonly text: string;
   readonly span: Span;
-  readonly holds: (rights: PermissionsModel) => boolean;
+  readonly holds: (permissions: PermissionsModel) => boolean;
 }
 
 /**
  * An attempt to write in another user's session. It must fail if the owner was authenticated when the session
  * was created.
  */
-interface Theft {
+interface SessionHijack {
   readonly key: string;
-  readonly owner: Badge;
+  readonly owner: Login;
   readonly madeIn: Span;
 }
 
@@ -38,7 +38,7 @@ interface Theft {
 interface Turn {
   readonly version: number;
   readonly sentMs: number;
-  readonly rights: PermissionsModel;
+  readonly permissions: PermissionsModel;
 }
 
 /**
@@ -50,28 +50,28 @@ export class AccessLog {
   readonly #nowMs: () => number;
   readonly #writes = new Map<string, Write>();
   readonly #claims: Claim[] = [];
-  readonly #thefts: Theft[] = [];
-  #toldOf = 0;
+  readonly #hijacks: SessionHijack[] = [];
+  #acknowledgedVersion = 0;
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
   /** The version of the latest permission change that was acknowledged to any client. */
-  get toldOf(): number {
-    return this.#toldOf;
+  get acknowledgedVersion(): number {
+    return this.#acknowledgedVersion;
   }
 
   /** Starts a call's span and returns the function that ends it. */
   begin(): () => Span {
-    const since = this.#toldOf;
+    const since = this.#acknowledgedVersion;
     return () => ({ since, untilMs: this.#nowMs() });
   }
 
   /** Records that a client is about to create this key. */
   writes(
     key: string,
-    isAllowed: (rights: PermissionsModel) => boolean,
+    isAllowed: (permissions: PermissionsModel) => boolean,
     change: AccessChange | null = null,
   ): void {
     this.#writes.set(key, { sentMs: this.#nowMs(), isAllowed, change, fate: 'unknown', version: 0 });
@@ -82,23 +82,23 @@ export class AccessLog {
     if (write === undefined) return;
     write.fate = fate;
     write.version = version;
-    if (write.change !== null) this.#toldOf = Math.max(this.#toldOf, version);
+    if (write.change !== null) this.#acknowledgedVersion = Math.max(this.#acknowledgedVersion, version);
   }
 
   /** Records a condition on the permissions that must have held at some moment in the span. */
-  claim(text: string, span: Span, holds: (rights: PermissionsModel) => boolean): void {
+  claim(text: string, span: Span, holds: (permissions: PermissionsModel) => boolean): void {
     this.#claims.push({ text, span, holds });
   }
 
-  steals(theft: Theft): void {
-    this.#thefts.push(theft);
+  steals(hijack: SessionHijack): void {
+    this.#hijacks.push(hijack);
   }
 
   /** Returns the first violation, or null. `found` has the final version of every existing key. */
   check(found: ReadonlyMap<string, number>): string | null {
     const turns = this.#turns(found);
     const before = (version: number): PermissionsModel =>
-      (turns.findLast((turn) => turn.version < version) ?? FIRST).rights;
+      (turns.findLast((turn) => turn.version < version) ?? FIRST).permissions;
     for (const [key, write] of this.#writes) {
       const version = found.get(key);
       const wrong = faultOf(write, version);
@@ -108,9 +108,9 @@ export class AccessLog {
     }
     for (const { text, span, holds } of this.#claims)
       if (!during(turns, span).some(holds)) return `${text}, from ${span.since} until ${span.untilMs} ms`;
-    for (const { key, owner, madeIn } of this.#thefts) {
+    for (const { key, owner, madeIn } of this.#hijacks) {
       const version = found.get(key);
-      const isStolen = during(turns, madeIn).every((rights) => rights.knows(owner));
+      const isStolen = during(turns, madeIn).every((permissions) => permissions.knows(owner));
       if (version !== undefined && before(version).isOn && isStolen)
         return `${key} was written in a session of ${owner.user} by another user`;
     }
@@ -123,16 +123,16 @@ export class AccessLog {
       return change === null || version === undefined ? [] : [{ version, sentMs, change }];
     });
     changes.sort((a, b) => a.version - b.version);
-    let { rights } = FIRST;
+    let { permissions } = FIRST;
     const turns = changes.map(({ version, sentMs, change }) => {
-      rights = rights.after(change);
-      return { version, sentMs, rights };
+      permissions = permissions.after(change);
+      return { version, sentMs, permissions };
     });
     return [FIRST, ...turns];
   }
 }
 
-const FIRST: Turn = { version: 0, sentMs: 0, rights: new PermissionsModel() };
+const FIRST: Turn = { version: 0, sentMs: 0, permissions: new PermissionsModel() };
 
 function faultOf({ fate, version }: Write, found: number | undefined): string | null {
   if (fate === 'ok' && found === undefined) return 'was acknowledged but does not exist';
@@ -149,5 +149,5 @@ function faultOf({ fate, version }: Write, found: number | undefined): string | 
 function during(turns: readonly Turn[], { since, untilMs }: Span): PermissionsModel[] {
   const first = turns.findLastIndex(({ version }) => version <= since);
   const later = turns.findIndex(({ sentMs }, at) => at > first && sentMs > untilMs);
-  return turns.slice(first, later === -1 ? undefined : later).map(({ rights }) => rights);
+  return turns.slice(first, later === -1 ? undefined : later).map(({ permissions }) => permissions);
 }

@@ -5,7 +5,7 @@ import type { Transcript } from '../transcript.ts';
 import type { WorldOptions } from '../world-options.ts';
 import type { AccessLog } from './access-log.ts';
 import { teams } from './draw-change.ts';
-import type { Badge } from './rights-model.ts';
+import type { Login } from './permissions-model.ts';
 
 /** The state shared by all authenticated clients. */
 export interface AccessSetting {
@@ -13,7 +13,7 @@ export interface AccessSetting {
   readonly world: WorldOptions;
   readonly transcript: Transcript;
   /** The users whose permissions change. */
-  readonly members: readonly Badge[];
+  readonly members: readonly Login[];
   /** Set when clients must start no more calls. */
   isOver: boolean;
   /** Set once all users have been created. Random permission changes start then. */
@@ -24,15 +24,15 @@ export interface AccessSetting {
 }
 
 /** One client's identity and random generator. It never generates the same key twice. */
-export class Seat {
+export class Actor {
   readonly name: string;
-  readonly badge: Badge;
+  readonly identity: Login;
   readonly prng: Prng;
   #keys = 0;
 
-  constructor(name: string, badge: Badge, prng: Prng) {
+  constructor(name: string, identity: Login, prng: Prng) {
     this.name = name;
-    this.badge = badge;
+    this.identity = identity;
     this.prng = prng;
   }
 

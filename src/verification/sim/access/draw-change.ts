@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { Prng } from '../../../base/prng.ts';
 import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
 import type { Credentials } from '../../../wire/credentials.ts';
-import type { Badge } from './rights-model.ts';
+import type { Login } from './permissions-model.ts';
 
 /** The key prefixes that permissions are granted on. */
 export const teams = ['team-a/', 'team-b/', 'team-c/'] as const;
@@ -15,17 +15,17 @@ const SECRET_HASH = createHash('sha256').update(SECRET).digest('base64');
 const TOKEN_MS_MAX = 500;
 
 /** Returns the credentials that a client presents, or null if it uses a certificate. */
-export function credentialsOf(badge: Badge): Credentials | null {
-  if (badge.by === 'certificate') return null;
-  if (badge.by === 'token') return { token: `kvraft_${badge.token}_${SECRET}` };
-  return { user: badge.user, password: badge.password };
+export function credentialsOf(identity: Login): Credentials | null {
+  if (identity.by === 'certificate') return null;
+  if (identity.by === 'token') return { token: `kvraft_${identity.token}_${SECRET}` };
+  return { user: identity.user, password: identity.password };
 }
 
 /** Simulated servers compare the password directly with the `hash` field. */
 const hashOf = (password: string) => ({ salt: 'c2FsdA==', hash: password, cost: [2, 1, 1] }) as const;
 
 /** Returns the changes that create all users and then enable authentication. `admins` get the admin role. */
-export function founding(admins: readonly string[], members: readonly Badge[]): AccessChange[] {
+export function founding(admins: readonly string[], members: readonly Login[]): AccessChange[] {
   return [
     ...roles.map((role) => ({ action: 'set-role', role, grants: grantsOn(teams) }) as const),
     ...admins.map((user) => ({ action: 'set-user', user, roles: ['admin'] }) as const),
@@ -35,7 +35,7 @@ export function founding(admins: readonly string[], members: readonly Badge[]): 
 }
 
 /** Draws a random change that leaves the first administrator untouched. */
-export function drawChange(prng: Prng, members: readonly Badge[]): AccessChange {
+export function drawChange(prng: Prng, members: readonly Login[]): AccessChange {
   const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
   const some = <T>(choices: readonly T[]): T[] => choices.filter(() => prng.chance(0.4));
   const member = pick(members);
@@ -85,7 +85,7 @@ export function drawChange(prng: Prng, members: readonly Badge[]): AccessChange 
 const grantsOn = (prefixes: readonly string[]): Grants => ({ read: [], write: prefixes, manage: [] });
 
 /** Returns the changes that create a user and its credentials. */
-function entry(member: Badge, roles: readonly string[]): AccessChange[] {
+function entry(member: Login, roles: readonly string[]): AccessChange[] {
   const { user } = member;
   const password = member.by === 'password' ? hashOf(member.password) : null;
   const made: AccessChange = { action: 'set-user', user, roles, password };

@@ -9,11 +9,11 @@ import type { Transcript } from '../transcript.ts';
 import { makeTypedClient } from '../typed-client.ts';
 import type { WorldOptions } from '../world-options.ts';
 import { AccessLog } from './access-log.ts';
-import { Seat, type AccessSetting } from './access-setting.ts';
+import { Actor, type AccessSetting } from './access-setting.ts';
 import { credentialsOf, drawChange, founding, teams } from './draw-change.ts';
-import type { Badge } from './rights-model.ts';
+import type { Login } from './permissions-model.ts';
 import { CHANGES, RpcMember, type MadeSessions } from './rpc-member.ts';
-import { VisitingMember } from './visiting-member.ts';
+import { SessionlessMember } from './sessionless-member.ts';
 
 const ADMIN = 'root';
 /** The certificate name of the other typed clients, which always have all permissions. */
@@ -50,7 +50,7 @@ export class NamedClients {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#servers = servers;
-    const members = Array.from({ length: world.namedClients }, (_, at) => badgeOf(`m${at}`, at));
+    const members = Array.from({ length: world.namedClients }, (_, at) => loginOf(`m${at}`, at));
     this.#setting = {
       log: new AccessLog(() => scheduler.nowMs),
       ...{ world, transcript, members, isOver: false, isFounded: false, pending: 0 },
@@ -58,8 +58,8 @@ export class NamedClients {
     };
     if (members.length === 0) return;
     const fork = (): Prng => createPrng(prng.uint32());
-    members.forEach((badge, at) => this.#join(new Seat(badge.user, badge, fork()), at % 2 === 0));
-    const admin = this.#rpcMember(new Seat(ADMIN, { by: 'certificate', user: ADMIN }, fork()));
+    members.forEach((identity, at) => this.#join(new Actor(identity.user, identity, fork()), at % 2 === 0));
+    const admin = this.#rpcMember(new Actor(ADMIN, { by: 'certificate', user: ADMIN }, fork()));
     admin.begin();
     // Until this point no users exist, so requests in flight are anonymous.
     scheduler.schedule(prng.float() * world.faultMs * 0.7, () =>
@@ -84,28 +84,28 @@ export class NamedClients {
     this.counts[fate === 'not-applied' ? 'failed' : fate]++;
   }
 
-  #join(seat: Seat, isTyped: boolean): void {
-    if (!isTyped) return new VisitingMember(this.#setting, seat, this.#scheduler, this.#servers).next();
-    const member = this.#rpcMember(seat);
+  #join(actor: Actor, isTyped: boolean): void {
+    if (!isTyped) return new SessionlessMember(this.#setting, actor, this.#scheduler, this.#servers).next();
+    const member = this.#rpcMember(actor);
     // A client with unknown credentials backs off, so start it only once its user exists.
-    if (seat.badge.by === 'certificate') member.begin();
+    if (actor.identity.by === 'certificate') member.begin();
     else this.#later.push(member);
   }
 
-  #rpcMember(seat: Seat): RpcMember {
-    const { badge } = seat;
+  #rpcMember(actor: Actor): RpcMember {
+    const { identity } = actor;
     const client = makeTypedClient({
-      id: FIRST_ID - this.#setting.members.findIndex(({ user }) => user === badge.user),
+      id: FIRST_ID - this.#setting.members.findIndex(({ user }) => user === identity.user),
       network: this.#cluster.network,
       scheduler: this.#scheduler,
-      prng: seat.prng,
+      prng: actor.prng,
       skew: { rate: 1, wallOffsetMs: 0 },
       servers: this.#servers,
       connectTimeoutMs: CONNECT_MS_MAX,
-      ...(badge.by === 'certificate' && { certificate: badge.user }),
-      credentials: credentialsOf(badge),
+      ...(identity.by === 'certificate' && { certificate: identity.user }),
+      credentials: credentialsOf(identity),
     });
-    return new RpcMember(this.#setting, seat, client, this.#sessions);
+    return new RpcMember(this.#setting, actor, client, this.#sessions);
   }
 
   /** Applies permission changes one at a time: those in `first`, then random ones. */
@@ -128,7 +128,7 @@ export class NamedClients {
   }
 }
 
-function badgeOf(user: string, at: number): Badge {
+function loginOf(user: string, at: number): Login {
   switch (at % 3) {
     case 0:
       return { by: 'certificate', user };

@@ -8,9 +8,9 @@ import { prefixEnd, type RpcRequest } from '../../../protocols/rpc/wire/rpc-requ
 import { SimFailure } from '../failure.ts';
 import type { TypedClient } from '../typed-client.ts';
 import type { Span } from './access-log.ts';
-import { isAccessError, making, type AccessSetting, type Seat } from './access-setting.ts';
+import { isAccessError, making, type AccessSetting, type Actor } from './access-setting.ts';
 import { drawChange } from './draw-change.ts';
-import type { Badge, PermissionsModel } from './rights-model.ts';
+import type { Login, PermissionsModel } from './permissions-model.ts';
 
 /** The prefix of the key that is written along with each permission change. */
 export const CHANGES = 'rights/';
@@ -20,7 +20,7 @@ const PAGE_ENTRIES_MAX = 100;
 /** A session that a client has created but does not use. */
 interface MadeSession {
   readonly id: number;
-  readonly owner: Badge;
+  readonly owner: Login;
   readonly madeIn: Span;
   batches: number;
 }
@@ -31,17 +31,17 @@ export type MadeSessions = MadeSession[];
 /** A user with a typed client, who attempts both allowed and forbidden requests. */
 export class RpcMember {
   readonly #setting: AccessSetting;
-  readonly #seat: Seat;
+  readonly #actor: Actor;
   readonly #client: TypedClient;
   readonly #sessions: MadeSessions;
   /** The current connection, and a permission change that is known to precede its authentication. */
   #entry: { readonly link: ClientCore['link']; readonly since: number } = { link: null, since: 0 };
   /** The latest acknowledged permission change at the time of this client's previous operation. */
-  #lastToldOf = 0;
+  #lastAcknowledgedVersion = 0;
 
-  constructor(setting: AccessSetting, seat: Seat, client: TypedClient, sessions: MadeSessions) {
+  constructor(setting: AccessSetting, actor: Actor, client: TypedClient, sessions: MadeSessions) {
     this.#setting = setting;
-    this.#seat = seat;
+    this.#actor = actor;
     this.#client = client;
     this.#sessions = sessions;
   }
@@ -57,25 +57,26 @@ export class RpcMember {
 
   /** Changes permissions with a command that also creates a key. */
   change(change: AccessChange, done: (isDone: boolean) => void): void {
-    const key = this.#seat.newKey(CHANGES);
+    const key = this.#actor.newKey(CHANGES);
     const op = { op: 'access', change } as const;
-    const isAllowed = (rights: PermissionsModel): boolean => rights.mayChange(this.#seat.badge, change);
-    this.#setting.transcript.add(`${this.#seat.name} requests ${JSON.stringify(change)}`);
+    const isAllowed = (permissions: PermissionsModel): boolean =>
+      permissions.mayChange(this.#actor.identity, change);
+    this.#setting.transcript.add(`${this.#actor.name} requests ${JSON.stringify(change)}`);
     this.#write(key, [making(key), op], isAllowed, done, change);
   }
 
   #next(): void {
     const { world } = this.#setting;
-    this.#client.process.after(0.1 + this.#seat.prng.float() * world.thinkMsMax, () => {
+    this.#client.process.after(0.1 + this.#actor.prng.float() * world.thinkMsMax, () => {
       if (!this.#setting.isOver) this.#operate(() => this.#next());
     });
   }
 
   #operate(done: () => void): void {
-    const { prng, badge } = this.#seat;
+    const { prng, identity } = this.#actor;
     const { link } = this.#client.core;
-    if (link !== this.#entry.link) this.#entry = { link, since: this.#lastToldOf };
-    this.#lastToldOf = this.#setting.log.toldOf;
+    if (link !== this.#entry.link) this.#entry = { link, since: this.#lastAcknowledgedVersion };
+    this.#lastAcknowledgedVersion = this.#setting.log.acknowledgedVersion;
     switch (prng.below(10)) {
       case 0:
       case 1:
@@ -93,8 +94,13 @@ export class RpcMember {
         if (!this.#setting.isFounded) return done();
         return this.change(drawChange(prng, this.#setting.members), done);
       default: {
-        const key = this.#seat.newKey();
-        return this.#write(key, [making(key)], (rights) => rights.may(badge, 'write', key), done);
+        const key = this.#actor.newKey();
+        return this.#write(
+          key,
+          [making(key)],
+          (permissions) => permissions.may(identity, 'write', key),
+          done,
+        );
       }
     }
   }
@@ -102,12 +108,12 @@ export class RpcMember {
   #write(
     key: string,
     ops: readonly Op[],
-    isAllowed: (rights: PermissionsModel) => boolean,
+    isAllowed: (permissions: PermissionsModel) => boolean,
     done: (isDone: boolean) => void,
     change: AccessChange | null = null,
   ): void {
     const { log } = this.#setting;
-    const { name } = this.#seat;
+    const { name } = this.#actor;
     log.writes(key, isAllowed, change);
     const end = this.#begin();
     const request = { ops, atomic: false, fence: null, deadlineMs: this.#deadlineMs() };
@@ -127,10 +133,10 @@ export class RpcMember {
   }
 
   #get(done: () => void): void {
-    const { badge, name } = this.#seat;
-    const key = this.#seat.anyKey(this.#setting.members.length);
+    const { identity, name } = this.#actor;
+    const key = this.#actor.anyKey(this.#setting.members.length);
     const request = { type: 'get', stale: false, keys: [key] } as const;
-    const mayRead = (rights: PermissionsModel): boolean => rights.may(badge, 'read', key);
+    const mayRead = (permissions: PermissionsModel): boolean => permissions.may(identity, 'read', key);
     this.#call(request, parseReply.get, (outcome, span) => {
       if (outcome.ok) this.#setting.log.claim(`${name} was allowed to read ${key}`, span, mayRead);
       else this.#claimRefusal(outcome.error, span, `${name} was denied access to ${key}`, mayRead);
@@ -139,12 +145,12 @@ export class RpcMember {
   }
 
   #range(done: () => void): void {
-    const team = this.#seat.anyTeam();
+    const team = this.#actor.anyTeam();
     const range = { start: team, end: prefixEnd(team), reverse: false, entriesMax: PAGE_ENTRIES_MAX };
     const request = { type: 'range', stale: false, keysOnly: true, ...range } as const;
     this.#call<RpcRangePage>(request, parseReply.range, (outcome, span) => {
       if (outcome.ok) {
-        this.#claimSight(
+        this.#claimReadable(
           outcome.value.entries.map(({ key }) => key),
           span,
         );
@@ -157,22 +163,22 @@ export class RpcMember {
   }
 
   #watch(done: () => void): void {
-    const from = Math.max(1, this.#setting.log.toldOf - WATCHED_VERSIONS);
+    const from = Math.max(1, this.#setting.log.acknowledgedVersion - WATCHED_VERSIONS);
     this.#call<RpcWatchPage>({ type: 'watch', prefix: '', from }, parseReply.watch, (outcome, span) => {
       // A lagging server filters events by the permissions that it knows, which are at least as new as the event.
       if (outcome.ok)
         for (const { key, version } of outcome.value.events)
-          this.#claimSight([key], { ...span, since: version });
+          this.#claimReadable([key], { ...span, since: version });
       done();
     });
   }
 
   /** Records that the user must have been allowed to read each returned key at some moment in the span. */
-  #claimSight(keys: readonly string[], span: Span): void {
-    const { badge, name } = this.#seat;
+  #claimReadable(keys: readonly string[], span: Span): void {
+    const { identity, name } = this.#actor;
     for (const key of keys)
-      this.#setting.log.claim(`${name} was allowed to read ${key}`, span, (rights) =>
-        rights.may(badge, 'read', key),
+      this.#setting.log.claim(`${name} was allowed to read ${key}`, span, (permissions) =>
+        permissions.may(identity, 'read', key),
       );
   }
 
@@ -184,18 +190,18 @@ export class RpcMember {
       const { session: id } = reply.value;
       // While authentication is off, a user who was removed and recreated since connecting is anonymous, and
       // so is the session.
-      this.#sessions.push({ id, owner: this.#seat.badge, madeIn: { ...spanOf(), since }, batches: 0 });
+      this.#sessions.push({ id, owner: this.#actor.identity, madeIn: { ...spanOf(), since }, batches: 0 });
     });
     done();
   }
 
   /** Tries to write in another user's session. The outcome is checked at the end. */
   #steal(done: () => void): void {
-    const { prng, badge } = this.#seat;
+    const { prng, identity } = this.#actor;
     const session = this.#sessions[prng.below(this.#sessions.length + 1)];
-    if (session !== undefined && session.owner.user !== badge.user) {
+    if (session !== undefined && session.owner.user !== identity.user) {
       const { id, owner, madeIn } = session;
-      const key = this.#seat.newKey();
+      const key = this.#actor.newKey();
       const number = ++session.batches;
       const batch = {
         type: 'batch',
@@ -205,7 +211,7 @@ export class RpcMember {
         atomic: false,
         fence: null,
       } as const;
-      this.#setting.log.writes(key, (rights) => rights.may(badge, 'write', key));
+      this.#setting.log.writes(key, (permissions) => permissions.may(identity, 'write', key));
       this.#setting.log.steals({ key, owner, madeIn });
       this.#client.core.link?.send({ ...batch, ops: [making(key)] }, parseReply.batch, () => undefined);
     }
@@ -240,16 +246,16 @@ export class RpcMember {
     error: KvraftError,
     span: Span,
     text: string,
-    isAllowed: (rights: PermissionsModel) => boolean,
+    isAllowed: (permissions: PermissionsModel) => boolean,
   ): void {
     // After a failed login the client backs off, so this error may predate the call.
-    const isOld = error.code === 'UNAUTHENTICATED' && this.#seat.badge.by !== 'certificate';
+    const isOld = error.code === 'UNAUTHENTICATED' && this.#actor.identity.by !== 'certificate';
     if (isAccessError(error) && !isOld)
-      this.#setting.log.claim(`${text}: ${error.message}`, span, (rights) => !isAllowed(rights));
+      this.#setting.log.claim(`${text}: ${error.message}`, span, (permissions) => !isAllowed(permissions));
   }
 
   #deadlineMs(): number {
-    const { prng } = this.#seat;
+    const { prng } = this.#actor;
     const isPatient = prng.chance(0.8);
     return isPatient
       ? Infinity

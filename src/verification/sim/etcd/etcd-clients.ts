@@ -34,7 +34,7 @@ const ALL = { key: bytesOf(PREFIX), range_end: bytesOf(`${PREFIX}\xff`) };
 const FAILED_MS_MAX = 20;
 
 /** One client, which sends one request at a time. */
-interface Seat {
+interface Actor {
   readonly name: string;
   readonly prng: Prng;
   values: number;
@@ -124,23 +124,23 @@ export class EtcdClients {
     return this.#revisions[prng.below(this.#revisions.length)] as number;
   }
 
-  #next(seat: Seat): void {
+  #next(actor: Actor): void {
     if (!this.#working) return;
-    const { prng } = seat;
-    const waitMs = prng.float() * (this.#world.thinkMsMax * 2 + (seat.hasFailed ? FAILED_MS_MAX : 0));
+    const { prng } = actor;
+    const waitMs = prng.float() * (this.#world.thinkMsMax * 2 + (actor.hasFailed ? FAILED_MS_MAX : 0));
     this.#scheduler.schedule(0.1 + waitMs, () => {
       if (!this.#working) return;
-      if (prng.chance(0.03)) this.#compact(seat);
-      else this.#operate(seat);
+      if (prng.chance(0.03)) this.#compact(actor);
+      else this.#operate(actor);
     });
   }
 
-  #compact(seat: Seat): void {
-    const revision = this.#anyRevision(seat.prng);
+  #compact(actor: Actor): void {
+    const revision = this.#anyRevision(actor.prng);
     this.#pending++;
-    this.#transcript.add(`${seat.name} compacts to ${revision}`);
+    this.#transcript.add(`${actor.name} compacts to ${revision}`);
     this.#caller.ask<true>(
-      seat.prng,
+      actor.prng,
       ({ kv }, call) =>
         kv.Compact(
           filled(CompactionRequest, { revision }),
@@ -150,20 +150,20 @@ export class EtcdClients {
         this.#pending--;
         // Revision r is version r - 1, which stays readable, so only versions up to r - 2 are compacted.
         if (ending === true || ending === 'compacted') this.#past.gone(revision - 2);
-        this.#next(seat);
+        this.#next(actor);
       },
     );
   }
 
-  #operate(seat: Seat): void {
-    const { name, prng } = seat;
-    const { asked, send } = this.#draw(seat);
+  #operate(actor: Actor): void {
+    const { name, prng } = actor;
+    const { asked, send } = this.#draw(actor);
     const call = this.#recorder.call(name, asked);
     this.#pending++;
     this.#transcript.add(`${name} sends a ${asked.kind}`);
     this.#caller.ask(prng, send, (ending) => {
       this.#pending--;
-      seat.hasFailed = typeof ending === 'string';
+      actor.hasFailed = typeof ending === 'string';
       if (typeof ending !== 'string') {
         this.counts.ok++;
         this.#answered(asked, ending);
@@ -176,7 +176,7 @@ export class EtcdClients {
         call.fail();
       }
       this.#transcript.add(`${name} ${typeof ending === 'string' ? ending : 'ok'}`);
-      this.#next(seat);
+      this.#next(actor);
     });
   }
 
@@ -190,10 +190,10 @@ export class EtcdClients {
     }
   }
 
-  #draw(seat: Seat): Request {
-    const { prng } = seat;
+  #draw(actor: Actor): Request {
+    const { prng } = actor;
     const key = KEYS[prng.below(KEYS.length)] as string;
-    const value = `${seat.name}.${++seat.values};`;
+    const value = `${actor.name}.${++actor.values};`;
     switch (prng.below(8)) {
       case 0:
         return put(key, value);
@@ -208,15 +208,15 @@ export class EtcdClients {
       case 5:
         return removeAll();
       default:
-        return this.#transaction(seat);
+        return this.#transaction(actor);
     }
   }
 
-  #transaction(seat: Seat): Request {
-    const asked = drawTransaction(seat.prng, {
+  #transaction(actor: Actor): Request {
+    const asked = drawTransaction(actor.prng, {
       keys: KEYS,
       seen: (key) => this.#seen.get(key),
-      value: () => `${seat.name}.${++seat.values};`,
+      value: () => `${actor.name}.${++actor.values};`,
     });
     const send: Request['send'] = ({ kv }, call) =>
       kv.Txn(

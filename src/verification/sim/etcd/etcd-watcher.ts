@@ -132,7 +132,9 @@ export class EtcdWatcher {
     const from = this.log.through + 1;
     this.#events.length = 0;
     transcript.add(`${name} watches from revision ${from} on server ${rpc.id}`);
-    const stream = new WatchEnd(process, prng, entrance.principal, (response) => this.#told(response, end));
+    const stream = new WatchEnd(process, prng, entrance.principal, (response) =>
+      this.#onResponse(response, end),
+    );
     const end = (next: () => void): void => {
       if (!stream.close()) return;
       forget();
@@ -168,7 +170,7 @@ export class EtcdWatcher {
     });
   }
 
-  #told(response: Draft<ValueOf<typeof WatchResponse>>, end: (next: () => void) => void): void {
+  #onResponse(response: Draft<ValueOf<typeof WatchResponse>>, end: (next: () => void) => void): void {
     const { created, canceled, events = [], fragment, header, compact_revision: oldest = 0 } = response;
     const revision = header?.revision ?? 0;
     if (canceled === true) {
@@ -204,23 +206,28 @@ function rangeOf({ header, kvs = [] }: Draft<ValueOf<typeof RangeResponse>>, rev
   return { version: revision > 0 ? revision : (header?.revision ?? 0), records };
 }
 
-type Told = (response: Draft<ValueOf<typeof WatchResponse>>) => void;
+type ResponseHandler = (response: Draft<ValueOf<typeof WatchResponse>>) => void;
 
 /** The client's end of a watch stream. It occasionally applies backpressure. */
 class WatchEnd implements Stream<ValueOf<typeof WatchResponse>> {
   readonly principal: Stream<unknown>['principal'];
   readonly #process: SimProcess;
   readonly #prng: Prng;
-  readonly #told: Told;
+  readonly #onResponse: ResponseHandler;
   #receiver: Receiver<ValueOf<typeof WatchRequest>> | null = null;
   hasCapacity = true;
   isOver = false;
 
-  constructor(process: SimProcess, prng: Prng, principal: Stream<unknown>['principal'], told: Told) {
+  constructor(
+    process: SimProcess,
+    prng: Prng,
+    principal: Stream<unknown>['principal'],
+    onResponse: ResponseHandler,
+  ) {
     this.#process = process;
     this.#prng = prng;
     this.principal = principal;
-    this.#told = told;
+    this.#onResponse = onResponse;
   }
 
   open(receiver: Receiver<ValueOf<typeof WatchRequest>>, first: ValueOf<typeof WatchRequest>): void {
@@ -243,7 +250,7 @@ class WatchEnd implements Stream<ValueOf<typeof WatchResponse>> {
 
   send(response: Draft<ValueOf<typeof WatchResponse>>): void {
     if (this.isOver) return;
-    this.#told(response);
+    this.#onResponse(response);
     if (!this.hasCapacity || !this.#prng.chance(0.3)) return;
     this.hasCapacity = false;
     this.#process.after(this.#prng.float() * SLOW_MS_MAX, () => {

@@ -14,7 +14,7 @@ import {
   type TxnResponse,
 } from '../../../protocols/etcd/wire/messages/kv.ts';
 import {
-  takenWay,
+  takenBranch,
   transactionOf,
   type Invocation,
   type KeyCondition,
@@ -88,7 +88,7 @@ export function txnResult(
   { succeeded: held = false, responses = [] }: Draft<TxnResponse>,
   revision: number,
 ): OperationResult {
-  const results = takenWay(asked, held).map((step, at) => resultOf(step, responses[at] ?? {}, revision));
+  const results = takenBranch(asked, held).map((step, at) => resultOf(step, responses[at] ?? {}, revision));
   return { status: 'ok', held, results };
 }
 
@@ -110,7 +110,7 @@ export function drawTransaction(prng: Prng, draws: TransactionDraws, depth = 2):
       return { key, when: prng.chance(0.5) ? 'absent' : 'present' };
     return prng.chance(0.5) ? { key, version: record.version } : { key, value: record.value };
   };
-  const way = (): Invocation[] => {
+  const branch = (): Invocation[] => {
     const free = [...keys];
     const steps: Invocation[] = [];
     for (let left = prng.below(4); left > 0 && free.length > 0; left--) {
@@ -125,12 +125,12 @@ export function drawTransaction(prng: Prng, draws: TransactionDraws, depth = 2):
     }
     return steps;
   };
-  const ifHeld = way();
+  const ifHeld = branch();
   const conditions = Array.from({ length: prng.below(3) }, condition);
   const isEmpty = conditions.length === 0 && ifHeld.length === 0;
   return transactionOf({
     conditions: isEmpty ? [condition()] : conditions,
     ifHeld,
-    otherwise: way(),
+    otherwise: branch(),
   });
 }

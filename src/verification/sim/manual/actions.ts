@@ -53,8 +53,8 @@ const VALUE_CHARACTERS_MAX = 200;
 const MS_MAX = 86_400_000;
 
 /** Formats an action as text, such as `812.5 put 3 x hello`. */
-export function formatAction(deed: TimedAction): string {
-  return [deed.atMs, deed.kind, ...kinds[deed.kind].map((field) => deed[field] ?? '')].join(' ');
+export function formatAction(action: TimedAction): string {
+  return [action.atMs, action.kind, ...kinds[action.kind].map((field) => action[field] ?? '')].join(' ');
 }
 
 /** Parses the output of `formatAction`. Returns null if the action is invalid for a cluster of this size. */
@@ -69,19 +69,19 @@ export function parseAction(text: string, servers: number): TimedAction | null {
     field,
     isNumber(field) ? Number(given[at] || NaN) : (given[at] ?? ''),
   ]);
-  const deed = { atMs, kind: kind as ActionKind, ...Object.fromEntries(entries) } as TimedAction;
-  return isPossible(deed, servers) ? deed : null;
+  const action = { atMs, kind: kind as ActionKind, ...Object.fromEntries(entries) } as TimedAction;
+  return isPossible(action, servers) ? action : null;
 }
 
-function isPossible(deed: TimedAction, servers: number): boolean {
-  const { server, other = 1, ms = 0, key = 'k', value = '' } = deed;
+function isPossible(action: TimedAction, servers: number): boolean {
+  const { server, other = 1, ms = 0, key = 'k', value = '' } = action;
   const isServer = (id: number): boolean => Number.isInteger(id) && id >= 1 && id <= servers;
   return (
     isServer(server) &&
     isServer(other) &&
-    (deed.other === undefined || other !== server) &&
+    (action.other === undefined || other !== server) &&
     Math.abs(ms) <= MS_MAX &&
-    (ms >= 0 || deed.kind === 'jump-clock') &&
+    (ms >= 0 || action.kind === 'jump-clock') &&
     /^[\x21-\x7e]+$/.test(key) &&
     key.length <= KEY_CHARACTERS_MAX &&
     value.length <= VALUE_CHARACTERS_MAX

@@ -1,12 +1,12 @@
-import type { Answer, ClientWay } from '../scenarios/client-way.ts';
+import type { Answer, ClientRoute } from '../scenarios/client-route.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Action } from './actions.ts';
 
-export interface HandOptions {
+export interface OperatorOptions {
   readonly cluster: SimCluster;
   /** How clients reach the servers. */
-  readonly way: ClientWay<SimServer>;
+  readonly route: ClientRoute<SimServer>;
   /** Called after each action, since some change a server's machine without causing an event in its process. */
   readonly look: (server: SimServer) => void;
 }
@@ -14,19 +14,19 @@ export interface HandOptions {
 /** Applies a user's manual actions to a simulated cluster. */
 export class Operator {
   readonly #cluster: SimCluster;
-  readonly #way: ClientWay<SimServer>;
+  readonly #route: ClientRoute<SimServer>;
   readonly #look: (server: SimServer) => void;
   #clients = 0;
 
-  constructor({ cluster, way, look }: HandOptions) {
+  constructor({ cluster, route, look }: OperatorOptions) {
     this.#cluster = cluster;
-    this.#way = way;
+    this.#route = route;
     this.#look = look;
   }
 
-  do(deed: Action): void {
-    const server = this.#cluster.server(deed.server);
-    this.#do(server, deed);
+  do(action: Action): void {
+    const server = this.#cluster.server(action.server);
+    this.#do(server, action);
     this.#look(server);
   }
 
@@ -51,9 +51,9 @@ export class Operator {
       case 'join':
         return network.join(id, other);
       case 'isolate':
-        return this.#bothWays(id, (from, to) => network.cut(from, to));
+        return this.#bothDirections(id, (from, to) => network.cut(from, to));
       case 'rejoin':
-        return this.#bothWays(id, (from, to) => network.join(from, to));
+        return this.#bothDirections(id, (from, to) => network.join(from, to));
       case 'slow-link':
         return network.slowDown(id, other, ms);
       case 'slow-disk':
@@ -74,7 +74,7 @@ export class Operator {
     }
   }
 
-  #bothWays(id: number, change: (from: number, to: number) => void): void {
+  #bothDirections(id: number, change: (from: number, to: number) => void): void {
     for (const { id: other } of this.#cluster.servers) {
       if (other === id) continue;
       change(id, other);
@@ -89,7 +89,7 @@ export class Operator {
 
   #ask(server: SimServer, invocation: { kind: 'put' | 'get'; key: string; value?: string }): void {
     const client = `you ${++this.#clients}`;
-    this.#way.ask({ client, servers: [server], invocation, model: 'register' }, ignore);
+    this.#route.ask({ client, servers: [server], invocation, model: 'register' }, ignore);
   }
 }
 

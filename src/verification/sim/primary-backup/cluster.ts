@@ -111,7 +111,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   }
 
   isWhole(): boolean {
-    const places = this.servers.map(({ open }) => open?.replica.node.viewRole);
+    const roles = this.servers.map(({ open }) => open?.replica.node.viewRole);
     const indexes = this.servers.flatMap(({ open }) => [
       open?.store.position.index ?? -1,
       open?.replica.node.commitIndex ?? -2,
@@ -119,7 +119,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     const backups = this.servers.length > 1 ? 1 : 0;
     return (
       this.leader()?.open?.replica.node.sync === (backups > 0 ? 'in-sync' : 'alone') &&
-      places.filter((place) => place === 'backup').length === backups &&
+      roles.filter((role) => role === 'backup').length === backups &&
       new Set(indexes).size === 1
     );
   }

@@ -11,7 +11,7 @@ import type { SimProcess } from '../process.ts';
 import { HISTORY_LIMITS, machineOptions } from '../world-options.ts';
 import { plainPasswords } from '../access/plain-passwords.ts';
 
-const FOLDER = 'data';
+const DIRECTORY = 'data';
 
 export interface PrimaryBackupMachineOptions extends MachineOptions<SimMachine<OpenParts>> {
   /** The network IDs of all servers and all monitors. */
@@ -49,7 +49,7 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
       serverId,
       servers: serverIds,
       viewServers: viewServerIds,
-      directory: FOLDER,
+      directory: DIRECTORY,
       makeMachine: (storage) => new KvStateMachine(storage, machineOptions(world), HISTORY_LIMITS),
       options: world.replica,
       segmentBytes: world.segmentBytes,
@@ -83,7 +83,7 @@ export class ViewServerMachine extends SimMachine<OpenViewServer> {
       ...surroundings,
       serverId,
       servers: viewServerIds,
-      directory: FOLDER,
+      directory: DIRECTORY,
       options: world.replica,
       segmentBytes: world.segmentBytes,
       timings,

@@ -52,11 +52,11 @@ function lawless(change: (service: ViewService, state: ViewState) => ReturnType<
 }
 
 /** Records the latest incarnation of every server that has pinged each view service. */
-function rememberLives(): { undo: Undo; of: (service: ViewService) => Map<MemberId, Incarnation> } {
-  const lives = new WeakMap<ViewService, Map<MemberId, Incarnation>>();
+function trackIncarnations(): { undo: Undo; of: (service: ViewService) => Map<MemberId, Incarnation> } {
+  const incarnations = new WeakMap<ViewService, Map<MemberId, Incarnation>>();
   const of = (service: ViewService): Map<MemberId, Incarnation> => {
-    const known = lives.get(service) ?? new Map<MemberId, Incarnation>();
-    lives.set(service, known);
+    const known = incarnations.get(service) ?? new Map<MemberId, Incarnation>();
+    incarnations.set(service, known);
     return known;
   };
   const undo = patch(ViewService.prototype, 'ping', (ping) => {
@@ -103,14 +103,14 @@ export const primaryBackupSabotages: readonly Sabotage[] = [
     seedsMax: 10,
     play: inWorld(),
     apply: () => {
-      const lives = rememberLives();
+      const incarnations = trackIncarnations();
       return all(
-        lives.undo,
+        incarnations.undo,
         lawless((service, state) => {
           if (service.waiting(state) === '' || state.view.primary === null) return null;
           const named = [state.view.primary.server, state.view.backup?.server];
           const idle = service.servers().find((server) => !named.includes(server));
-          const primary = idle === undefined ? undefined : lives.of(service).get(idle);
+          const primary = idle === undefined ? undefined : incarnations.of(service).get(idle);
           if (primary === undefined) return null;
           return { command: 'change', after: state.view.number, primary, backup: null };
         }),
@@ -122,13 +122,13 @@ export const primaryBackupSabotages: readonly Sabotage[] = [
     seedsMax: 10,
     play: inWorld(),
     apply: () => {
-      const lives = rememberLives();
+      const incarnations = trackIncarnations();
       return all(
-        lives.undo,
+        incarnations.undo,
         lawless((service, state) => {
           const { backup, number } = state.view;
           if (service.waiting(state) === '' || backup === null) return null;
-          const isThere = lives.of(service).get(backup.server)?.boot === backup.boot;
+          const isThere = incarnations.of(service).get(backup.server)?.boot === backup.boot;
           return isThere ? { command: 'change', after: number, primary: backup, backup: null } : null;
         }),
       );

@@ -4,12 +4,12 @@ import type { PrimaryBackupStage } from './stage.ts';
 /** Fills the primary's disk, then a backup's. */
 function oneDiskIsFull(stage: PrimaryBackupStage): void {
   const load = stage.clients.append({ clients: 3, padding: 500 });
-  for (const place of ['primary', 'backup'] as const) {
-    const { [place]: full } = stage.pair();
+  for (const role of ['primary', 'backup'] as const) {
+    const { [role]: full } = stage.pair();
     full.disk.capacityBytes = full.disk.usedBytes;
     load.progress(100);
     const { primary, backup } = stage.views.view;
-    stage.expect(![primary?.server, backup?.server].includes(full.id), `the ${place} is replaced`);
+    stage.expect(![primary?.server, backup?.server].includes(full.id), `the ${role} is replaced`);
     full.disk.capacityBytes = Infinity;
     stage.until('the server accepts writes again', () => full.open?.replica.status().refusal === '');
   }
@@ -21,18 +21,18 @@ function allDisksAreFull(stage: PrimaryBackupStage): void {
   const number = stage.viewNumber;
   const get = { kind: 'get', key: 'k' } as const;
   const write = { kind: 'append', key: 'k', value: 'a;' } as const;
-  const tell = (error: Error | null): void => {
+  const setDiskError = (error: Error | null): void => {
     for (const { open } of stage.servers) if (open !== null) open.space.logError = error;
   };
   clients.mustCall('c', primary, write);
-  tell(new Error('the disk is full'));
+  setDiskError(new Error('the disk is full'));
   stage.run(1_000);
   stage.expect(!clients.call('c', primary, write).ok, 'writes are rejected');
   stage.expect(clients.mustCall('c', backup, get).value === 'a;', 'reads still succeed');
   stage.expect(stage.viewNumber === number, 'the view does not change, since that would not help');
   primary.crash();
   stage.expect(clients.mustCall('c', stage.leader([backup]), get).value === 'a;', 'the backup takes over');
-  tell(null);
+  setDiskError(null);
   clients.mustCall('c', backup, write);
 }
 

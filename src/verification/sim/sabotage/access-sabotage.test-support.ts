@@ -42,10 +42,10 @@ export const accessSabotages: readonly Sabotage[] = [
       const known = new WeakMap<Access, Map<string, Permissions>>();
       return patch(Access.prototype, 'permissionsOf', (permissionsOf) => {
         return function (this: Access, user) {
-          const rights = known.get(this) ?? new Map<string, Permissions>();
-          known.set(this, rights);
-          const first = rights.get(user) ?? permissionsOf.call(this, user);
-          if (first.mayAny('read')) rights.set(user, first);
+          const permissions = known.get(this) ?? new Map<string, Permissions>();
+          known.set(this, permissions);
+          const first = permissions.get(user) ?? permissionsOf.call(this, user);
+          if (first.mayAny('read')) permissions.set(user, first);
           return first;
         };
       });

@@ -1,6 +1,6 @@
 import { KeySpace } from '../../../kv/key-space.ts';
 import { KvStateMachine } from '../../../kv/machine.ts';
-import { playLives } from '../scenarios/incarnations.ts';
+import { playRestores } from '../scenarios/incarnations.ts';
 import { onStart, patch, patchGetter } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';
 
@@ -9,7 +9,7 @@ export const backupSabotages: readonly Sabotage[] = [
   {
     name: 'back up the local state without waiting for acknowledged writes',
     seedsMax: 2,
-    play: playLives,
+    play: playRestores,
     apply: () =>
       onStart(({ open: { replica, store } }) => {
         replica.holdState = (_stale, _deadlineMs, done) => done({ ok: true, state: store.holdState() });
@@ -18,7 +18,7 @@ export const backupSabotages: readonly Sabotage[] = [
   {
     name: 'start the versions of every restored cluster at the same number',
     seedsMax: 1,
-    play: playLives,
+    play: playRestores,
     apply: () =>
       patch(KeySpace.prototype, 'restart', (restart) => {
         return function (this: KeySpace) {
@@ -29,7 +29,7 @@ export const backupSabotages: readonly Sabotage[] = [
   {
     name: 'serve a partly restored backup',
     seedsMax: 2,
-    play: playLives,
+    play: playRestores,
     apply: () => patchGetter(KvStateMachine.prototype, 'isHalfRestored', () => () => false),
   },
 ];

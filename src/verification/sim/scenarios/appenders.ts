@@ -1,6 +1,6 @@
 import { SimFailure } from '../failure.ts';
 import type { Invocation, OperationResult } from '../../linearizability/index.ts';
-import type { Answer } from './client-way.ts';
+import type { Answer } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 
 export interface AppendersOptions<Server> {
@@ -123,23 +123,23 @@ export class Appenders<Server extends StageServer = StageServer> {
 }
 
 function checkTokens(key: string, value: string, fates: ReadonlyMap<string, Fate>): void {
-  const places = new Map<string, number>();
+  const positions = new Map<string, number>();
   const tokens = value.split(';').slice(0, -1);
-  tokens.forEach((text, place) => {
+  tokens.forEach((text, position) => {
     const token = `${text};`;
-    if (places.has(token)) throw new SimFailure(`${key}: ${token} was appended twice`);
+    if (positions.has(token)) throw new SimFailure(`${key}: ${token} was appended twice`);
     if (!fates.has(token)) throw new SimFailure(`${key}: ${token} was never appended`);
-    places.set(token, place);
+    positions.set(token, position);
   });
   const lastOf = new Map<string, number>();
   for (const [token, fate] of fates) {
-    const place = places.get(token);
-    if (fate === 'failed' && place !== undefined)
+    const position = positions.get(token);
+    if (fate === 'failed' && position !== undefined)
       throw new SimFailure(`${key}: ${token} is present although its append failed`);
     if (fate !== 'ok') continue;
-    if (place === undefined) throw new SimFailure(`${key}: ${token} was acknowledged but has been lost`);
+    if (position === undefined) throw new SimFailure(`${key}: ${token} was acknowledged but has been lost`);
     const client = token.slice(0, token.lastIndexOf('.'));
-    if (place < (lastOf.get(client) ?? -1)) throw new SimFailure(`${key}: ${token} is out of order`);
-    lastOf.set(client, place);
+    if (position < (lastOf.get(client) ?? -1)) throw new SimFailure(`${key}: ${token} is out of order`);
+    lastOf.set(client, position);
   }
 }

@@ -9,8 +9,8 @@ import {
 } from '../../linearizability/index.ts';
 import { SimFailure } from '../failure.ts';
 import { Appenders, type AppendersOptions } from './appenders.ts';
-import type { Answer, ClientWay } from './client-way.ts';
-import { SessionWay } from './session-way.ts';
+import type { Answer, ClientRoute } from './client-route.ts';
+import { SessionRoute } from './session-route.ts';
 
 const CHECK_STEPS_MAX = 5_000_000;
 const CLOCK_TOLERANCE_MS = 10;
@@ -19,14 +19,14 @@ const CLOCK_TOLERANCE_MS = 10;
 export class Clients<Server extends StageServer = StageServer> {
   readonly #stage: ClientStage<Server>;
   /** Carries requests to servers, and responses back. */
-  way: ClientWay<Server>;
+  route: ClientRoute<Server>;
   readonly #recorders = new Map<ModelName, HistoryRecorder>();
   readonly #appenders: Appenders<Server>[] = [];
   #pending = 0;
 
   constructor(stage: ClientStage<Server>, prng: Prng) {
     this.#stage = stage;
-    this.way = new SessionWay(stage, prng);
+    this.route = new SessionRoute(stage, prng);
   }
 
   /** Whether no request is in flight. */
@@ -81,7 +81,7 @@ export class Clients<Server extends StageServer = StageServer> {
   ): void {
     const recorded = this.#recorder(model).call(client, invocation);
     this.#pending++;
-    this.way.ask({ client, servers, invocation, model }, (answer) => {
+    this.route.ask({ client, servers, invocation, model }, (answer) => {
       this.#pending--;
       if (answer.ok) recorded.ok(answer.result);
       else if (answer.outcome === 'not-applied') recorded.fail();

@@ -10,7 +10,7 @@ import { TypedClients, type TypedClient } from './typed-clients.ts';
 
 const STEP_MS_MAX = 5_000;
 const RETRY_MS = 50;
-const LIVES = 3;
+const INCARNATIONS = 3;
 /** Enough keys that a backup needs more than one block. */
 const KEYS = 70;
 const VALUE_BYTES = 8_000;
@@ -58,21 +58,21 @@ interface History {
  * after losing the previous cluster. Returns the failure, or null: an acknowledged write that is missing, a
  * partial restore that is served, or a version that is reused.
  */
-export function playLives(seed: number): string | null {
+export function playRestores(seed: number): string | null {
   const history: History = { wallMs: 0, versionMax: 0 };
   // Use second machines in only half of the seeds: they slow down server discovery, so clients miss short-lived errors.
   const options = { ...STAGE, hasSecondMachines: seed % 2 === 0 };
   try {
-    const backup = firstLife(new Stage(seed, options), history);
-    for (let life = 2; life <= LIVES; life++)
-      nextLife(new Stage(seed * LIVES + life, options), backup, history);
+    const backup = firstIncarnation(new Stage(seed, options), history);
+    for (let incarnation = 2; incarnation <= INCARNATIONS; incarnation++)
+      nextIncarnation(new Stage(seed * INCARNATIONS + incarnation, options), backup, history);
     return null;
   } catch (error) {
     return messageOf(error);
   }
 }
 
-function firstLife(stage: Stage, history: History): Backup {
+function firstIncarnation(stage: Stage, history: History): Backup {
   stage.startAll();
   stage.leader();
   const clients = new TypedClients(stage);
@@ -97,7 +97,7 @@ function firstLife(stage: Stage, history: History): Backup {
   return backup as unknown as Backup;
 }
 
-function nextLife(stage: Stage, backup: Backup, history: History): void {
+function nextIncarnation(stage: Stage, backup: Backup, history: History): void {
   stage.startAll();
   stage.leader();
   const clients = new TypedClients(stage);

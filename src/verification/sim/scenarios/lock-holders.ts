@@ -40,7 +40,7 @@ export class LockHolders {
     this.#stage = stage;
     this.#options = options;
     this.#clients = new TypedClients(stage);
-    for (let place = 0; place < options.clients; place++) this.#start(place);
+    for (let slot = 0; slot < options.clients; slot++) this.#start(slot);
   }
 
   /** The index of the client that believes it holds the lock, or -1. */
@@ -49,13 +49,13 @@ export class LockHolders {
   }
 
   /** Kills the client at this index and starts a replacement. */
-  kill(place: number): void {
-    this.#contenders[place]?.client.process.crash();
-    this.#start(place);
+  kill(slot: number): void {
+    this.#contenders[slot]?.client.process.crash();
+    this.#start(slot);
   }
 
-  pause(place: number, durationMs: number): void {
-    this.#contenders[place]?.client.process.pause(durationMs);
+  pause(slot: number, durationMs: number): void {
+    this.#contenders[slot]?.client.process.pause(durationMs);
   }
 
   stop(): void {
@@ -92,10 +92,10 @@ export class LockHolders {
     }
   }
 
-  #start(place: number): void {
+  #start(slot: number): void {
     const client = this.#clients.open(() => this.#acquire(contender));
     const contender: Contender = { client, keeper: null };
-    this.#contenders[place] = contender;
+    this.#contenders[slot] = contender;
   }
 
   #acquire(contender: Contender): void {

@@ -18,12 +18,12 @@ export function handOver(stage: Stage, times: number, fenced: boolean): LockHold
   let isOver = false;
   const disturb = (): void => {
     if (isOver) return;
-    const anybody = prng.below(holders.clients);
-    const place = prng.chance(0.7) && locks.holder !== -1 ? locks.holder : anybody;
+    const randomSlot = prng.below(holders.clients);
+    const slot = prng.chance(0.7) && locks.holder !== -1 ? locks.holder : randomSlot;
     const server = stage.servers[prng.below(stage.servers.length)] as SimServer;
     const kind = prng.below(12);
-    if (kind < 7) locks.pause(place, prng.float() * 3 * TTL_MS);
-    else if (kind < 9) locks.kill(place);
+    if (kind < 7) locks.pause(slot, prng.float() * 3 * TTL_MS);
+    else if (kind < 9) locks.kill(slot);
     else if (kind < 10) server.process?.pause(prng.float() * 500);
     else if (stage.servers.every(({ isUp }) => isUp)) {
       server.crash();

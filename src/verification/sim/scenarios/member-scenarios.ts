@@ -109,7 +109,7 @@ function removedStaysOut(stage: Stage): void {
 /** Starts a server's next incarnation on its other machine while the current one keeps running. */
 export function moveBeside(stage: Stage, server: SimServer): void {
   const { cluster, scheduler } = stage;
-  const change = { kind: 'move', server: server.serverId, place: server.nextPlace } as const;
+  const change = { kind: 'move', server: server.serverId, place: server.nextEndpoints } as const;
   let isDone = false;
   const ask = (): void => {
     if (isDone) return;

@@ -21,7 +21,7 @@ function handOverTo(stage: Stage, next: SimServer): void {
 /**
  * A wiped server hears of both incarnations of a moving server, the older one last, and must still find the newer one.
  */
-function heardOfBothLives(stage: Stage): void {
+function heardOfBothIncarnations(stage: Stage): void {
   const [moving, , lost, next] = stage.servers as [SimServer, SimServer, SimServer, SimServer];
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
   lost.wipe();
@@ -67,7 +67,7 @@ export const moveScenarios: readonly Scenario[] = [
     name: 'HeardOfBothLives',
     about: 'a wiped server finds a moving server at both addresses, whichever it hears of last',
     options: OPTIONS,
-    play: heardOfBothLives,
+    play: heardOfBothIncarnations,
   },
   {
     name: 'MetBeforeTheyKnew',

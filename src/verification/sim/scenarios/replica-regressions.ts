@@ -1,4 +1,4 @@
-import { knowsFolderOf } from '../data-loss.ts';
+import { knowsDirectoryOf } from '../data-loss.ts';
 import { membersOf } from '../../../replica/members/membership.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
@@ -25,11 +25,11 @@ function fallBehind(stage: Stage): SimServer {
 /** A follower acknowledges a whole snapshot and dies before installing it. */
 function crashBeforeInstall(stage: Stage): void {
   const away = fallBehind(stage);
-  let lastPiece = Infinity;
+  let lastChunk = Infinity;
   let staged = false;
   const release = stage.hold((message, from, to) => {
-    if (message.type === 'SnapshotChunk' && to === away.id && message.last) lastPiece = message.seq;
-    const acknowledges = message.type === 'SnapshotAck' && from === away.id && message.next > lastPiece;
+    if (message.type === 'SnapshotChunk' && to === away.id && message.last) lastChunk = message.seq;
+    const acknowledges = message.type === 'SnapshotAck' && from === away.id && message.next > lastChunk;
     if (acknowledges && !staged) stage.scheduler.schedule(0, () => away.process?.pause(1_000));
     staged ||= acknowledges;
     return false;
@@ -100,7 +100,7 @@ function rebuildInterrupted(stage: Stage): void {
   const lost = stage.others(stage.leader())[0] as SimServer;
   stage.rebuild(lost);
   stage.until('the log binds the server to its data directory', () =>
-    stage.others(lost).every((other) => knowsFolderOf(other, lost)),
+    stage.others(lost).every((other) => knowsDirectoryOf(other, lost)),
   );
   lost.crash();
   stage.rebuild(lost);

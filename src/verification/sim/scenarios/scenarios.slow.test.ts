@@ -5,7 +5,7 @@ import { keyValueScenarios } from './key-value-scenarios.ts';
 import { partitionScenarios } from './partition-scenarios.ts';
 import { persistScenarios } from './persist-scenarios.ts';
 import type { Stage } from './stage.ts';
-import { TypedWay } from './typed-way.ts';
+import { TypedRoute } from './typed-route.ts';
 
 /** The default sample is small. `npm run test:full` runs more seeds. */
 const full = process.env['KVRAFT_TEST_FULL'] === '1';
@@ -28,7 +28,7 @@ const twelve = [...keyValueScenarios, ...partitionScenarios, ...persistScenarios
 for (const scenario of twelve) {
   test(`${scenario.name} with typed clients: ${scenario.about}`, () => {
     const typed = (stage: Stage): void => {
-      stage.clients.way = new TypedWay(stage);
+      stage.clients.route = new TypedRoute(stage);
       scenario.play(stage);
     };
     play({ ...scenario, play: typed }, SEEDS);

@@ -1,8 +1,8 @@
 import type { SimServer } from '../sim-server.ts';
-import type { Answer } from './client-way.ts';
+import type { Answer } from './client-route.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
-import { TypedWay } from './typed-way.ts';
+import { TypedRoute } from './typed-route.ts';
 
 /**
  * A forwarded write is committed just as the leader crashes, and is retried through the next leader. It must run once.
@@ -48,17 +48,17 @@ function retriedAfterExpiry(stage: Stage): void {
  */
 function clientsThatNeverClose(stage: Stage): void {
   const { clients } = stage;
-  const typed = new TypedWay(stage);
-  const ofServers = clients.way;
+  const typed = new TypedRoute(stage);
+  const ofServers = clients.route;
   let written = '';
   const append = (client: string, server: SimServer): void => {
     clients.mustCall(client, server, { kind: 'append', key: 'k', value: `${client};` });
     written += `${client};`;
   };
   for (let round = 0; round < 12; round++) {
-    clients.way = typed;
+    clients.route = typed;
     append(`c${round}`, stage.leader());
-    clients.way = ofServers;
+    clients.route = ofServers;
     const server = stage.servers[round % stage.servers.length] as SimServer;
     server.crash();
     server.start();
@@ -75,9 +75,9 @@ function clientsThatNeverClose(stage: Stage): void {
  */
 function cutOffClient(stage: Stage): void {
   const { clients } = stage;
-  const ofServers = clients.way;
+  const ofServers = clients.route;
   const asked = stage.others(stage.leader())[0] as SimServer;
-  clients.way = new TypedWay(stage);
+  clients.route = new TypedRoute(stage);
   clients.mustCall('c', asked, { kind: 'append', key: 'k', value: 'first;' });
   const release = stage.hold((_message, _from, to) => to === asked.id);
   const before = stage.cluster.commitIndex;
@@ -86,7 +86,7 @@ function cutOffClient(stage: Stage): void {
   stage.until('the write is committed', () => stage.cluster.commitIndex > before);
   asked.crash();
   release('drop');
-  clients.way = ofServers;
+  clients.route = ofServers;
   for (let round = 0; round < 2; round++) {
     for (const server of stage.others(asked)) {
       server.crash();

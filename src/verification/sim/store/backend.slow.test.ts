@@ -6,14 +6,14 @@ import { openSimStore } from './backend.ts';
 import { at, bytes, contents, snapshotOf, virtualTime } from '../../../store/store.test-support.ts';
 import type { Position, Store } from '../../../store/store.ts';
 
-const FOLDER = 'server/state';
+const DIRECTORY = 'server/state';
 
 function makeDisk(seed: number, faults: Partial<DiskFaults> = {}, capacityBytes = Infinity) {
   const { scheduler, startIncarnation } = virtualTime();
   const schedule = (delayMs: number, run: () => void) => scheduler.schedule(delayMs, run);
   const disk = new SimDisk({ prng: createPrng(seed), schedule, faults, capacityBytes });
   const open = (): Store => {
-    const store = openSimStore(FOLDER, {
+    const store = openSimStore(DIRECTORY, {
       ...{ vfs: disk.mount(), clock: startIncarnation(), prng: createPrng(seed) },
       checkpointBytes: Infinity,
     });
@@ -189,7 +189,7 @@ test('data after a torn batch never reappears after the next batch', () => {
     to.checkpoint();
     assert.ok(scheduler.runUntil(() => to.durablePosition.index === index, Infinity));
   };
-  const path = `${FOLDER}/state-1`;
+  const path = `${DIRECTORY}/state-1`;
   const ends = [1, 2, 3].map((index) => {
     checkpoint(store, index);
     return disk.image().get(path)?.length ?? 0;
@@ -209,7 +209,7 @@ test('the same seed leaves the same bytes', () => {
     let ended = false;
     script(open(), new Map(), () => undefined)(() => (ended = true));
     assert.ok(scheduler.runUntil(() => ended, Infinity));
-    assert.ok(disk.image().has(`${FOLDER}/state-5`), 'the script begins three files, and installs one');
+    assert.ok(disk.image().has(`${DIRECTORY}/state-5`), 'the script begins three files, and installs one');
     return [scheduler.nowMs, ...disk.image()];
   });
   assert.deepEqual(images[0], images[1]);
@@ -221,7 +221,7 @@ test('a damaged, missing or unsupported state file is rejected with its name', (
   script(open(), new Map(), () => undefined)(() => (ended = true));
   assert.ok(scheduler.runUntil(() => ended, Infinity));
   const image = disk.image();
-  const pointer = `${FOLDER}/CURRENT`;
+  const pointer = `${DIRECTORY}/CURRENT`;
   const state = [...image.keys()].find((path) => path !== pointer) ?? assert.fail();
   const opensWith = (changed: Map<string, Uint8Array>) => () => {
     const fresh = makeDisk(2);
@@ -241,7 +241,7 @@ test('a damaged, missing or unsupported state file is rejected with its name', (
         state,
         Uint8Array.from(image.get(state) ?? [], (byte, i) => (i === 4 ? 2 : byte)),
       ),
-      /of format 2/,
+      /has format 2/,
     ],
     [withBytes(pointer, bytes('nonsense')), /CURRENT is not a kvraft state pointer/],
   ] as const) {

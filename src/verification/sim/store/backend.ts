@@ -15,7 +15,7 @@ import { LAST_KEY } from '../../../store/keys.ts';
 import { OverlayStore, type StoreOptions } from '../../../store/overlay-store.ts';
 import { ZERO_POSITION, type PositionRecord } from '../../../store/position-record.ts';
 import { SimFile } from './file.ts';
-import { SimFolder } from './folder.ts';
+import { SimDirectory } from './directory.ts';
 import { encodeFrames, recoverFile } from './log.ts';
 import type { Position, RangeOptions, StateKey, Store } from '../../../store/store.ts';
 
@@ -26,8 +26,8 @@ export interface SimStoreOptions extends StoreOptions {
 }
 
 /** Opens or creates a store on a simulated disk. Throws `STORE_DAMAGED`. */
-export function openSimStore(folder: string, options: SimStoreOptions): Store {
-  return new OverlayStore(new SimBackend(options.vfs, folder, options.clock), options);
+export function openSimStore(directory: string, options: SimStoreOptions): Store {
+  return new OverlayStore(new SimBackend(options.vfs, directory, options.clock), options);
 }
 
 /**
@@ -38,7 +38,7 @@ class SimBackend implements StoreBackend {
   readonly files = null;
   onFatal: (error: Error) => void = () => undefined;
   readonly #vfs: Vfs;
-  readonly #folder: SimFolder;
+  readonly #directory: SimDirectory;
   readonly #clock: Clock;
   #record: PositionRecord = { position: ZERO_POSITION, installedIndex: 0, hasJournal: false };
   #state = new Generation();
@@ -46,12 +46,12 @@ class SimBackend implements StoreBackend {
   /** The new file that is being written to replace the current one. */
   #rewritten: SimFile | null = null;
 
-  constructor(vfs: Vfs, folder: string, clock: Clock) {
+  constructor(vfs: Vfs, directory: string, clock: Clock) {
     this.#vfs = vfs;
     this.#clock = clock;
-    this.#folder = new SimFolder(vfs, folder);
-    const name = this.#folder.current() ?? this.#createFirst();
-    const path = this.#folder.path(name);
+    this.#directory = new SimDirectory(vfs, directory);
+    const name = this.#directory.current() ?? this.#createFirst();
+    const path = this.#directory.path(name);
     const file = vfs.open(path, false);
     const { record, end } = recoverFile(file, path, (part) => applyRecords(this.#state, part));
     if (end < file.size()) file.truncateSync(end);
@@ -127,7 +127,7 @@ class SimBackend implements StoreBackend {
         staged.append(encodeFrames([], record), true, (error) => report(done)(error ?? this.#point(staged)));
       },
       commit: () => {
-        this.#folder.switchPointer(staged.name);
+        this.#directory.switchPointer(staged.name);
         if (this.#rewritten !== null) this.#drop(this.#rewritten);
         this.#rewritten = null;
         this.#replaceFile(staged);
@@ -161,19 +161,19 @@ class SimBackend implements StoreBackend {
     const file = this.#create();
     file.appendSync(encodeFrames([], this.#record));
     file.close(() => undefined);
-    this.#folder.preparePointer(file.name);
-    this.#folder.switchPointer(file.name);
+    this.#directory.preparePointer(file.name);
+    this.#directory.switchPointer(file.name);
     return file.name;
   }
 
   #create(): SimFile {
-    const name = this.#folder.nextName();
-    const file = this.#vfs.open(this.#folder.path(name), true);
+    const name = this.#directory.nextName();
+    const file = this.#vfs.open(this.#directory.path(name), true);
     try {
       return SimFile.create(name, file);
     } catch (error) {
       file.close();
-      this.#folder.remove(name);
+      this.#directory.remove(name);
       throw error;
     }
   }
@@ -195,7 +195,7 @@ class SimBackend implements StoreBackend {
         return written(failed);
       }
       try {
-        this.#folder.switchPointer(file.name);
+        this.#directory.switchPointer(file.name);
       } catch (error) {
         // It is unknown which of the two files a restart will find, so neither may be appended to.
         return written(new KvraftError('STORE_DAMAGED', messageOf(error), { cause: error }));
@@ -208,7 +208,7 @@ class SimBackend implements StoreBackend {
   /** Prepares the pointer to a synced file. Returns the error, or null. */
   #point(file: SimFile): unknown {
     try {
-      this.#folder.preparePointer(file.name);
+      this.#directory.preparePointer(file.name);
       return null;
     } catch (error) {
       return error;
@@ -222,7 +222,7 @@ class SimBackend implements StoreBackend {
   }
 
   #drop(file: SimFile): void {
-    file.close(() => this.#folder.remove(file.name));
+    file.close(() => this.#directory.remove(file.name));
   }
 }
 

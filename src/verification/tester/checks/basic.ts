@@ -145,10 +145,10 @@ export const basicChecks: readonly Check[] = [
           const reads = clients.map(async (reader, other) => {
             const read = await reader.get(key);
             const seen = read === null ? 'nothing' : `"${read.toString('latin1')}"`;
-            const place = `a read on server ${system.servers[other]?.id}`;
+            const context = `a read on server ${system.servers[other]?.id}`;
             expectThat(
               read?.toString('latin1') === value,
-              `${place} saw ${seen} after "${value}" was written`,
+              `${context} saw ${seen} after "${value}" was written`,
             );
           });
           await Promise.all(reads);

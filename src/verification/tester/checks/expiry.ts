@@ -25,11 +25,11 @@ export const expiryChecks: readonly Check[] = [
       expectThat(tookMs >= 1_000 - toleranceMs, `a key with a TTL of 1 s expired after ${tookMs} ms`);
       for (const server of system.servers) {
         const other = system.client(server);
-        const place = `of an expired key on server ${server.id}`;
-        await other.expect(`get ${place}`, getRequest(key), 'not-found');
-        await other.expect(`getm ${place}`, getmRequest(key), 'not-found');
-        await other.expect(`cas ${place}`, casRequest(key, version, 'x'), 'not-found');
-        await other.expect(`delete ${place}`, deleteRequest(key), 'not-found');
+        const context = `of an expired key on server ${server.id}`;
+        await other.expect(`get ${context}`, getRequest(key), 'not-found');
+        await other.expect(`getm ${context}`, getmRequest(key), 'not-found');
+        await other.expect(`cas ${context}`, casRequest(key, version, 'x'), 'not-found');
+        await other.expect(`delete ${context}`, deleteRequest(key), 'not-found');
       }
       await client.set(key, 'again');
       await client.expect('get of a key that was set again after it expired', getRequest(key), {

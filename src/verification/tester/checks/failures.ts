@@ -6,14 +6,14 @@ import type { Server, System } from '../system.ts';
 import type { Answer } from '../tcp-connection.ts';
 import { expectLinearizable, Workload } from './history.ts';
 
-const tellsLeader = (system: System): boolean => system.dialect.redirect !== null;
+const revealsLeader = (system: System): boolean => system.dialect.redirect !== null;
 
 /**
  * Yields servers to kill in turn so that the leader is certain to be among them: the current leader if
  * redirects reveal it, otherwise every server.
  */
 async function* leaders(system: System): AsyncGenerator<Server> {
-  if (tellsLeader(system)) {
+  if (revealsLeader(system)) {
     for (let i = 0; i < 3; i++) yield system.leader();
   } else {
     yield* system.servers;
@@ -32,7 +32,7 @@ const names = (servers: readonly Server[]): string => servers.map(({ id }) => id
 
 /** Returns `count` servers: the leader if redirects reveal it (otherwise a random server), then random others. */
 async function leaderAndOthers(system: System, count: number): Promise<Server[]> {
-  const first = tellsLeader(system) ? await system.leader() : system.anyServer();
+  const first = revealsLeader(system) ? await system.leader() : system.anyServer();
   const others = system.upServers.filter((server) => server !== first);
   return [first, ...system.someServers(count - 1, others)];
 }
@@ -71,7 +71,7 @@ export const failureChecks: readonly Check[] = [
     async run(system) {
       for await (const victim of leaders(system)) {
         await withDown(system, [victim], async () => {
-          if (tellsLeader(system)) {
+          if (revealsLeader(system)) {
             const next = await system.leader();
             expectThat(next !== victim, `server ${victim.id} is still the leader after it was killed`);
           }

@@ -41,7 +41,7 @@ async function expectAll(system: System, connection: Connection, steps: readonly
 }
 
 /** Sends the bytes in chunks whose lengths come from `next`, slowly enough that most arrive separately. */
-async function sendPieces(
+async function sendChunks(
   system: System,
   connection: Connection,
   bytes: Buffer,
@@ -74,7 +74,7 @@ export const orderChecks: readonly Check[] = [
     async run(system) {
       const connection = await system.connect(await answering(system));
       const steps = script(system, 3);
-      const sent = sendPieces(system, connection, join(steps), () => 1);
+      const sent = sendChunks(system, connection, join(steps), () => 1);
       await expectAll(system, connection, steps);
       await sent;
     },
@@ -88,7 +88,7 @@ export const orderChecks: readonly Check[] = [
         const connection = await system.connect(server);
         const steps = script(system, 8);
         const longest = 1 + system.prng.below(300);
-        const sent = sendPieces(system, connection, join(steps), () => 1 + system.prng.below(longest));
+        const sent = sendChunks(system, connection, join(steps), () => 1 + system.prng.below(longest));
         await expectAll(system, connection, steps);
         await sent;
       }

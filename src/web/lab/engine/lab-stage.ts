@@ -1,4 +1,4 @@
-import { SessionWay } from '../../../verification/sim/scenarios/session-way.ts';
+import { SessionRoute } from '../../../verification/sim/scenarios/session-route.ts';
 import { Stage, type StageOptions } from '../../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { Change } from '../changes.ts';
@@ -51,7 +51,7 @@ export class LabStage extends Stage {
       write({ type: 'line', atMs: this.scheduler.nowMs, text }),
     );
     this.#write = write;
-    this.clients.way = new SessionWay<SimServer>(this, this.prng, () => CLIENT_LATENCY_MS);
+    this.clients.route = new SessionRoute<SimServer>(this, this.prng, () => CLIENT_LATENCY_MS);
     this.recorder = watchClients(this, write);
   }
 

@@ -1,19 +1,19 @@
 import type { Prng } from '../../../base/prng.ts';
-import type { Answer, ClientWay, Request } from '../../../verification/sim/scenarios/client-way.ts';
+import type { Answer, ClientRoute, Request } from '../../../verification/sim/scenarios/client-route.ts';
 import type { Stage } from '../../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { Change } from '../changes.ts';
 import { Recorder } from './recorder.ts';
 
 /** Wraps a client transport to record requests and responses. */
-export class RecordingTransport implements ClientWay<SimServer> {
-  readonly #way: ClientWay<SimServer>;
+export class RecordingTransport implements ClientRoute<SimServer> {
+  readonly #route: ClientRoute<SimServer>;
   readonly #recorder: Recorder;
   readonly #prng: Prng;
 
   /** `prng` must be the generator that the wrapped transport uses to pick a server. */
-  constructor(way: ClientWay<SimServer>, recorder: Recorder, prng: Prng) {
-    this.#way = way;
+  constructor(route: ClientRoute<SimServer>, recorder: Recorder, prng: Prng) {
+    this.#route = route;
     this.#recorder = recorder;
     this.#prng = prng;
   }
@@ -26,7 +26,7 @@ export class RecordingTransport implements ClientWay<SimServer> {
     const reads = kind === 'get' || kind === 'getm';
     const text = reads ? `read ${key}` : `${key} ${kind === 'append' ? '+=' : '='} ${value}`;
     const ended = this.#recorder.recordRequest(client, server.id, text, key);
-    this.#way.ask({ ...request, servers: [server] }, (answer) => {
+    this.#route.ask({ ...request, servers: [server] }, (answer) => {
       if (!answer.ok) ended(answer.outcome === 'not-applied' ? 'failed' : 'unknown', answer.code);
       else ended('ok', reads ? `${key} = ${answer.result.value ?? '(not found)'}` : 'done');
       done(answer);
@@ -38,6 +38,6 @@ export class RecordingTransport implements ClientWay<SimServer> {
 export function watchClients(stage: Stage, write: (change: Change) => void): Recorder {
   const { cluster, scheduler, clients, prng } = stage;
   const recorder = new Recorder(cluster, scheduler, write);
-  clients.way = new RecordingTransport(clients.way, recorder, prng);
+  clients.route = new RecordingTransport(clients.route, recorder, prng);
   return recorder;
 }

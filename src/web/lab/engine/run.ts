@@ -5,7 +5,7 @@ import type { Action } from '../../../verification/sim/manual/actions.ts';
 import { Operator } from '../../../verification/sim/manual/operator.ts';
 import { scenarios } from '../../../verification/sim/scenarios/index.ts';
 import { playOn } from '../../../verification/sim/scenarios/scenario.ts';
-import { SessionWay } from '../../../verification/sim/scenarios/session-way.ts';
+import { SessionRoute } from '../../../verification/sim/scenarios/session-route.ts';
 import type { Scheduler } from '../../../verification/sim/scheduler.ts';
 import { Stage } from '../../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
@@ -147,7 +147,7 @@ export class Run {
     const { scheduler, cluster, clients } = stage;
     this.#watch(
       scheduler,
-      new Operator({ cluster, way: clients.way, look: (server) => recorder.look(server) }),
+      new Operator({ cluster, route: clients.route, look: (server) => recorder.look(server) }),
     );
   }
 
@@ -160,11 +160,11 @@ export class Run {
       };
       const prng = createPrng(seed);
       const { servers } = cluster;
-      const way = new SessionWay<SimServer>({ world, scheduler, prng, servers }, prng);
+      const route = new SessionRoute<SimServer>({ world, scheduler, prng, servers }, prng);
       const look = (server: SimServer): void => recorder.look(server);
       this.#watch(
         scheduler,
-        new Operator({ cluster, way: new RecordingTransport(way, recorder, prng), look }),
+        new Operator({ cluster, route: new RecordingTransport(route, recorder, prng), look }),
       );
     };
     const onLine = (line: string): void => {

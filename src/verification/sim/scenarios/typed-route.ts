@@ -1,7 +1,7 @@
 import { SimFailure } from '../failure.ts';
 import type { SimServer } from '../sim-server.ts';
 import { appendBy, getBy, type TypedClient } from '../typed-client.ts';
-import type { Answer, ClientWay, Request } from './client-way.ts';
+import type { Answer, ClientRoute, Request } from './client-route.ts';
 import type { Stage } from './stage.ts';
 import { TypedClients } from './typed-clients.ts';
 
@@ -9,7 +9,7 @@ import { TypedClients } from './typed-clients.ts';
  * Sends requests through production typed clients. A client with several servers retries indefinitely, and
  * any error fails the scenario. A client with a single server gives up after the request timeout.
  */
-export class TypedWay implements ClientWay<SimServer> {
+export class TypedRoute implements ClientRoute<SimServer> {
   readonly #stage: Stage;
   readonly #clients: TypedClients;
   readonly #opened = new Map<string, TypedClient>();
@@ -37,9 +37,9 @@ export class TypedWay implements ClientWay<SimServer> {
   }
 
   #client(name: string, servers: readonly SimServer[]): TypedClient {
-    const place = `${name} ${servers.map(({ id }) => id).join()}`;
-    let client = this.#opened.get(place);
-    if (client === undefined) this.#opened.set(place, (client = this.#clients.open(undefined, servers)));
+    const cacheKey = `${name} ${servers.map(({ id }) => id).join()}`;
+    let client = this.#opened.get(cacheKey);
+    if (client === undefined) this.#opened.set(cacheKey, (client = this.#clients.open(undefined, servers)));
     return client;
   }
 }

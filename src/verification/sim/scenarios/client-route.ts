@@ -15,6 +15,6 @@ export type Answer =
   | { readonly ok: false; readonly outcome: Outcome; readonly code: string };
 
 /** Carries requests from clients to servers, and responses back. `done` is called exactly once. */
-export interface ClientWay<Server> {
+export interface ClientRoute<Server> {
   ask(request: Request<Server>, done: (answer: Answer) => void): void;
 }

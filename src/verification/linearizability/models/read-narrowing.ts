@@ -1,7 +1,7 @@
 import { Spans } from '../clusters.ts';
 import type { Invocation, OperationKind } from '../history.ts';
 import type { Text } from '../text.ts';
-import { answersOf, takenWay } from '../transactions.ts';
+import { answersOf, takenBranch } from '../transactions.ts';
 import type { Candidate } from './model.ts';
 
 /** The kinds of operations that write only literal values, or none. */
@@ -24,7 +24,7 @@ function* written({
  * with an unknown outcome becomes mandatory once it has been read. Returns undefined if no legal order can
  * exist.
  */
-export function narrowBySight(candidates: readonly Candidate[]): readonly Candidate[] | undefined {
+export function narrowByReads(candidates: readonly Candidate[]): readonly Candidate[] | undefined {
   if (!candidates.every(({ operation }) => plainKinds.includes(operation.kind))) return candidates;
   /** The writer of each key and value, or null if there are several. */
   const writers = new Map<string, number | null>();
@@ -50,8 +50,8 @@ export function narrowBySight(candidates: readonly Candidate[]): readonly Candid
   return spans.apply(candidates).map((candidate) => {
     const { operation } = candidate;
     if (operation.kind !== 'transaction' || operation.result !== undefined) return candidate;
-    const held = [true, false].find((way) =>
-      takenWay(operation, way).some((step) =>
+    const held = [true, false].find((branch) =>
+      takenBranch(operation, branch).some((step) =>
         [...written(step)].some((each) => seen.has(JSON.stringify(each))),
       ),
     );

@@ -1,13 +1,13 @@
 import type { Prng } from '../../../base/prng.ts';
 import type { WriteOutcome, WriteResult } from '../../../service/kv-service.ts';
 import { readResult, writeOp, writeResult } from '../workload.ts';
-import type { Answer, ClientWay, Request } from './client-way.ts';
+import type { Answer, ClientRoute, Request } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 
 type Stage<Server> = Pick<ClientStage<Server>, 'world' | 'scheduler' | 'prng' | 'servers'>;
 
 /** Stateless clients, like those of the text protocol: one attempt on one server, in that server's session. */
-export class SessionWay<Server extends StageServer> implements ClientWay<Server> {
+export class SessionRoute<Server extends StageServer> implements ClientRoute<Server> {
   readonly #stage: Stage<Server>;
   /** Draws a one-way latency between a client and a server. */
   readonly #delayMs: () => number;
@@ -64,7 +64,7 @@ export class SessionWay<Server extends StageServer> implements ClientWay<Server>
   }
 
   #pick(servers: readonly Server[]): Server {
-    const place = servers.length === 1 ? 0 : this.#stage.prng.below(servers.length);
-    return servers[place] as Server;
+    const position = servers.length === 1 ? 0 : this.#stage.prng.below(servers.length);
+    return servers[position] as Server;
   }
 }

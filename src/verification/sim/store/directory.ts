@@ -3,18 +3,18 @@ import type { Vfs } from '../../../wal/vfs.ts';
 import { parsePointer, POINTER, pointerText } from '../../../store/pointer.ts';
 
 /** The directory of the simulated store. A pointer file names the current state file; all others are leftovers. */
-export class SimFolder {
+export class SimDirectory {
   readonly #vfs: Vfs;
-  readonly #folder: string;
+  readonly #directory: string;
   #lastNumber: number;
 
   /** Opens the directory and removes any leftovers of a crash. */
-  constructor(vfs: Vfs, folder: string) {
+  constructor(vfs: Vfs, directory: string) {
     this.#vfs = vfs;
-    this.#folder = folder;
-    vfs.makeDirectory(folder);
+    this.#directory = directory;
+    vfs.makeDirectory(directory);
     const current = this.current();
-    for (const name of vfs.list(folder)) {
+    for (const name of vfs.list(directory)) {
       if (name !== POINTER && name !== current) vfs.remove(this.path(name));
     }
     this.#lastNumber = current === null ? 0 : Number(/\d+/.exec(current)?.[0] ?? 0);
@@ -36,7 +36,7 @@ export class SimFolder {
   }
 
   path(name: string): string {
-    return `${this.#folder}/${name}`;
+    return `${this.#directory}/${name}`;
   }
 
   /** Writes a pointer to a synced file, under a temporary name. */
@@ -49,13 +49,13 @@ export class SimFolder {
       file.close();
     }
     // Sync before the rename, because directory entries may become durable in any order.
-    this.#vfs.syncDirectory(this.#folder);
+    this.#vfs.syncDirectory(this.#directory);
   }
 
   /** Durably makes the prepared pointer the current one. */
   switchPointer(name: string): void {
     this.#vfs.rename(this.path(`${POINTER}.${name}`), this.path(POINTER));
-    this.#vfs.syncDirectory(this.#folder);
+    this.#vfs.syncDirectory(this.#directory);
   }
 
   /** Removes an unreferenced file and its prepared pointer. */

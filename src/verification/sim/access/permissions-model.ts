@@ -2,7 +2,7 @@ import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
 import type { PermissionLevel } from '../../../kv/access/permissions.ts';
 
 /** How a client authenticates. */
-export type Badge =
+export type Login =
   | { readonly by: 'certificate'; readonly user: string }
   | { readonly by: 'password'; readonly user: string; readonly password: string }
   | { readonly by: 'token'; readonly user: string; readonly token: string };
@@ -13,7 +13,7 @@ interface ModelUser {
   readonly tokens: ReadonlySet<string>;
 }
 
-const NOBODY: ModelUser = { roles: [], password: null, tokens: new Set() };
+const NEW_USER: ModelUser = { roles: [], password: null, tokens: new Set() };
 const ADMIN: Grants = { read: [], write: [], manage: [''] };
 const holding = {
   read: ['read', 'write', 'manage'],
@@ -45,26 +45,26 @@ export class PermissionsModel {
     return this.#isOn;
   }
 
-  knows(badge: Badge): boolean {
-    const user = this.#users.get(badge.user);
+  knows(identity: Login): boolean {
+    const user = this.#users.get(identity.user);
     if (user === undefined) return false;
-    if (badge.by === 'certificate') return true;
-    return badge.by === 'token' ? user.tokens.has(badge.token) : user.password === badge.password;
+    if (identity.by === 'certificate') return true;
+    return identity.by === 'token' ? user.tokens.has(identity.token) : user.password === identity.password;
   }
 
-  may(badge: Badge, right: PermissionLevel, key: string): boolean {
-    return !this.#isOn || this.#has(badge, right, key);
+  may(identity: Login, right: PermissionLevel, key: string): boolean {
+    return !this.#isOn || this.#has(identity, right, key);
   }
 
   /** Only a user who could disable authentication again is allowed to enable it. */
-  mayChange(badge: Badge, change: AccessChange): boolean {
+  mayChange(identity: Login, change: AccessChange): boolean {
     const begins = change.action === 'switch' && change.on;
-    return begins ? this.#has(badge, 'manage', '') : this.may(badge, 'manage', '');
+    return begins ? this.#has(identity, 'manage', '') : this.may(identity, 'manage', '');
   }
 
-  #has(badge: Badge, right: PermissionLevel, key: string): boolean {
-    if (!this.knows(badge)) return false;
-    const grants = this.#users.get(badge.user)?.roles.map((role) => this.#roles.get(role)) ?? [];
+  #has(identity: Login, right: PermissionLevel, key: string): boolean {
+    if (!this.knows(identity)) return false;
+    const grants = this.#users.get(identity.user)?.roles.map((role) => this.#roles.get(role)) ?? [];
     return holding[right].some((kind) =>
       grants.some((of) => of?.[kind].some((prefix) => key.startsWith(prefix))),
     );
@@ -76,7 +76,7 @@ export class PermissionsModel {
     let isOn = this.#isOn;
     switch (change.action) {
       case 'set-user': {
-        const user = users.get(change.user) ?? NOBODY;
+        const user = users.get(change.user) ?? NEW_USER;
         if (change.roles?.some((role) => !roles.has(role)) === true) break;
         const password = change.password === undefined ? user.password : (change.password?.hash ?? null);
         users.set(change.user, { ...user, roles: change.roles ?? user.roles, password });

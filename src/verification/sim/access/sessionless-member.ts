@@ -7,7 +7,7 @@ import type { SimProcess } from '../process.ts';
 import type { ClientServer, SimRpcServer } from '../rpc-server.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { Span } from './access-log.ts';
-import { isAccessError, making, type AccessSetting, type Seat } from './access-setting.ts';
+import { isAccessError, making, type AccessSetting, type Actor } from './access-setting.ts';
 import { credentialsOf } from './draw-change.ts';
 
 /** An authenticated connection to one server process. */
@@ -27,24 +27,24 @@ interface Call extends Entry {
  * A user of a protocol without sessions, so servers write on its behalf in their own session. It
  * authenticates with a password, a token or a certificate.
  */
-export class VisitingMember {
+export class SessionlessMember {
   readonly #setting: AccessSetting;
-  readonly #seat: Seat;
+  readonly #actor: Actor;
   readonly #scheduler: Scheduler;
   readonly #servers: readonly SimRpcServer[];
   #entry: Entry | null = null;
   #at: number;
 
-  constructor(setting: AccessSetting, seat: Seat, scheduler: Scheduler, servers: readonly SimRpcServer[]) {
+  constructor(setting: AccessSetting, actor: Actor, scheduler: Scheduler, servers: readonly SimRpcServer[]) {
     this.#setting = setting;
-    this.#seat = seat;
+    this.#actor = actor;
     this.#scheduler = scheduler;
     this.#servers = servers;
-    this.#at = seat.prng.below(servers.length);
+    this.#at = actor.prng.below(servers.length);
   }
 
   next(): void {
-    const { prng } = this.#seat;
+    const { prng } = this.#actor;
     this.#scheduler.schedule(0.1 + prng.float() * this.#setting.world.thinkMsMax, () => {
       if (this.#setting.isOver) return;
       if (prng.chance(0.05)) this.#leave();
@@ -61,7 +61,7 @@ export class VisitingMember {
 
   #leave(): void {
     this.#entry = null;
-    this.#at = this.#seat.prng.below(this.#servers.length);
+    this.#at = this.#actor.prng.below(this.#servers.length);
   }
 
   #leaveAndGoOn(): void {
@@ -92,11 +92,11 @@ export class VisitingMember {
   }
 
   #enter(process: SimProcess, gate: Gate, done: () => void): void {
-    const { badge, name } = this.#seat;
+    const { identity, name } = this.#actor;
     const since = this.#setting.log.begin();
-    const certificate = badge.by === 'certificate' ? badge.user : null;
+    const certificate = identity.by === 'certificate' ? identity.user : null;
     const principal = gate.principal({ address: name, certificate });
-    const credentials = credentialsOf(badge);
+    const credentials = credentialsOf(identity);
     if (credentials === null) {
       this.#entry = { process, principal, since };
       return done();
@@ -106,7 +106,11 @@ export class VisitingMember {
       // A lagging server may accept outdated credentials. It checks them again on every request.
       if (refusal === null) this.#entry = { process, principal, since };
       else if (isAccessError(refusal))
-        this.#setting.log.claim(`${name} failed to authenticate`, since(), (rights) => !rights.knows(badge));
+        this.#setting.log.claim(
+          `${name} failed to authenticate`,
+          since(),
+          (permissions) => !permissions.knows(identity),
+        );
       done();
     });
   }
@@ -114,10 +118,10 @@ export class VisitingMember {
   /** Sends several writes together, like pipelined requests. Each is authorized separately. */
   #write(server: ClientServer, entry: Entry, done: () => void): void {
     const { log } = this.#setting;
-    const { badge, prng } = this.#seat;
+    const { identity, prng } = this.#actor;
     const call = { ...entry, spanOf: log.begin() };
-    const keys = Array.from({ length: 1 + prng.below(3) }, () => this.#seat.newKey());
-    for (const key of keys) log.writes(key, (rights) => rights.may(badge, 'write', key));
+    const keys = Array.from({ length: 1 + prng.below(3) }, () => this.#actor.newKey());
+    for (const key of keys) log.writes(key, (permissions) => permissions.may(identity, 'write', key));
     const answer = (outcome: WriteOutcome): void => {
       if (!entry.process.alive) return;
       keys.forEach((key, at) => this.#written(key, at, outcome, call));
@@ -143,9 +147,9 @@ export class VisitingMember {
 
   /** Reads as the sessionless protocols do: after a read barrier, with the permissions in force at that point. */
   #read(server: ClientServer, entry: Entry, done: () => void): void {
-    const { badge, name } = this.#seat;
+    const { identity, name } = this.#actor;
     const { service } = server;
-    const key = this.#seat.anyKey(this.#setting.members.length);
+    const key = this.#actor.anyKey(this.#setting.members.length);
     const spanOf = this.#setting.log.begin();
     service?.read(entry.principal, this.#deadlineMs(entry.process), (outcome) => {
       if (!entry.process.alive) return;
@@ -154,20 +158,20 @@ export class VisitingMember {
         : outcome.error;
       if (refusal !== null) this.#claimRefusal(refusal, key, 'read', { ...entry, spanOf });
       else
-        this.#setting.log.claim(`${name} was allowed to read ${key}`, spanOf(), (rights) =>
-          rights.may(badge, 'read', key),
+        this.#setting.log.claim(`${name} was allowed to read ${key}`, spanOf(), (permissions) =>
+          permissions.may(identity, 'read', key),
         );
       done();
     });
   }
 
   #claimRefusal(refusal: KvraftError, key: string, right: 'read' | 'write', { since, spanOf }: Call): void {
-    const { badge, name } = this.#seat;
+    const { identity, name } = this.#actor;
     if (!isAccessError(refusal)) return;
     const text = `${name} was denied access to ${key}: ${refusal.message}`;
     const isForgotten = refusal.code === 'UNAUTHENTICATED';
-    const span = isForgotten && badge.by !== 'certificate' ? since() : spanOf();
-    this.#setting.log.claim(text, span, (rights) => !rights.may(badge, right, key));
+    const span = isForgotten && identity.by !== 'certificate' ? since() : spanOf();
+    this.#setting.log.claim(text, span, (permissions) => !permissions.may(identity, right, key));
     // A client whose credentials are no longer valid must authenticate again.
     if (isForgotten) this.#leave();
   }
