@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { listenerName } from '../server/config-listeners.ts';
 import { readConfig, type ClusterConfig, type ServerConfig } from '../server/config.ts';
-import { openClusterKeys } from '../server/cluster-keys.ts';
+import { openClusterKeys } from '../server/cluster-secret.ts';
 import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { counted } from './counted.ts';

@@ -10,7 +10,7 @@ import { serverAddress } from '../server/addresses.ts';
 import type { ServerInput } from '../server/config-input.ts';
 import type { Environment } from '../server/config-variables.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from '../server/config.ts';
-import { openClusterKeys } from '../server/cluster-keys.ts';
+import { openClusterKeys } from '../server/cluster-secret.ts';
 import { entryAt, type JoinAnswer } from '../server/members/join.ts';
 import { lastEndpoints } from '../server/members/known-addresses.ts';
 import type { JoinConfig } from '../server/members/shared-settings.ts';

@@ -4,7 +4,7 @@ import { readConfig } from '../server/config.ts';
 import type { Members } from '../server/description.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import { serverAddress } from '../server/addresses.ts';
-import { openClusterKeys } from '../server/cluster-keys.ts';
+import { openClusterKeys } from '../server/cluster-secret.ts';
 import { secretOfEnvironment } from '../server/config-secret.ts';
 import { askDescription, type Described } from './ask-description.ts';
 import { findCredentials } from './client/credentials.ts';

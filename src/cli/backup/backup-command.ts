@@ -1,22 +1,34 @@
+import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../base/errors.ts';
-import type { Client } from '../../client/index.ts';
+import { addressText } from '../../client/address.ts';
+import { BackupReader } from '../../client/backup-reader.ts';
+import type { Client, ClusterServer } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply, type RpcBackup } from '../../protocols/rpc/wire/rpc-replies.ts';
+import { programVersion } from '../../server/program-version.ts';
+import type { BackupHead } from '../../wire/backup/format.ts';
+import type { BackupTotals } from '../../wire/backup/totals.ts';
+import { BackupWriter } from '../../wire/backup/writer.ts';
 import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
+import { connectTo } from '../client/one-shot-session.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { reportNotice } from '../errors.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
 import { durationOption } from '../options.ts';
-import { atSomeServer, followersOf } from './choose-server.ts';
 import { promised } from './promised.ts';
 import { keepBackingUp } from './service.ts';
-import { takeBackup, type TakenBackup } from './take-backup.ts';
-import { targetOf } from './target.ts';
+import { targetOf, type BackupTarget } from './target.ts';
 import { bytesText, describeBackup, verifyBackup } from './verify.ts';
+
+/** The timeout for each response. It is long because the server flushes its memory to disk before the first one. */
+const STEP_MS_MAX = 60_000;
+
+/** A short timeout, so that an unreachable server is skipped quickly. */
+const CONNECT_MS_MAX = 2_000;
 
 interface BackupOptions {
   readonly verify?: true;
@@ -159,3 +171,108 @@ async function recordBackup(
 
 const summary = (file: string, { totals }: TakenBackup): string =>
   `backed up ${counted(totals.keys, 'key')} (${bytesText(totals.bytes)})${file === '-' ? '' : ` to ${file}`}`;
+
+/** A completed backup. */
+interface TakenBackup {
+  readonly head: BackupHead;
+  readonly totals: BackupTotals;
+}
+
+interface TakeOptions {
+  /** Back up the server's local state without confirming that it is current. */
+  readonly stale: boolean;
+  readonly signal: AbortSignal;
+  /** Receives the number of keys written and the estimated total. */
+  readonly onProgress: (keys: number, total: number) => void;
+}
+
+/** Writes a snapshot of one server's data to the target. The caller begins and finishes the target. */
+async function takeBackup(
+  client: Client,
+  target: BackupTarget,
+  { stale, signal, onProgress }: TakeOptions,
+): Promise<TakenBackup> {
+  const { core, clock } = KvClient.partsOf(client);
+  const reader = new BackupReader(core, clock, STEP_MS_MAX);
+  const writer = new BackupWriter((bytes) => target.write(bytes));
+  const takenAt = new Date().toISOString();
+  try {
+    const { version, keys, logTimeMs } = await promised<RpcBackup>(signal, (done) =>
+      reader.open(stale, done),
+    );
+    const head = {
+      id: randomBytes(16).toString('hex'),
+      clusterId: client.clusterId,
+      takenAt,
+      version,
+      logTimeMs,
+      program: programVersion,
+    };
+    await writer.begin(head);
+    for (;;) {
+      const block = await promised<Uint8Array | null>(signal, (done) => reader.next(done));
+      if (block === null) break;
+      await writer.add(block);
+      onProgress(writer.totals.keys, Math.max(keys, writer.totals.keys));
+    }
+    return { head, totals: await writer.finish() };
+  } finally {
+    reader.close();
+  }
+}
+
+interface Surroundings {
+  /** A client that is connected to any server of the cluster. */
+  readonly client: Client;
+  readonly command: Command;
+  readonly signal: AbortSignal;
+  readonly target: BackupTarget;
+}
+
+/** Returns the followers. They are preferred for backups because the leader is the busiest server. */
+async function followersOf(client: Client, signal: AbortSignal): Promise<ClusterServer[]> {
+  const { servers } = await client.status({ signal });
+  return servers.filter(({ isLeader }) => !isLeader);
+}
+
+/**
+ * Tries the servers in turn until one completes the backup. Falls back to `client`, since the other servers
+ * may be unreachable from here. Partial output from a failed attempt is discarded.
+ */
+async function atSomeServer<T>(
+  servers: readonly ClusterServer[],
+  take: (client: Client) => Promise<T>,
+  { client, command, signal, target }: Surroundings,
+): Promise<T> {
+  const { clusterId } = client;
+  for (const server of servers) {
+    let other: Client;
+    try {
+      other = await connectTo(server, command, { clusterId, connectTimeout: CONNECT_MS_MAX, signal });
+    } catch {
+      continue;
+    }
+    try {
+      await target.begin();
+      return await take(other);
+    } catch (error) {
+      if (!canRetry(error, target)) throw error;
+      const name = `server ${server.id} (${addressText(server)})`;
+      reportNotice(
+        command,
+        `${name} did not finish the backup; starting over on another server: ${messageOf(error)}`,
+      );
+    } finally {
+      await other.close();
+    }
+  }
+  await target.begin();
+  return take(client);
+}
+
+/** Errors that every other server would return too. */
+const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
+
+/** True if the failure is specific to this server and the target can be restarted. */
+const canRetry = (error: unknown, target: BackupTarget): boolean =>
+  target.mayBegin && error instanceof KvraftError && !FINAL.includes(error.code);

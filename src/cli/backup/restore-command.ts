@@ -1,9 +1,9 @@
 import { Option, type Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
+import type { Fields } from '../../base/fields.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { mayRepeat, versionAfter } from '../../client/restorer.ts';
-import type { Fields } from '../../base/fields.ts';
 import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
 import type { RpcRequest } from '../../protocols/rpc/wire/rpc-requests.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
@@ -12,12 +12,13 @@ import { withSourceFile } from '../client/source-file.ts';
 import { counted } from '../counted.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
 import { promised } from './promised.ts';
-import { protectionWarnings } from './protection.ts';
 import { restoreAll } from './restore-all.ts';
 import { compare, existingChoices, restorePrefix, type Comparison, type Existing } from './restore-prefix.ts';
 import { ageText, openBackup, verifyBackup, type VerifiedBackup } from './verify.ts';
 
 const ASK_MS_MAX = 60_000;
+
+const NAMES_SHOWN_MAX = 5;
 
 interface RestoreOptions {
   readonly prefix?: string;
@@ -224,3 +225,41 @@ async function discard(client: Client, signal: AbortSignal): Promise<void> {
 }
 
 const ageOf = ({ head }: VerifiedBackup): string => ageText(Date.now() - Date.parse(head.takenAt));
+
+/**
+ * Returns warnings about access control that the restored keys lose in this cluster, based on its current
+ * state. `isWhole` means that the whole backup was restored, so its users should exist.
+ */
+async function protectionWarnings(
+  client: Client,
+  { requiresLogin, userNames }: VerifiedBackup,
+  isWhole: boolean,
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (!requiresLogin && (!isWhole || userNames.length === 0)) return [];
+  try {
+    const { isOn, users } = await client.access.list({ signal });
+    const present = new Set(users.map(({ name }) => name));
+    const missing = isWhole ? userNames.filter((name) => !present.has(name)) : [];
+    return [...(missing.length > 0 ? [notRestored(missing)] : []), ...(requiresLogin && !isOn ? [OPEN] : [])];
+  } catch (error) {
+    if (!(error instanceof KvraftError)) throw error;
+    // The restore has enabled authentication, and this client has not logged in.
+    if (error.code === 'UNAUTHENTICATED') return [];
+    return [
+      `could not check whether this cluster requires authentication (${error.message}); run kvraft auth status`,
+    ];
+  }
+}
+
+const OPEN =
+  'the backup is of a cluster that requires authentication, but this cluster does not: every client can read and change the restored ' +
+  'keys. Create the users, then run kvraft auth on';
+
+function notRestored(names: readonly string[]): string {
+  const shown = `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${names.length > NAMES_SHOWN_MAX ? ', …' : ''}`;
+  return (
+    `the users and roles of the backup were not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
+    `${shown}. To keep them, restore into a cluster without users and roles`
+  );
+}

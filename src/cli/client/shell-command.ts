@@ -1,6 +1,21 @@
-import type { Command } from 'commander';
-import { addConnectionOptions, connectBy } from './one-shot-session.ts';
-import { runShell } from './shell.ts';
+import { createInterface, type Interface } from 'node:readline';
+import { Command } from 'commander';
+import { KvraftError } from '../../base/errors.ts';
+import type { Client } from '../../client/index.ts';
+import { asksForJson, reportError } from '../errors.ts';
+import { exitCodes } from '../exit-codes.ts';
+import { dataCommands } from './data-commands.ts';
+import { addConnectionOptions, connectBy, oneShotSession } from './one-shot-session.ts';
+import { isHidden } from './own-keys.ts';
+import type { ClientSession } from './session.ts';
+import { complete, type ShellVocabulary } from './shell-completion.ts';
+import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';
+import { shellWords } from './shell-words.ts';
+
+/** The maximum number of keys offered for completion, and the timeout for finding them. */
+const COMPLETIONS_MAX = 50;
+const COMPLETION_MS_MAX = 1_000;
+const LEAVE = ['exit', 'quit'];
 
 export function registerShell(program: Command): void {
   addConnectionOptions(program.command('shell'))
@@ -19,4 +34,140 @@ export function registerShell(program: Command): void {
         await client.close();
       }
     });
+}
+
+/** Runs commands until the input ends, and resolves with the exit code. */
+function runShell(client: Client): Promise<number> {
+  return new Shell(client).run();
+}
+
+class Shell {
+  readonly #client: Client;
+  readonly #history = new ShellHistory(process.env);
+  readonly #isInteractive = process.stdin.isTTY;
+  /** Aborts the running command. */
+  #running: AbortController | null = null;
+  #exitCode: number = exitCodes.done;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  async run(): Promise<number> {
+    const lines = this.#open(await this.#vocabulary());
+    lines.prompt();
+    let number = 0;
+    for await (const line of lines) {
+      number++;
+      if (this.#isInteractive) this.#history.add(line);
+      if (LEAVE.includes(line.trim())) break;
+      this.#exitCode = await this.#execute(line);
+      if (!this.#isInteractive && this.#exitCode !== exitCodes.done) {
+        console.error(`kvraft: stopped at line ${number}`);
+        return this.#exitCode;
+      }
+      lines.prompt();
+    }
+    lines.close();
+    return this.#isInteractive ? exitCodes.done : this.#exitCode;
+  }
+
+  #open(vocabulary: ShellVocabulary): Interface {
+    const lines = createInterface({
+      input: process.stdin,
+      ...(this.#isInteractive ? { output: process.stdout } : {}),
+      terminal: this.#isInteractive,
+      prompt: this.#isInteractive ? 'kvraft> ' : '',
+      history: this.#history.load(),
+      historySize: HISTORY_LINES_MAX,
+      removeHistoryDuplicates: true,
+      completer: (line: string, done: (error: Error | null, result: [string[], string]) => void) => {
+        complete(line, vocabulary).then(
+          (result) => done(null, result),
+          () => done(null, [[], line]),
+        );
+      },
+    });
+    // Ctrl-C aborts the running command, or clears the line if no command is running.
+    lines.on('SIGINT', () => {
+      if (this.#running !== null) return this.#running.abort();
+      lines.write(null, { ctrl: true, name: 'e' });
+      lines.write(null, { ctrl: true, name: 'u' });
+    });
+    return lines;
+  }
+
+  async #execute(line: string): Promise<number> {
+    let asJson = false;
+    try {
+      const words = shellWords(line);
+      if (words.length === 0 || words[0]?.startsWith('#')) return exitCodes.done;
+      process.exitCode = exitCodes.done;
+      const program = await this.#program();
+      asJson = asksForJson(program, words);
+      await program.parseAsync(words, { from: 'user' });
+      return process.exitCode;
+    } catch (error) {
+      return reportError(error, asJson);
+    } finally {
+      process.exitCode = exitCodes.done;
+    }
+  }
+
+  async #program(): Promise<Command> {
+    const program = new Command('kvraft')
+      .exitOverride()
+      .helpCommand('help [command]', 'show the help for a command');
+    const session = this.#session();
+    for (const load of Object.values(dataCommands)) (await load())(program, session);
+    program
+      .command('status')
+      .description('show the cluster status as seen by the connected server')
+      .action(async () => {
+        console.log(JSON.stringify(await this.#client.status(), null, 2));
+      });
+    program.command('exit').alias('quit').description('exit the shell');
+    return program;
+  }
+
+  #session(): ClientSession {
+    return {
+      ...oneShotSession,
+      addOptions: (command) => command,
+      // Always end values with a newline, to separate the output of consecutive commands.
+      endsLines: true,
+      run: async (_command, action) => {
+        this.#running = new AbortController();
+        try {
+          process.exitCode = (await action(this.#client, this.#running.signal)) ?? exitCodes.done;
+        } finally {
+          this.#running = null;
+        }
+      },
+      readInput: () => {
+        const message = 'the shell reads its commands from standard input: pass the value as an argument';
+        return Promise.reject(new KvraftError('INVALID_ARGUMENT', message));
+      },
+    };
+  }
+
+  async #vocabulary(): Promise<ShellVocabulary> {
+    const { commands } = await this.#program();
+    return {
+      commands: new Map(
+        commands.map((command) => [command.name(), command.options.map(({ long }) => long ?? '')]),
+      ),
+      keyCommands: new Set(
+        commands
+          .filter(({ registeredArguments }) => registeredArguments[0]?.name() === 'key')
+          .map((command) => command.name()),
+      ),
+      keys: async (prefix) => {
+        const keys: string[] = [];
+        const range = this.#client.keys({ prefix, limit: COMPLETIONS_MAX, timeout: COMPLETION_MS_MAX });
+        for await (const { key } of range) if (!isHidden(key, prefix)) keys.push(key);
+        return keys;
+      },
+    };
+  }
 }
