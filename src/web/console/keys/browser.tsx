@@ -1,20 +1,20 @@
+import { computed } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
-import { reconnects, textOfError } from '../api/request.ts';
+import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
 import { isLeaderless, ownState } from '../api/cluster.ts';
 import { can, canAny } from '../api/permissions.ts';
-import { goTo, linkTo, route, replaceWith } from '../shell/route.ts';
+import { reconnects, textOfError } from '../api/request.ts';
 import { PrefixField } from '../shell/prefix-field.tsx';
+import { goTo, linkTo, route, replaceWith } from '../shell/route.ts';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { ExportDialog } from './export-dialog.tsx';
 import { ImportDialog } from './import-dialog.tsx';
 import { isFolder, KeyList, type Row } from './key-list.ts';
 import { textOfKey } from './key-text.ts';
-import { ownChanges } from './own-changes.ts';
 import { NewKeyDialog } from './new-key-dialog.tsx';
+import { ownChanges } from './own-changes.ts';
 import { RowList } from './row-list.tsx';
-import { folderEnd, separator, separators, type Separator } from './separators.ts';
 
 /**
  * Loads the key list for a prefix. The old list stays visible until the new one has loaded, to avoid flicker
@@ -253,3 +253,23 @@ function RowLink({
     </a>
   );
 }
+
+/** The folder separators, as encoded in the URL. */
+const separators = [
+  { value: '%2F', title: '/' },
+  { value: '%3A', title: ':' },
+  { value: 'none', title: 'None' },
+] as const;
+
+type Separator = (typeof separators)[number]['value'];
+
+/** The separator that the user has chosen. */
+const separator = computed<Separator>(
+  () => separators.find(({ value }) => value === route.value.fields['by'])?.value ?? '%2F',
+);
+
+/** The length of the folder part of a prefix. In `app/us`, the folder ends after the slash. */
+const folderEnd = (prefix: string, by: Separator): number => {
+  const last = by === 'none' ? -1 : prefix.lastIndexOf(by);
+  return last === -1 ? 0 : last + by.length;
+};

@@ -1,10 +1,17 @@
-import { signal } from '@preact/signals';
-import type { Change, StreamState, Summary } from '../changes/stream.ts';
+import { signal, effect, untracked } from '@preact/signals';
+import { ownState } from '../api/cluster.ts';
+import { ChangeStream, type Change, type StreamState, type Summary } from '../changes/stream.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
-import { replayRecent } from './past-changes.ts';
 
 /** The maximum number of lines that the feed keeps. */
 export const LINES_MAX = 500;
+
+/** How many versions to look back. */
+const VERSIONS = 1_000;
+/** The maximum number of past changes to list. */
+const LISTED = 100;
+/** If no summary arrives within this time, there are no past changes. */
+const TIMEOUT_MS = 2_000;
 
 interface ShownChange extends Change {
   /** When the change was made, or received if it was live. Null for a past change whose time is no longer known. */
@@ -92,4 +99,37 @@ function joined(known: readonly Line[], more: readonly Line[]): readonly Line[] 
   return [...known, ...more.filter(({ version }) => !versions.has(version))]
     .toSorted((a, b) => b.version - a.version)
     .slice(0, LINES_MAX);
+}
+
+/**
+ * Reports the most recent changes that the server still has, so that the Live view does not start empty.
+ * Returns a function that cancels the request.
+ */
+function replayRecent(prefix: string, onSummary: (summary: Summary) => void): () => void {
+  let end: (() => void) | null = null;
+  const stop = effect(() => {
+    // The cluster state may not have loaded yet.
+    const through = ownState.value?.version;
+    if (end === null && through !== undefined) end = untracked(() => receive(prefix, through, onSummary));
+  });
+  return () => {
+    stop();
+    end?.();
+  };
+}
+
+function receive(prefix: string, through: number, onSummary: (summary: Summary) => void): () => void {
+  if (through === 0) return () => undefined;
+  const address = new URL('v1/changes', document.baseURI).href;
+  const stream = new ChangeStream(address, { from: Math.max(1, through - VERSIONS), listed: LISTED });
+  const end = stream.watch({
+    prefix,
+    onSummary: (summary) => {
+      end();
+      onSummary(summary);
+    },
+    onState: () => undefined,
+  });
+  setTimeout(end, TIMEOUT_MS);
+  return end;
 }

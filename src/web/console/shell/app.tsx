@@ -1,5 +1,5 @@
 import { useEffect } from 'preact/hooks';
-import { Toasts } from '../../ui/index.ts';
+import { Toasts, Button, Dialog } from '../../ui/index.ts';
 import { account, watchAccount } from '../api/account.ts';
 import { watchCluster } from '../api/cluster.ts';
 import { ClusterView } from '../cluster/cluster-view.tsx';
@@ -7,14 +7,13 @@ import { textOfKey } from '../keys/key-text.ts';
 import { KeysView } from '../keys/keys-view.tsx';
 import { LiveView } from '../live/live-view.tsx';
 import { SlowView } from '../slow/slow-view.tsx';
-import { route, type View } from './route.ts';
 import { Condition } from './condition.tsx';
 import { Header, titles } from './header.tsx';
 import { Login } from './login.tsx';
+import { route, type View } from './route.ts';
 import { useSearchKey } from './search-key.ts';
-import { isUnsaved } from './unsaved.ts';
-import { UnsavedDialog } from './unsaved-dialog.tsx';
 import './shell.css';
+import { isUnsaved, decide, leaving } from './unsaved.ts';
 
 const contents: Readonly<Record<View, () => preact.JSX.Element>> = {
   cluster: ClusterView,
@@ -49,3 +48,25 @@ export function App() {
     </>
   );
 }
+
+/** Asks for confirmation before discarding unsaved text. Enter and Escape both keep the text. */
+const UnsavedDialog = () =>
+  leaving.value === null ? null : (
+    <Dialog
+      title="Discard unsaved changes?"
+      onClose={() => decide(false)}
+      onSubmit={() => decide(true)}
+      actions={
+        <>
+          <Button autofocus onClick={() => decide(false)}>
+            Keep editing
+          </Button>
+          <Button kind="danger" type="submit">
+            Discard
+          </Button>
+        </>
+      }
+    >
+      <p>Your changes have not been saved and will be lost.</p>
+    </Dialog>
+  );

@@ -1,16 +1,20 @@
+import { decodeCommand } from '../../../kv/commands.ts';
+import type { Op } from '../../../kv/ops.ts';
+import type { PeerMessage } from '../../../net/transport.ts';
+import { NO_MEMBER, serverOf, type Entry, type MemberId } from '../../../raft/types.ts';
+import { decodeEntry } from '../../../replica/envelope.ts';
+import type { Scheduler } from '../../../verification/sim/scheduler.ts';
 import type { SimCluster } from '../../../verification/sim/sim-cluster.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
-import type { Scheduler } from '../../../verification/sim/scheduler.ts';
-import { NO_MEMBER, serverOf, type Entry, type MemberId } from '../../../raft/types.ts';
-import type { Change, ServerState } from '../changes.ts';
-import { entryText, shorten, textOf } from './entry-text.ts';
-import { messageKind, messageTerm } from './message-kind.ts';
+import type { Change, ServerState, MessageKind } from '../changes.ts';
 
 /** The number of keys that fit beside a server on the stage. */
 const KEYS_SHOWN = 3;
 /** A disk is labelled as slow if its syncs take at least this long. */
 const SLOW_SYNC_MS = 20;
 const HOUR_MS = 3_600_000;
+
+const CHARACTERS_MAX = 24;
 
 const idOf = (member: MemberId): number => (member === NO_MEMBER ? 0 : serverOf(member));
 
@@ -211,4 +215,74 @@ function signatureOf(server: SimServer): string {
   const log = `${node.firstIndex} ${node.lastIndex} ${node.lastTerm} ${node.persistedIndex} ${node.commitIndex}`;
   const vote = `${node.role} ${node.term} ${node.votedFor} ${node.leaderId}`;
   return `${machine} ${log} ${vote} ${open.store.position.index} ${heardBy(server).join('.')}`;
+}
+
+/** Returns a short label for a log entry. */
+function entryText(entry: Entry): string {
+  if (entry.type === 'conf-change') return 'members';
+  const content = decodeEntry(entry.data);
+  if (content.kind === 'empty') return 'new leader';
+  if (content.kind === 'record') return content.record.record;
+  if (content.kind === 'slice') return 'part of a large command';
+  const texts = content.proposals.flatMap(({ command }) => commandTexts(command));
+  const [first = '', ...more] = texts;
+  return more.length === 0 ? first : `${first} +${more.length}`;
+}
+
+function commandTexts(bytes: Uint8Array): string[] {
+  const command = decodeCommand(bytes);
+  if (command === null) return ['?'];
+  return command.command === 'batch' ? command.ops.map(opText) : [command.command];
+}
+
+function opText(op: Op): string {
+  if (!('key' in op)) return op.op;
+  if (op.op === 'delete') return shorten(`delete ${op.key}`);
+  if (!('value' in op)) return shorten(`${op.op} ${op.key}`);
+  const sign = op.op === 'append' ? '+=' : '=';
+  return shorten(`${op.key} ${sign} ${textOf(op.value)}`);
+}
+
+/** Decodes the start of a value. The lab's clients write only text. */
+const textOf = (value: Uint8Array): string =>
+  Buffer.from(value.subarray(0, 4 * CHARACTERS_MAX))
+    .toString('utf8')
+    .trimEnd();
+
+const shorten = (text: string): string =>
+  text.length <= CHARACTERS_MAX ? text : `${text.slice(0, CHARACTERS_MAX - 1)}…`;
+
+function messageKind(message: PeerMessage): MessageKind {
+  switch (message.type) {
+    case 'Heartbeat':
+      return 'heartbeat';
+    case 'HeartbeatResponse':
+      return 'heartbeat-answer';
+    case 'AppendEntries':
+      // An append without entries only carries the commit index.
+      return message.entries.length > 0 ? 'entries' : 'heartbeat';
+    case 'AppendEntriesResponse':
+      return message.success ? 'entries-answer' : 'refusal';
+    case 'RequestVote':
+      return message.preVote ? 'pre-vote-request' : 'vote-request';
+    case 'RequestVoteResponse':
+      return !message.granted ? 'no-vote' : message.preVote ? 'pre-vote' : 'vote';
+    case 'ReadIndex':
+      return 'read';
+    case 'ReadIndexResponse':
+      return 'read-answer';
+    case 'Forward':
+      return 'forward';
+    case 'InstallSnapshot':
+    case 'SnapshotChunk':
+      return 'snapshot';
+    default:
+      return 'other';
+  }
+}
+
+/** Returns the first entry's term if the message has entries, otherwise the sender's term, or 0 if it has none. */
+function messageTerm(message: PeerMessage): number {
+  if (message.type === 'AppendEntries' && message.entries[0] !== undefined) return message.entries[0].term;
+  return 'term' in message ? message.term : 0;
 }

@@ -1,15 +1,34 @@
+import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { Button, Mark, Notice, ThemeButton, toast, Toasts } from '../../ui/index.ts';
+import { answerOf } from './answers.ts';
 import { Caption } from './caption.tsx';
-import { Clients } from './clients.tsx';
-import { Events } from './events.tsx';
 import { Logs } from './logs.tsx';
-import { fault, resume, isPlaying, isPreparing, nowMs, open, play, step, tick } from './player.ts';
+import {
+  fault,
+  resume,
+  isPlaying,
+  isPreparing,
+  nowMs,
+  open,
+  play,
+  step,
+  tick,
+  recording,
+  shown,
+  jump,
+} from './player.ts';
 import { selected } from './selection.ts';
 import { Shelf } from './shelf.tsx';
 import { Stage } from './stage.tsx';
 import { titleOf } from './titles.ts';
 import { Transport } from './transport.tsx';
+
+const SHOWN = 8;
+
+const LINES_SHOWN = 400;
+/** Routine messages, which are hidden because they would dominate the trace. */
+const CALM = /Heartbeat|LogTime/;
 
 /** Opens whatever the URL fragment specifies. */
 function followAddress(): void {
@@ -114,3 +133,64 @@ const Theatre = () => (
     </aside>
   </main>
 );
+
+/** The most recent client requests and their responses. */
+function Clients() {
+  const ms = shown.value.ms;
+  const requests = recording.value.history(ms, SHOWN);
+  return (
+    <section class="panel">
+      <h2>Clients</h2>
+      {requests.length === 0 && <p class="quiet">No requests yet.</p>}
+      <ul class="requests">
+        {requests.map((request) => {
+          const answer = answerOf(request, ms);
+          return (
+            <li key={request.id} class={`is-${answer?.outcome ?? 'waiting'}`}>
+              <span class="quiet">
+                {request.client} to {request.server}
+              </span>
+              <code>{request.text}</code>
+              <b>{answer?.text ?? 'pending …'}</b>
+            </li>
+          );
+        })}
+      </ul>
+    </section>
+  );
+}
+
+/** The trace up to the displayed moment, newest first, in the format of `kvraft sim --trace`. */
+function Events() {
+  const isOpen = useSignal(false);
+  const lines = isOpen.value
+    ? recording.value.lines(shown.value.ms, LINES_SHOWN).filter(({ text }) => !CALM.test(text))
+    : [];
+  return (
+    <details
+      class="panel events"
+      onToggle={({ currentTarget }) => {
+        isOpen.value = currentTarget.open;
+      }}
+    >
+      <summary>
+        <h2>Events</h2>
+      </summary>
+      <ol>
+        {lines.toReversed().map(({ atMs, text }, at) => (
+          <li key={lines.length - at}>
+            <button
+              type="button"
+              onClick={() => {
+                isPlaying.value = false;
+                jump(atMs);
+              }}
+            >
+              {text.trim()}
+            </button>
+          </li>
+        ))}
+      </ol>
+    </details>
+  );
+}

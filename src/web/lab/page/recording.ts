@@ -1,5 +1,4 @@
 import type { Change, ServerState } from '../changes.ts';
-import { countUpTo, Track } from './track.ts';
 
 type Of<Type extends Change['type']> = Extract<Change, { readonly type: Type }>;
 export type Message = Of<'message'>;
@@ -221,4 +220,37 @@ function trackOf<Key, T>(tracks: Map<Key, Track<T>>, key: Key): Track<T> {
   let track = tracks.get(key);
   if (track === undefined) tracks.set(key, (track = new Track()));
   return track;
+}
+
+/** A value that changes over time. Values must be added in chronological order. */
+class Track<T> {
+  readonly #times: number[] = [];
+  readonly #values: T[] = [];
+  /** The index found by the last lookup. The next lookup usually has the same result. */
+  #at = 0;
+
+  add(atMs: number, value: T): void {
+    this.#times.push(atMs);
+    this.#values.push(value);
+  }
+
+  /** Returns the value at the given time, or undefined before the first value. */
+  at(ms: number): T | undefined {
+    const next = this.#times[this.#at + 1] ?? Infinity;
+    const isCached = (this.#times[this.#at] ?? Infinity) <= ms && ms < next;
+    if (!isCached) this.#at = countUpTo(this.#times, ms) - 1;
+    return this.#values[this.#at];
+  }
+}
+
+/** Counts the elements of the sorted array `times` that are at most `ms`. */
+function countUpTo(times: readonly number[], ms: number): number {
+  let from = 0;
+  let to = times.length;
+  while (from < to) {
+    const middle = (from + to) >>> 1;
+    if ((times[middle] ?? Infinity) <= ms) from = middle + 1;
+    else to = middle;
+  }
+  return from;
 }

@@ -1,9 +1,8 @@
 import { useSignal, useSignalEffect } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
+import { Button } from '../../ui/index.ts';
 import { layOut, type Layout } from './layout.ts';
-import { Legend } from './legend.tsx';
-import { LinkMenu } from './link-menu.tsx';
-import { Links } from './links.tsx';
+import { Menu } from './menu.tsx';
 import { paint } from './paint.ts';
 import { paletteOf } from './palette.ts';
 import {
@@ -15,10 +14,14 @@ import {
   sentence,
   serverCount,
   shown,
+  act,
 } from './player.ts';
 import { selected } from './selection.ts';
 import { ServerMenu } from './server-menu.tsx';
 import { Server } from './server.tsx';
+
+/** The extra delay on a slow link. */
+const SLOW_MS = 60;
 
 /** The servers and the messages between them. */
 export function Stage() {
@@ -90,4 +93,129 @@ function Canvas({ layout }: { readonly layout: Layout }) {
     });
   });
   return <canvas ref={element} style={{ width: `${width}px`, height: `${height}px` }} aria-hidden="true" />;
+}
+
+/** Click targets for the links, wide enough for touch. Keyboard users can cut links from a server's menu. */
+function Links({ layout }: { readonly layout: Layout }) {
+  const { positions, width, height } = layout;
+  const ids = [...positions.keys()];
+  const pairs = ids.flatMap((from) => ids.filter((to) => to > from).map((to) => [from, to] as const));
+  return (
+    <svg class="links" width={width} height={height} aria-hidden="true">
+      {pairs.map(([from, to]) => {
+        const [a, b] = [positions.get(from), positions.get(to)];
+        return (
+          <line
+            key={`${from}-${to}`}
+            x1={a?.x}
+            y1={a?.y}
+            x2={b?.x}
+            y2={b?.y}
+            onClick={() => {
+              selected.value = { kind: 'link', from, to };
+            }}
+          >
+            <title>{`Link between ${from} and ${to}`}</title>
+          </line>
+        );
+      })}
+    </svg>
+  );
+}
+
+/** The legend for the symbols on the stage. The shapes match those in paint.ts. */
+const Legend = () => (
+  <ul class="legend" aria-label="Legend">
+    <li>
+      <svg width="8" height="16" aria-hidden="true">
+        <circle cx="4" cy="8" r="2.5" class="is-quiet" />
+      </svg>
+      heartbeat
+    </li>
+    <li>
+      <svg width="12" height="16" aria-hidden="true">
+        <rect x="0" y="2" width="12" height="12" rx="2.5" class="is-entry" />
+      </svg>
+      log entries, in their leader’s colour
+    </li>
+    <li>
+      <svg width="12" height="16" aria-hidden="true">
+        <circle cx="6" cy="8" r="4" class="is-answer" />
+      </svg>
+      acknowledgement
+    </li>
+    <li>
+      <svg width="16" height="16" aria-hidden="true">
+        <circle cx="8" cy="8" r="7" class="is-vote" />
+        <text x="8" y="11.5" text-anchor="middle">
+          ?
+        </text>
+      </svg>
+      vote
+    </li>
+    <li>
+      <svg width="14" height="16" aria-hidden="true">
+        <circle cx="7" cy="8" r="5.5" class="is-ring" />
+      </svg>
+      election timer
+    </li>
+  </ul>
+);
+
+interface LinkMenuProps {
+  readonly from: number;
+  readonly to: number;
+  readonly layout: Layout;
+}
+
+/** The actions for the link between two servers. */
+function LinkMenu({ from, to, layout }: LinkMenuProps) {
+  const [a, b] = [layout.positions.get(from), layout.positions.get(to)];
+  if (a === undefined || b === undefined) return null;
+  const directions = [
+    [from, to],
+    [to, from],
+  ] as const;
+  const link = (direction: readonly [number, number]) => recording.value.link(...direction, shown.value.ms);
+  const isCut = directions.every((direction) => link(direction).isCut);
+  const isSlow = directions.some((direction) => link(direction).slowMs > 0);
+  return (
+    <Menu title={`Link between ${from} and ${to}`} layout={layout} x={(a.x + b.x) / 2} y={(a.y + b.y) / 2}>
+      <div class="menu-rows">
+        <Button
+          aria-pressed={isCut}
+          onClick={() => {
+            act(
+              ...directions.map(
+                ([server, other]) => ({ kind: isCut ? 'join' : 'cut', server, other }) as const,
+              ),
+            );
+          }}
+        >
+          Cut both ways
+        </Button>
+        <Button
+          aria-pressed={isSlow}
+          onClick={() => {
+            const ms = isSlow ? 0 : SLOW_MS;
+            act(...directions.map(([server, other]) => ({ kind: 'slow-link', server, other, ms }) as const));
+          }}
+        >
+          Slow down
+        </Button>
+        {directions.map((direction) => {
+          const [server, other] = direction;
+          return (
+            <Button
+              key={server}
+              aria-pressed={link(direction).isCut}
+              onClick={() => act({ kind: link(direction).isCut ? 'join' : 'cut', server, other })}
+            >
+              {`Cut ${server} → ${other}`}
+            </Button>
+          );
+        })}
+      </div>
+    </Menu>
+  );
 }
