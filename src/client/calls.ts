@@ -3,7 +3,7 @@ import { KvraftError } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
-import { backoffMs } from './backoff.ts';
+import { backoffMs } from './timings.ts';
 import type { Link } from './link.ts';
 import type { LinkReply } from './pending-requests.ts';
 import { endError, type CallOutcome, type EndCode, type PendingCall } from './pending-call.ts';

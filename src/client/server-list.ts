@@ -2,9 +2,8 @@ import type { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
 import { addressText, type ServerAddress } from './address.ts';
-import { backoffMs } from './backoff.ts';
 import type { FinalCode } from './pending-call.ts';
-import { timings } from './timings.ts';
+import { timings, backoffMs } from './timings.ts';
 
 /** A server address and the client's connection history for it. */
 export interface KnownServer {

@@ -3,7 +3,7 @@ import { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import { Stopwatch } from '../base/stopwatch.ts';
 import { parseReply, type BatchVerdict, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import { backoffMs } from './backoff.ts';
+import { backoffMs } from './timings.ts';
 import type { Link } from './link.ts';
 import type { LinkReply } from './pending-requests.ts';
 import {

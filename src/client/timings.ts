@@ -1,3 +1,5 @@
+import type { Prng } from '../base/prng.ts';
+
 /** The client's fixed timings. Values are in milliseconds unless their name says ticks. */
 export const timings = {
   /** The housekeeping interval. Timeouts are counted in ticks, so that a pause of this process counts as only one. */
@@ -25,3 +27,10 @@ export const timings = {
   /** How long `close` waits for the server to acknowledge the end of the session. */
   closeMsMax: 1_000,
 } as const;
+
+/** The delay in milliseconds after consecutive failures, with jitter so that clients do not retry in lockstep. */
+export function backoffMs(failures: number, prng: Prng): number {
+  const { backoffMsMin, backoffMsMax } = timings;
+  const longest = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures - 1, 16));
+  return Math.ceil(longest * (1 - prng.float() / 2));
+}

@@ -1,9 +1,10 @@
 import { Packr } from 'msgpackr/pack';
 import { RELEASE } from '../base/releases.ts';
+import type { CommandDescription } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
 import { decodeOp, encodeOp } from './op-codec.ts';
 import { tooNew } from './operations.ts';
-import { type BatchCommand, isKeyOp, type Op } from './ops.ts';
+import { isKeyOp, type BatchCommand, type Op } from './ops.ts';
 import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './plain-batch.ts';
 
 /** The user id of the servers themselves. */
@@ -322,4 +323,18 @@ function parseFence(lock: unknown, token: unknown): Pick<BatchCommand, 'fence'> 
   if (lock === undefined || (lock === null && token === 0)) return {};
   const key = decodeKey(lock);
   return key !== null && isUint(token) ? { fence: { lock: key, token } } : null;
+}
+
+/** Summarizes a command for reports about the request that waited for it. Returns null if the bytes are malformed. */
+export function describeCommand(bytes: Uint8Array): CommandDescription | null {
+  const command = decodeCommand(bytes);
+  if (command === null) return null;
+  const [first] = command.command === 'batch' ? command.ops : [];
+  if (command.command !== 'batch' || first === undefined) return { operation: command.command };
+  const { length } = command.ops;
+  return {
+    operation: first.op,
+    ...(isKeyOp(first) && { key: first.key }),
+    ...(length > 1 && { operations: length }),
+  };
 }

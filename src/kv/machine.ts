@@ -4,8 +4,13 @@ import type { StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
 import type { ChangeEvent } from './change-event.ts';
 import { ChangeLog } from './legacy/change-log.ts';
-import { type Command, type ManagingCommand, decodeCommand, encodeCommand } from './commands.ts';
-import { describeCommand } from './describe-command.ts';
+import {
+  decodeCommand,
+  encodeCommand,
+  describeCommand,
+  type Command,
+  type ManagingCommand,
+} from './commands.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { changesOfKey, type KeyChange } from './history/changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';

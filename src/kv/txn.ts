@@ -5,6 +5,7 @@
  * and ends with `commit` or `abort`; it may then begin again. Writes are buffered until `commit`, and reads see them. Results and
  * limits here are replicated behaviour: a change needs a new release.
  */
+
 import type { Access } from './access/access.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from './leases.ts';
@@ -14,7 +15,6 @@ import type { Quotas, RecordChange } from './quotas.ts';
 import { permanentRecord, transientRecords, type RecordOptions } from './records.ts';
 import type { Removal } from './removal.ts';
 import { failed, type OpResult } from './replies.ts';
-import { RewriteBudget } from './rewrite-budget.ts';
 import { isInRange, type KeyRange } from './transactions/transaction.ts';
 
 /** The maximum number of stored keys that one transaction may scan. More would stall all other requests. */
@@ -321,5 +321,53 @@ export class Txn {
     this.#scannedKeys = 0;
     this.#readKey = null;
     this.#readRecord = undefined;
+  }
+}
+
+type RewriteLimits = Pick<KvOptions, 'longValueBytes' | 'rewrittenBytesMax'>;
+
+/**
+ * Bounds the cost of changing large values in one log entry. An append rewrites the whole value, and even a delete reads it, so a
+ * few bytes of requests could cause gigabytes of work.
+ */
+class RewriteBudget {
+  readonly #limits: RewriteLimits;
+  #bytes = 0;
+
+  constructor(limits: RewriteLimits) {
+    this.#limits = limits;
+  }
+
+  get isUnused(): boolean {
+    return this.#bytes === 0;
+  }
+
+  renew(): void {
+    this.#bytes = 0;
+  }
+
+  /** The cost of replacing or removing the record. Small values are free. */
+  costOf(record: Uint8Array | undefined): number {
+    return record === undefined || record.length <= this.#limits.longValueBytes ? 0 : record.length;
+  }
+
+  /** Whether one operation of this cost may run in this entry. The first one always may. */
+  allows(cost: number): boolean {
+    return cost === 0 || this.#bytes === 0 || this.#bytes + cost <= this.#limits.rewrittenBytesMax;
+  }
+
+  spend(cost: number): void {
+    this.#bytes += cost;
+  }
+
+  /**
+   * Spends the cost of several changes if it fits. Returns `deferred` if it would fit in another entry, and
+   * `too-large` if in none.
+   */
+  take(cost: number): 'ok' | 'deferred' | 'too-large' {
+    if (cost > this.#limits.rewrittenBytesMax) return 'too-large';
+    if (this.#bytes + cost > this.#limits.rewrittenBytesMax) return 'deferred';
+    this.#bytes += cost;
+    return 'ok';
   }
 }

@@ -4,7 +4,7 @@ import { silentLogger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { TcpTransport } from '../net/tcp-transport.ts';
 import type { OpenPart } from '../replica/open-data-directory.ts';
-import { openClusterKeys } from '../server/cluster-keys.ts';
+import { openClusterKeys } from '../server/cluster-secret.ts';
 import { listen } from '../server/lifecycle.ts';
 import { randomPrng } from '../server/random-prng.ts';
 import { serverPortWarnings } from '../server/reach.ts';

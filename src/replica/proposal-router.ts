@@ -1,20 +1,22 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { Pace } from '../base/pace.ts';
+import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
-import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import { decodeEntry, encodeProposals, encodeSlice, proposalBytes, type Proposal } from './envelope.ts';
 import { Proposals, type Outgoing } from './proposals.ts';
 import { SliceSender, type OwnSlice } from './slice-sender.ts';
 import type { SlicedCommands } from './sliced-commands.ts';
-import { TakenForwards } from './taken-forwards.ts';
 import type { Traces } from './traces/traces.ts';
 
 /** The delay before a proposal that was refused or could not be sent is retried. */
 const RETRY_AFTER_MS = 50;
 /** The number of election timeouts without a response after which a forward is presumed lost. */
 const FORWARD_LOST_AFTER = 4;
+
+/** The number of forwards remembered per sender, which is more than a sender has in flight. */
+const REMEMBERED = 1_024;
 
 /** The part of a replication core that orders proposals. */
 export type ProposalNode = Pick<CoreNode, 'id' | 'role' | 'leaderId' | 'sendCommit' | 'propose'>;
@@ -312,5 +314,39 @@ function bootOf(data: Uint8Array): number | null {
     return content.kind === 'proposals' ? (content.proposals[0]?.boot ?? null) : null;
   } catch {
     return null;
+  }
+}
+
+interface Sender {
+  readonly boot: number;
+  /** The numbers of the appended forwards, oldest first. */
+  readonly numbers: Set<number>;
+}
+
+/**
+ * The forwards from other servers that this server has appended, whether or not they committed. A message can
+ * arrive twice, and refusing the duplicate would wrongly tell the sender that the original was never
+ * appended.
+ */
+class TakenForwards {
+  readonly #senders = new Map<MemberId, Sender>();
+
+  has(from: MemberId, boot: number, number: number): boolean {
+    const sender = this.#senders.get(from);
+    return sender?.boot === boot && sender.numbers.has(number);
+  }
+
+  add(from: MemberId, boot: number, number: number): void {
+    let sender = this.#senders.get(from);
+    if (sender?.boot !== boot) {
+      sender = { boot, numbers: new Set() };
+      this.#senders.set(from, sender);
+    }
+    sender.numbers.add(number);
+    if (sender.numbers.size <= REMEMBERED) return;
+    for (const oldest of sender.numbers) {
+      sender.numbers.delete(oldest);
+      break;
+    }
   }
 }

@@ -1,19 +1,19 @@
+import type { Logger } from '../base/logger.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';
 import { handOver, SpaceHandOver } from './disk-space.ts';
 import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } from './envelope.ts';
+import type { AddressBook } from './members/address-book.ts';
+import { AddressRecorder } from './members/address-recorder.ts';
 import { beginChange, type ChangeAnswer, type MemberChange } from './members/changes.ts';
 import { Founding } from './members/founding.ts';
 import { Joining } from './members/joining.ts';
-import { mustWaitForStore } from './unapplied.ts';
-import { LostEntries } from './lost-entries.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from './members/membership.ts';
 import { Moving } from './members/moving.ts';
-import type { AddressBook } from './members/address-book.ts';
-import { AddressRecorder } from './members/address-recorder.ts';
-import type { Replica } from './replica.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
+import type { Replica } from './replica.ts';
+import { mustWaitForStore } from './unapplied.ts';
 
 export interface RaftParts extends EngineParts {
   readonly node: RawNode;
@@ -266,5 +266,41 @@ export class RaftEngine implements ReplicaEngine {
     if (clusterId === '' || identity.clusterId === clusterId) return;
     identity.joinCluster(clusterId);
     logger.info({ clusterId }, 'joined the cluster');
+  }
+}
+
+interface LostEntriesParts {
+  readonly node: Pick<RawNode, 'lastIndex' | 'lostIndex'>;
+  readonly logger: Logger;
+}
+
+/**
+ * Detects that entries which this server acknowledged are gone, for example after an older copy of its data
+ * directory was restored. This is detectable only under the same leader: the next leader resends the entries,
+ * and whatever else was lost goes unnoticed.
+ */
+class LostEntries {
+  readonly #parts: LostEntriesParts;
+  #isLogged = false;
+
+  constructor(parts: LostEntriesParts) {
+    this.#parts = parts;
+  }
+
+  /** Why this server must not continue, or empty if no entries were lost. */
+  get waiting(): string {
+    const { lastIndex, lostIndex } = this.#parts.node;
+    if (lostIndex === 0) return '';
+    return (
+      `to be rebuilt from the others: it has acknowledged entries up to ${lostIndex}, but its log ends at ${lastIndex}; ` +
+      'its data directory is an older copy, or its disk lost synced data'
+    );
+  }
+
+  tick(): void {
+    const { waiting } = this;
+    if (this.#isLogged || waiting === '') return;
+    this.#isLogged = true;
+    this.#parts.logger.error({}, `this server is waiting ${waiting}`);
   }
 }

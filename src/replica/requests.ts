@@ -1,22 +1,22 @@
 import type { Clock } from '../base/clock.ts';
+import type { Durations } from '../base/durations.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
+import type { StateMachine } from '../base/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type Entry, type MemberId, type ReadState } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
+import { BatchScheduler } from './batch-scheduler.ts';
 import type { Proposal, Slice } from './envelope.ts';
 import { Deadlines, type LogTime } from './log-time.ts';
-import type { Measures } from './measures.ts';
 import type { ReplicaOptions } from './options.ts';
 import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
 import { Reads } from './reads.ts';
 import type { ProposeOutcome, ReadOutcome, ReadRefusal } from './replicator.ts';
-import { BatchScheduler } from './batch-scheduler.ts';
 import { SlicedCommands } from './sliced-commands.ts';
-import type { StateMachine } from '../base/state-machine.ts';
 import type { Traces } from './traces/traces.ts';
 
 /**
@@ -33,6 +33,19 @@ const SLICE_BYTES = 192 * 1024;
 
 /** How long a read waits on a server that is falling behind because its disk is full. */
 const BEHIND_MS_MAX = 1_000;
+
+/** Statistics of a server's own requests since it started, across all leaders. */
+export interface Measures {
+  /** Proposed commands. Each holds the writes of this server's clients in one turn, or one client's batch. */
+  readonly proposals: {
+    /** The number of proposals in flight. */
+    readonly count: number;
+    readonly failed: number;
+    readonly durations: Durations;
+  };
+  /** Linearizable reads. Each covers the requests of one connection in one turn. */
+  readonly reads: { readonly failed: number; readonly durations: Durations };
+}
 
 interface RequestParts<Result> {
   readonly node: ProposalNode & Pick<CoreNode, 'readIndex' | 'commitIndex'>;

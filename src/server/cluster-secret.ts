@@ -5,6 +5,9 @@ import { silentLogger, type Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { ReasonLog } from '../base/reason-log.ts';
 import { secretKey, type ClusterSecret, type SecretKey } from '../net/cluster-secret.ts';
+import type { ClusterKeys } from '../net/tcp-sockets.ts';
+import { openTls } from '../tls/open-tls.ts';
+import type { TlsFiles } from '../tls/tls-files.ts';
 import type { SecretConfig } from './config-secret.ts';
 
 /** An eavesdropper on a handshake could brute-force a shorter secret offline. */
@@ -101,3 +104,14 @@ function parse(text: string, source: string): readonly SecretKey[] {
 
 const invalid = (source: string, fault: string, cause?: unknown): KvraftError =>
   new KvraftError('INVALID_CONFIG', `${source}: ${fault}`, { cause });
+
+/**
+ * Loads the TLS files and the secret with which cluster members authenticate one another. Rejects with
+ * `INVALID_CONFIG`.
+ */
+export async function openClusterKeys(
+  { tls, secret }: { readonly tls: TlsFiles | null; readonly secret: SecretConfig | null },
+  logger?: Logger,
+): Promise<ClusterKeys> {
+  return { tls: await openTls(tls, logger), secret: openSecret(secret, logger) };
+}

@@ -2,9 +2,9 @@ import { API_VERSION } from '../protocols/etcd/answers/maintenance-answers.ts';
 import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
 import type { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
-import { etcdMetricsOf } from './etcd-metrics.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
 import type { ListenerContext } from './listener-context.ts';
+import type { MeasuredParts } from './metrics.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
 /** The timeout of a health check. Probes usually give up after one second. */
@@ -66,4 +66,28 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
       },
     ],
   ]);
+}
+
+/** Exports kvraft's metrics under etcd's metric names, so that etcd dashboards work. */
+function etcdMetricsOf({ replica, machine, wal, store }: MeasuredParts): string {
+  const to = new PrometheusText();
+  const { node } = replica;
+  const { proposals } = replica.measures;
+  const hasLeader = replica.leaderServer() !== null;
+  to.gauge('etcd_server_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
+  to.gauge('etcd_server_is_leader', 'Whether this server is the leader.', Number(replica.isLeader));
+  const changes = 'Current term, which increases with each new leader.';
+  to.counter('etcd_server_leader_changes_seen_total', changes, node.term);
+  const committed = 'Number of log entries known to be committed.';
+  to.counter('etcd_server_proposals_committed_total', committed, node.commitIndex);
+  const applied = 'Number of log entries applied on this server.';
+  to.counter('etcd_server_proposals_applied_total', applied, store.position.index);
+  to.gauge('etcd_server_proposals_pending', 'Number of proposals in flight.', proposals.count);
+  to.counter('etcd_server_proposals_failed_total', 'Number of failed proposals.', proposals.failed);
+  const syncs = 'Time until a log write is durable.';
+  to.histogram('etcd_disk_wal_fsync_duration_seconds', syncs, wal.syncDurations);
+  to.gauge('etcd_mvcc_db_total_size_in_bytes', 'Size of the store on disk.', store.bytesOnDisk);
+  to.gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'Size of the store on disk.', store.bytesOnDisk);
+  to.gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', machine.keyCount);
+  return to.text;
 }

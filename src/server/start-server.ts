@@ -1,6 +1,6 @@
 import { messageOf } from '../base/errors.ts';
 import { REBUILD_OPTION } from '../base/rebuild-option.ts';
-import { openClusterKeys } from './cluster-keys.ts';
+import { openClusterKeys } from './cluster-secret.ts';
 import { REMOVED, watchMembership, type MembershipState } from './members/membership-check.ts';
 import { openServer, type RunningServer, type ServerSetup } from './server.ts';
 

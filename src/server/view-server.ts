@@ -15,7 +15,7 @@ import { monitorNode, type MonitorConfig } from './config-monitors.ts';
 import { monitorAddress } from './addresses.ts';
 import { answerPeer } from './admin/dispatch.ts';
 import { adminRequests } from './admin/requests.ts';
-import { openClusterKeys } from './cluster-keys.ts';
+import { openClusterKeys } from './cluster-secret.ts';
 import { peersOf } from './directory.ts';
 import { closeMember, listen } from './lifecycle.ts';
 import { randomPrng } from './random-prng.ts';

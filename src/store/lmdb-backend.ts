@@ -1,5 +1,8 @@
+import fs from 'node:fs';
 import { assert } from '../base/assert.ts';
 import { InFlight } from '../base/in-flight.ts';
+import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { FILES, nameOfChunk, type StateFile } from '../base/state-files.ts';
 import {
   diskError,
   type BackendInstall,
@@ -8,19 +11,19 @@ import {
   type Done,
   type StoreBackend,
 } from './backend.ts';
+import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import type { Generation } from './generation.ts';
-import { readJournal } from './lmdb-journal.ts';
 import { POSITION_KEY } from './keys.ts';
-import { EnvReader, openEnv, type Env, type ReadTransaction } from './lmdb-env.ts';
-import { dataFileBytes } from './lmdb-file.ts';
-import { errorOf, failureOf } from './lmdb-failures.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
-import { LmdbInstall } from './lmdb-install.ts';
+import { EnvReader, openEnv, type Env, type ReadTransaction } from './lmdb-env.ts';
+import { errorOf, failureOf } from './lmdb-failures.ts';
+import { dataFileBytes } from './lmdb-file.ts';
+import { readJournal } from './lmdb-journal.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
 import { OverlayStore, type StoreOptions } from './overlay-store.ts';
 import { encodePosition, ZERO_POSITION, type PositionRecord } from './position-record.ts';
 import type { Position, RangeOptions, StateKey, Store } from './store.ts';
-import { filesIn, type VfsFiles, withFiles } from './vfs-files.ts';
+import { filesIn, withFiles, type VfsFiles } from './vfs-files.ts';
 
 /** Opens or creates the state in a directory. Throws `STORE_DAMAGED`. Only one process may have it open at a time. */
 export function openLmdbStore(
@@ -226,4 +229,106 @@ function closeEnv(env: Env, done: Done): void {
     () => done(null),
     (error: unknown) => done(diskError(error, 'cannot close the state')),
   );
+}
+
+/** The backend takes over the staged directory and its files when the installation ends. */
+interface LmdbInstallEvents {
+  onCommit(name: string, files: VfsFiles): void;
+  onAbort(name: string, files: VfsFiles): void;
+}
+
+/** Stages a received state in a new environment next to the current one. */
+class LmdbInstall implements BackendInstall {
+  readonly #directory: LmdbDirectory;
+  readonly #writer: LmdbWriter;
+  readonly #record: PositionRecord;
+  readonly #events: LmdbInstallEvents;
+  readonly #name: string;
+  readonly #files: VfsFiles;
+  /** The file whose chunks are being received. */
+  #file: { readonly name: string; readonly file: StateFile } | null = null;
+  /** The id of the latest request, whose callback must be suppressed on abort. */
+  #requestId = 0;
+
+  constructor(
+    directory: LmdbDirectory,
+    writer: LmdbWriter,
+    record: PositionRecord,
+    events: LmdbInstallEvents,
+  ) {
+    this.#directory = directory;
+    this.#writer = writer;
+    this.#record = record;
+    this.#events = events;
+    this.#name = directory.nextName();
+    this.#files = filesIn(this.#path);
+    try {
+      fs.mkdirSync(this.#path, PRIVATE_DIRECTORY);
+    } catch (error) {
+      throw diskError(error, 'cannot stage a state');
+    }
+  }
+
+  write(records: Uint8Array<ArrayBuffer>, done: Done): void {
+    const others = this.#takeFiles(records);
+    const request = { type: 'stage', directory: this.#path, records: others } as const;
+    this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
+      if (error !== null) return done(error);
+      this.#files.settle((failure) =>
+        done(failure === null ? null : errorOf(failureOf(failure, this.#path), 'cannot stage a state')),
+      );
+    });
+  }
+
+  finish(done: Done): void {
+    const position = encodePosition(this.#record);
+    const request = { type: 'write', directory: this.#path, position } as const;
+    this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
+      done(error ?? this.#preparePointer());
+    });
+  }
+
+  commit(): void {
+    this.#events.onCommit(this.#name, this.#files);
+  }
+
+  abort(): void {
+    this.#writer.forget(this.#requestId);
+    this.#directory.discardPointer(this.#name);
+    this.#events.onAbort(this.#name, this.#files);
+  }
+
+  /** Appends file chunks to their files and returns the remaining entries. The records are sorted by key. */
+  #takeFiles(records: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
+    if (!mayHoldFileChunks(records)) return records;
+    const others: [StateKey, Uint8Array][] = [];
+    readRecords(records, (key, value) => {
+      if (value === null) return;
+      if (!key.startsWith(FILES)) return void others.push([key, value]);
+      const name = nameOfChunk(key);
+      if (this.#file?.name !== name) {
+        const file = this.#files.open(name, 0);
+        assert(file !== null, 'opening a new file succeeds');
+        this.#file = { name, file };
+      }
+      this.#file.file.append(value);
+    });
+    const rest = Buffer.from(new ArrayBuffer(others.reduce((sum, entry) => sum + recordBytes(...entry), 0)));
+    let offset = 0;
+    for (const [key, value] of others) offset = writeRecord(rest, offset, key, value);
+    return rest;
+  }
+
+  get #path(): string {
+    return this.#directory.path(this.#name);
+  }
+
+  #preparePointer(): Error | null {
+    try {
+      this.#directory.preparePointer(this.#name);
+      return null;
+    } catch (error) {
+      return diskError(error, 'cannot stage a state');
+    }
+  }
 }

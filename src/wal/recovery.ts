@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { KvraftError } from '../base/errors.ts';
-import { NO_MEMBER, type HardState } from '../raft/types.ts';
+import { NO_MEMBER, type HardState, type Entry } from '../raft/types.ts';
 import { damaged } from './damage.ts';
 import {
   NOWHERE,
@@ -13,8 +13,14 @@ import {
 } from './format.ts';
 import { SLOTS_FILE, readSlots, type Slot } from './hard-state-slots.ts';
 import { LogState, NO_HARD_STATE } from './log-state.ts';
-import { loadEntries, type LocatedEntry } from './load-entries.ts';
-import { durableClaims, endsOf, scanSegment, type ScannedRecord, type SegmentScan } from './scan.ts';
+import {
+  durableClaims,
+  endsOf,
+  scanSegment,
+  type ScannedRecord,
+  type SegmentScan,
+  type FoundEntry,
+} from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { dropEntriesFrom, segmentName, sequenceOf } from './segment.ts';
 import type { Vfs } from './vfs.ts';
@@ -274,4 +280,51 @@ class Replay {
 export function endOfLog(segments: readonly FoundSegment[]): LogPosition {
   const last = segments.findLast(({ started }) => started);
   return last === undefined ? NOWHERE : { segment: last.header.sequence, offset: last.end };
+}
+
+/** An entry and the path of the segment that holds its data. */
+interface LocatedEntry {
+  readonly path: string;
+  readonly entry: FoundEntry;
+}
+
+/** A byte range in a file. */
+interface ByteRange {
+  readonly start: number;
+  end: number;
+}
+
+/**
+ * Loads the data of entries, given in log order. Each segment takes one read, which includes the bytes between entries.
+ */
+function loadEntries(vfs: Vfs, located: readonly LocatedEntry[]): Entry[] {
+  const ranges = new Map<string, ByteRange>();
+  for (const { path, entry } of located) {
+    const range = ranges.get(path);
+    if (range === undefined) ranges.set(path, { start: entry.dataStart, end: entry.dataEnd });
+    else range.end = entry.dataEnd;
+  }
+  const loaded = new Map(
+    Array.from(ranges, ([path, range]) => [path, { bytes: load(vfs, path, range), ...range }]),
+  );
+  return located.map(({ path, entry }) => {
+    const { index, term, type, stampMs, dataStart, dataEnd } = entry;
+    const from = loaded.get(path);
+    assert(from !== undefined, 'each segment that has entries was read');
+    const data = from.bytes.subarray(dataStart - from.start, dataEnd - from.start);
+    return { index, term, type, stampMs, data };
+  });
+}
+
+function load(vfs: Vfs, path: string, { start, end }: ByteRange): Uint8Array {
+  const bytes = Buffer.allocUnsafeSlow(end - start);
+  const reader = vfs.openReader(path);
+  try {
+    const count = reader.read(bytes, start);
+    if (count < bytes.length)
+      throw damaged(path, start + count, 'the file was truncated while it was being read');
+    return bytes;
+  } finally {
+    reader.close();
+  }
 }
