@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
@@ -6,7 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
-import { createPrng } from '../base/prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import type { Dial } from '../client/dial.ts';
 import { openClient } from '../client/open-client.ts';
 import { PortClientStream } from '../embedded/port-client-stream.ts';
@@ -28,7 +27,7 @@ export async function writeAdminToken(server: RunningServer, file: string, logge
     PortConnectionStream.serve(port2, (stream) => server.accept(stream));
     return new PortClientStream(port1, handler);
   };
-  const prng = createPrng(randomInt(2 ** 48 - 1));
+  const prng = randomPrng();
   const options = {
     servers: 'here:1',
     learnServers: false,

@@ -8,7 +8,7 @@ import { askAdmin, Unwelcome } from '../net/admin-client.ts';
 import { addressText, type Address, type ClusterKeys } from '../net/tcp-sockets.ts';
 import { serverAddress } from '../server/addresses.ts';
 import type { ServerInput } from '../server/config-input.ts';
-import type { Environment } from '../server/config-variables.ts';
+import type { Environment } from '../server/config-fields.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from '../server/config.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
 import { entryAt, type JoinAnswer } from '../server/members/join.ts';

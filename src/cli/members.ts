@@ -5,7 +5,7 @@ import type { Members } from '../server/description.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import { serverAddress } from '../server/addresses.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
-import { secretOfEnvironment } from '../server/config-secret.ts';
+import { secretOfEnvironment } from '../server/config-security.ts';
 import { askDescription, type Described } from './ask-description.ts';
 import { findCredentials } from './client/credentials.ts';
 import { findCluster, findConfig, tlsOf, type ServerOptions } from './client/servers.ts';

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { KvraftError } from '../base/errors.ts';
-import type { Environment } from '../server/config-variables.ts';
+import type { Environment } from '../server/config-fields.ts';
 
 /** A server or monitor in the configuration. */
 interface Member {

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
-import { clientFiles } from '../server/config-tls.ts';
+import { clientFiles } from '../server/config-security.ts';
 import { readConfig } from '../server/config.ts';
 import { openTls } from '../tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';

@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
 import type { Address } from '../net/tcp-sockets.ts';
-import { durationText } from '../replica/traces/cause.ts';
-import type { SlowRequest, Step, StepName } from '../replica/traces/slow-request.ts';
+import { durationText, type SlowRequest, type Step, type StepName } from '../replica/traces/slow-request.ts';
 import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
 import { joinRequests, type ExplainedRequest, type SlowAnswer } from '../server/cluster/slow-requests.ts';
 import { jsonBytes, lineText } from './client/output.ts';

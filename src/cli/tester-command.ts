@@ -4,7 +4,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { createPrng } from '../base/prng.ts';
-import { clientFiles } from '../server/config-tls.ts';
+import { clientFiles } from '../server/config-security.ts';
 import { readConfig } from '../server/config.ts';
 import {
   allChecks,

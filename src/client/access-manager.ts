@@ -2,10 +2,16 @@ import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import { hashPassword } from '../base/password-hash.ts';
 import { makeToken } from '../base/token.ts';
-import type { AccessPage } from '../protocols/rpc/wire/rpc-replies.ts';
-import { isAccessName, type UserChange } from '../protocols/rpc/wire/rpc-requests.ts';
+import { parseReply, type AccessPage, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
+import {
+  isAccessName,
+  capacityError,
+  excessOf,
+  tooNew,
+  type UserChange,
+  type AccessChange,
+} from '../protocols/rpc/wire/rpc-requests.ts';
 import type { RangeGrant } from '../wire/access-page.ts';
-import { accessPages, changeAccess, type Reasons } from './access-requests.ts';
 import type {
   Access,
   AccessInfo,
@@ -21,6 +27,7 @@ import type {
 import { bytesText, checkOptions, invalid, shownBytes, ttlMs } from './input.ts';
 import { optionNames } from './option-names.ts';
 import type { Bytes, CallOptions } from './options.ts';
+import type { QuotaInfo, QuotaOptions, Quotas } from './quotas.ts';
 import type { Sender } from './sender.ts';
 
 /** Implements `client.access`: manages users, roles and tokens. */
@@ -185,4 +192,96 @@ const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({
   right,
   start: shownBytes(start),
   end: end === null ? null : shownBytes(end),
+});
+
+/** The error to throw for each result status that rejects a change. */
+type Reasons = { readonly [S in OpResult['status']]?: KvraftError };
+
+/** Sends a change to users, roles or quotas, and throws if it is rejected. */
+async function changeAccess(
+  sender: Sender,
+  change: AccessChange,
+  { signal, timeout }: CallOptions,
+  reasons: Reasons,
+): Promise<void> {
+  const excess = excessOf(change);
+  if (excess !== null) throw excess;
+  // The operation is encoded later: copy the caller's arrays now.
+  const op = { op: 'access', change: structuredClone(change) } as const;
+  const { status } = await sender.perform(op, {
+    ...(signal !== undefined && { signal }),
+    ...(timeout !== undefined && { timeout }),
+  });
+  if (status === 'ok') return;
+  if (status === 'too-large') throw capacityError(change);
+  throw (
+    reasons[status] ?? new KvraftError('INTERNAL', `the server rejected the change with status ${status}`)
+  );
+}
+
+/** Lists users, roles and quotas, page by page. */
+async function* accessPages(sender: Sender, options: CallOptions): AsyncGenerator<AccessPage, void> {
+  for (let after: string | null = ''; after !== null;) {
+    const page = await pageFrom(sender, after, options);
+    yield page;
+    after = page.next;
+  }
+}
+
+async function pageFrom(sender: Sender, after: string, options: CallOptions): Promise<AccessPage> {
+  try {
+    return await sender.ask({ type: 'access', after }, parseReply.access, options);
+  } catch (error) {
+    // A release 1 server does not know this request type.
+    const isOld = error instanceof KvraftError && error.code === 'INVALID_ARGUMENT';
+    throw (isOld && tooNew([{ op: 'access', change: null }], 1)) || error;
+  }
+}
+
+const LIMITS = ['keys', 'bytes', 'requests'] as const;
+
+/** Implements `client.quotas`. */
+export class QuotaManager implements Quotas {
+  readonly #sender: Sender;
+
+  constructor(sender: Sender) {
+    this.#sender = sender;
+  }
+
+  async list(options: CallOptions = {}): Promise<QuotaInfo[]> {
+    checkOptions(options, optionNames.call);
+    const quotas: QuotaInfo[] = [];
+    for await (const page of accessPages(this.#sender, options)) quotas.push(...page.quotas.map(infoOf));
+    return quotas;
+  }
+
+  async set(prefix: Bytes, options: QuotaOptions): Promise<void> {
+    checkOptions(options, optionNames.quota);
+    const limits = LIMITS.flatMap((what) => {
+      const limit = options[what];
+      if (limit === undefined) return [];
+      if (!Number.isSafeInteger(limit) || limit < 0) throw invalid(`${what} must be a non-negative integer`);
+      return [[what, limit] as const];
+    });
+    if (limits.length === 0) throw invalid('a quota must set at least one of keys, bytes and requests');
+    const change = { action: 'set-quota', prefix: prefixOf(prefix), ...Object.fromEntries(limits) } as const;
+    await changeAccess(this.#sender, change, options, {});
+  }
+
+  async remove(prefix: Bytes, options: CallOptions = {}): Promise<void> {
+    checkOptions(options, optionNames.call);
+    await changeAccess(this.#sender, { action: 'remove-quota', prefix: prefixOf(prefix) }, options, {
+      'not-found': new KvraftError('NOT_FOUND', 'no quota is set for this prefix'),
+    });
+  }
+}
+
+const prefixOf = (prefix: Bytes): string => bytesText(prefix, 'a prefix');
+
+const infoOf = ({ prefix, limits, used, isCounted }: AccessPage['quotas'][number]): QuotaInfo => ({
+  prefix: shownBytes(prefix),
+  keys: { used: used.keys, max: limits.keys ?? null },
+  bytes: { used: used.bytes, max: limits.bytes ?? null },
+  requests: limits.requests ?? null,
+  isCounted,
 });

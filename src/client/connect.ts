@@ -1,6 +1,5 @@
-import { randomInt } from 'node:crypto';
 import { nodeClock } from '../base/node-clock.ts';
-import { createPrng } from '../base/prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import { openTls } from '../tls/open-tls.ts';
 import type { TlsFiles } from '../tls/tls-files.ts';
 import type { Client } from './client.ts';
@@ -22,7 +21,7 @@ import { tcpDial } from './tcp-dial.ts';
  * - `ABORTED` if `signal` is aborted.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
-  const prng = createPrng(randomInt(2 ** 48 - 1));
+  const prng = randomPrng();
   // `openClient` validates the other options.
   const tls = await openTls(tlsFiles((options as Partial<ConnectOptions> | undefined)?.tls));
   return openClient(options, { clock: nodeClock, prng, dial: tcpDial(tls) });

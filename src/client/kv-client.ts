@@ -8,9 +8,8 @@ import {
 } from '../protocols/rpc/wire/rpc-replies.ts';
 import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
 import { countOp, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
-import { AccessManager } from './access-manager.ts';
+import { AccessManager, QuotaManager } from './access-manager.ts';
 import type { Access } from './access.ts';
-import { QuotaManager } from './quota-manager.ts';
 import type { Quotas } from './quotas.ts';
 import type {
   BatchResult,

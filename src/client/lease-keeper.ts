@@ -1,6 +1,5 @@
-import type { Clock, Timer } from '../base/clock.ts';
+import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import { Stopwatch } from '../base/stopwatch.ts';
 import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import { failureOf } from '../wire/op-failures.ts';

@@ -1,7 +1,6 @@
-import type { Clock, Timer } from '../base/clock.ts';
+import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
-import { Stopwatch } from '../base/stopwatch.ts';
 import { parseReply, type BatchVerdict, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
 import { backoffMs } from './timings.ts';
 import type { Link } from './link.ts';

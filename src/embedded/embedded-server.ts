@@ -1,8 +1,7 @@
-import { randomInt } from 'node:crypto';
 import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
-import { createPrng } from '../base/prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { Dial } from '../client/dial.ts';
 import type { Client, ConnectOptions } from '../client/index.ts';
@@ -13,7 +12,6 @@ import { errorOf, type HostMessage, type WorkerMessage, type WorkerSetup } from 
 
 /** The worker is terminated if it takes longer to stop. The server then recovers from its log at the next start. */
 const STOP_MS_MAX = 5_000;
-const PRNG_SEED_MAX = 2 ** 48 - 1;
 
 /** A cluster member that runs in a worker thread of this program. */
 export interface EmbeddedServer extends AsyncDisposable {
@@ -107,7 +105,7 @@ export class WorkerServer implements EmbeddedServer {
 
   async client(options: EmbeddedClientOptions = {}): Promise<Client> {
     if (this.#ended !== null || this.#isClosing) throw this.#ended ?? stopped(this.id);
-    const prng = createPrng(randomInt(PRNG_SEED_MAX));
+    const prng = randomPrng();
     return openClient(
       { ...options, servers: [HERE], learnServers: false },
       { clock: nodeClock, prng, dial: this.#dial },

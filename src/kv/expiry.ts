@@ -83,7 +83,7 @@ const timeOf = (entry: StateKey | null): number | null =>
 export const expiryKey = (atMs: number, key: string, namespace: StateKey = namespaces.expiry): StateKey =>
   namespace + sortableNumber(atMs) + key;
 
-export const parseExpiryKey = (entry: StateKey): Due => ({
+const parseExpiryKey = (entry: StateKey): Due => ({
   atMs: parseSortableNumber(entry, 1),
   key: entry.slice(SUBJECT_AT),
 });

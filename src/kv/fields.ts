@@ -9,12 +9,12 @@ export const isUint = (field: unknown): field is number =>
 /** A TTL is in milliseconds, with 0 for none and `EXPIRED` for one that has already elapsed. */
 export const EXPIRED = -1;
 
-export const isTtl = (field: unknown): field is number => isUint(field) || field === EXPIRED;
+const isTtl = (field: unknown): field is number => isUint(field) || field === EXPIRED;
 
 export const isUint32 = (field: unknown): field is number => isUint(field) && field <= 0xffff_ffff;
 
 /** A bigint from 0 to 2^64 − 1. */
-export const isUint64 = (field: unknown): field is bigint =>
+const isUint64 = (field: unknown): field is bigint =>
   typeof field === 'bigint' && BigInt.asUintN(64, field) === field;
 
 export const isBytes = (field: unknown): field is Uint8Array => field instanceof Uint8Array;

@@ -6,7 +6,7 @@ import { TcpTransport } from '../net/tcp-transport.ts';
 import type { OpenPart } from '../replica/open-data-directory.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
 import { listen } from '../server/lifecycle.ts';
-import { randomPrng } from '../server/random-prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import { serverPortWarnings } from '../server/reach.ts';
 import { prepareRebuild } from '../server/members/rebuild.ts';
 import { lockDirectory } from '../wal/directory-lock.ts';

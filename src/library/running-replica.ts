@@ -8,7 +8,7 @@ import type { TcpTransport } from '../net/tcp-transport.ts';
 import type { OpenPart } from '../replica/open-data-directory.ts';
 import { openReplica, type OpenReplica } from '../replica/open-replica.ts';
 import { closeMember, handOver, type MemberParts } from '../server/lifecycle.ts';
-import { randomPrng } from '../server/random-prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import { askServers } from '../server/admin/client.ts';
 import { answerPeer, type Member } from '../server/admin/dispatch.ts';
 import { adminRequests } from '../server/admin/requests.ts';

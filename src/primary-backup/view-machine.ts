@@ -70,7 +70,7 @@ export const encodeViewCommand = (command: ViewCommand): Uint8Array =>
   Buffer.from(JSON.stringify(command), 'utf8');
 
 /** Returns null if the bytes are not a valid command. */
-export function decodeViewCommand(bytes: Uint8Array): ViewCommand | null {
+function decodeViewCommand(bytes: Uint8Array): ViewCommand | null {
   let value: Partial<Record<string, unknown>> | null;
   try {
     value = JSON.parse(Buffer.from(bytes).toString('utf8')) as Partial<Record<string, unknown>> | null;

@@ -11,13 +11,12 @@ import {
   describeHardState,
   describeMember,
   describeMessage,
-  describeNode,
   describeReadState,
   describeReady,
-  describeRefusal,
   describeSnapshot,
   describeSoftState,
 } from './describe.ts';
+import { describeNode, describeRefusal } from './test/describe-node.ts';
 import {
   append,
   appended,

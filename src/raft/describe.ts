@@ -1,5 +1,4 @@
 import { decodeConfEntry } from './confchange/encoding.ts';
-import type { Refusal } from './config.ts';
 import type { Ready } from './ready.ts';
 import type {
   ConfChange,
@@ -98,10 +97,6 @@ export function describeReadState(read: ReadState): string {
   return `#${read.context} at ${read.index}${stamp}`;
 }
 
-export function describeRefusal(result: number | Refusal): string {
-  return typeof result === 'number' ? `index ${result}` : `refused: ${result}`;
-}
-
 /** Formats a message as sender, receiver, term and content: `1->2 t3 Append prev 4/2 commit 4 [5/3 "x"]`. */
 export function describeMessage(message: Message): string {
   return `${describeMember(message.from)}->${describeMember(message.to)} t${message.term} ${body(message)}`;
@@ -157,29 +152,3 @@ export function describeReady(ready: Ready): string {
 }
 
 const messages = (list: readonly Message[]): string => `{${list.map(describeMessage).join('; ')}}`;
-
-/** The part of RawNode that `describeNode` prints. */
-export interface DescribedNode {
-  readonly id: MemberId;
-  readonly term: number;
-  readonly votedFor: MemberId;
-  readonly role: SoftState['role'];
-  readonly leaderId: MemberId;
-  readonly firstIndex: number;
-  readonly lastIndex: number;
-  readonly lastTerm: number;
-  readonly persistedIndex: number;
-  readonly commitIndex: number;
-  readonly appliedIndex: number;
-  confState(): ConfState;
-}
-
-/** Formats a node: `2 follower of 1 t3 vote none log 1..5/2 persisted 5 commit 4 applied 4 (1 2 3)`. */
-export function describeNode(node: DescribedNode): string {
-  return [
-    `${describeMember(node.id)} ${describeSoftState(node)} t${node.term} vote ${describeMember(node.votedFor)}`,
-    `log ${node.firstIndex}..${node.lastIndex}/${node.lastTerm}`,
-    `persisted ${node.persistedIndex} commit ${node.commitIndex} applied ${node.appliedIndex}`,
-    describeConfState(node.confState()),
-  ].join(' ');
-}

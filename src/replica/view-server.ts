@@ -4,17 +4,22 @@ import type { Prng } from '../base/prng.ts';
 import type { PeerMessage, Transport, TransportHandler } from '../net/transport.ts';
 import { describeView } from '../primary-backup/describe.ts';
 import type { ViewNotice } from '../primary-backup/types.ts';
-import { encodeViewCommand, type ViewMachine } from '../primary-backup/view-machine.ts';
+import { encodeViewCommand, ViewMachine } from '../primary-backup/view-machine.ts';
 import { ViewService } from '../primary-backup/view-service.ts';
 import type { ViewCommand, ViewState } from '../primary-backup/view-state.ts';
 import { NO_CONF } from '../raft/config.ts';
-import type { MemberId } from '../raft/types.ts';
+import { serverOf, type MemberId } from '../raft/types.ts';
+import { namespaces } from '../store/store.ts';
 import { refusalOf } from './members/membership.ts';
 import type { PrimaryBackupTimings } from './open-primary-backup.ts';
+import { openReplica, type OpenReplica, type OpenReplicaOptions } from './open-replica.ts';
 import type { RaftReplica } from './raft-engine.ts';
+import { VIEW_SERVER_IDS_FROM } from './view-server-ids.ts';
 
 /** How long a command may take to commit before it is recomputed from the current state. */
 const COMMAND_TIMEOUT_MS = 2_000;
+
+const STATE_KEY = `${namespaces.machine}views`;
 
 export interface ViewServerParts {
   readonly replica: RaftReplica<ViewState>;
@@ -30,7 +35,7 @@ export interface ViewServerParts {
  * A monitor: one Raft replica of the view service. While it is the leader, it answers the servers' pings and
  * proposes acknowledgements and new views. Servers are told only committed state.
  */
-export class ViewServer {
+class ViewServer {
   readonly #parts: ViewServerParts;
   readonly #service: ViewService;
   #timer: Timer | null = null;
@@ -136,7 +141,7 @@ export class ViewServer {
 }
 
 /** The transport of a monitor. It separates the Raft traffic among the monitors from the pings of the servers. */
-export class ViewServerTransport implements Transport {
+class ViewServerTransport implements Transport {
   readonly #transport: Transport;
   readonly #isViewServer: (serverId: number) => boolean;
   onPing: (from: MemberId, message: PeerMessage) => void = () => undefined;
@@ -185,4 +190,28 @@ export class ViewServerTransport implements Transport {
   close(done: () => void): void {
     this.#transport.close(done);
   }
+}
+
+interface OpenViewServerOptions extends Omit<OpenReplicaOptions<ViewMachine>, 'makeMachine'> {
+  readonly timings: PrimaryBackupTimings;
+}
+
+export interface OpenViewServer extends OpenReplica<ViewMachine> {
+  readonly viewServer: ViewServer;
+}
+
+/** Recovers a monitor from its data directory. `serverId` and `servers` are the monitors' ids in the transport. */
+export function openViewServer(setup: OpenViewServerOptions): OpenViewServer {
+  const transport = new ViewServerTransport(setup.transport, (id) => serverOf(id) >= VIEW_SERVER_IDS_FROM);
+  const open = openReplica({
+    ...setup,
+    transport,
+    makeMachine: (storage) => new ViewMachine(storage, STATE_KEY),
+  });
+  const { clock, prng, logger, timings } = setup;
+  const { replica, machine } = open;
+  return {
+    ...open,
+    viewServer: new ViewServer({ replica, machine, transport, clock, prng, logger, timings }),
+  };
 }

@@ -7,7 +7,7 @@ import type { Logger } from '../base/logger.ts';
 import { secretKey } from '../net/cluster-secret.ts';
 import { ManualClock } from '../net/transport.test-support.ts';
 import { openSecret } from './cluster-secret.ts';
-import type { SecretConfig } from './config-secret.ts';
+import type { SecretConfig } from './config-security.ts';
 import { parseConfig } from './config.ts';
 
 const OLD = 'an old secret that has thirty-two characters'.replaceAll(' ', '-');

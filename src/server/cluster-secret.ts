@@ -8,7 +8,7 @@ import { secretKey, type ClusterSecret, type SecretKey } from '../net/cluster-se
 import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import { openTls } from '../tls/open-tls.ts';
 import type { TlsFiles } from '../tls/tls-files.ts';
-import type { SecretConfig } from './config-secret.ts';
+import type { SecretConfig } from './config-security.ts';
 
 /** An eavesdropper on a handshake could brute-force a shorter secret offline. */
 const SECRET_CHARS_MIN = 32;

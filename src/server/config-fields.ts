@@ -4,7 +4,6 @@ import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
 import { parseDuration } from '../base/parse-duration.ts';
 import type { ConfigInput } from './config-input.ts';
-import { variableName, Variables } from './config-variables.ts';
 
 /** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */
 const NO_HOST = /[\s:/,;@[\]]/;
@@ -214,3 +213,37 @@ function distance(a: string, b: string): number {
   }
   return row[b.length] ?? 0;
 }
+
+/** The environment variables of a process. */
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Environment variables that override settings: KVRAFT_REQUEST_TIMEOUT_MS for `requestTimeoutMs`,
+ * KVRAFT_TLS_CERT for `tls.cert`, and so on. An empty variable counts as unset.
+ */
+export class Variables {
+  readonly #environment: Environment;
+  /** The names of the variables that `find` has found. */
+  readonly found = new Set<string>();
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+  }
+
+  /** The value of the variable for a field. `location` is the path of the object that contains the field. */
+  find(location: string, field: string): string | undefined {
+    const name = variableName(location, field);
+    const text = this.#environment[name];
+    if (text === undefined || text === '') return undefined;
+    this.found.add(name);
+    return text;
+  }
+}
+
+/** The name of the variable for a field, in upper snake case. */
+const variableName = (location: string, field: string): string =>
+  ['kvraft', location, field]
+    .filter((part) => part !== '')
+    .join('_')
+    .replaceAll(/(?<=[a-z])(?=[A-Z])/g, '_')
+    .toUpperCase();

@@ -7,15 +7,19 @@ import type { HistoryLimits } from '../kv/history/history.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../replica/options.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { parseHost, resolveHost, type HostEntry, type HostConfig } from './config-bind.ts';
-import { ConfigFields, type TopFields } from './config-fields.ts';
-import { Variables, type Environment } from './config-variables.ts';
+import { ConfigFields, Variables, type TopFields, type Environment } from './config-fields.ts';
 import { parseEngine, type EngineConfig } from './config-monitors.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
 import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './config-listeners.ts';
 import { usualClientThreads } from './client-threads.ts';
-import { parseAudit, type AuditConfig } from './config-audit.ts';
-import { parseSecret, type SecretConfig } from './config-secret.ts';
-import { parseTls, type TlsConfig } from './config-tls.ts';
+import {
+  parseTls,
+  parseSecret,
+  parseAudit,
+  type TlsConfig,
+  type SecretConfig,
+  type AuditConfig,
+} from './config-security.ts';
 
 /** One server of the cluster. */
 export interface ServerConfig extends HostConfig {

@@ -18,11 +18,10 @@ import { textDialects, type TextDialect } from '../protocols/text/wire/text-dial
 import { checkClientThreads } from './client-threads.ts';
 import { listenerName, type ListenerConfig, type Protocol } from './config-listeners.ts';
 import type { ClusterConfig } from './config.ts';
-import { consolePage } from './console-page.ts';
+import { consolePage, labPage } from './web-pages.ts';
 import type { Directory } from './directory.ts';
 import { adminRoutes } from './admin/http-routes.ts';
 import { httpPages } from './http-pages.ts';
-import { labPage } from './lab-page.ts';
 import { etcdBackend } from './etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';

@@ -1,8 +1,7 @@
 import type { Logger } from '../base/logger.ts';
 import { isLoopback } from '../net/server-address.ts';
 import { listenerName, type ListenerConfig } from './config-listeners.ts';
-import type { SecretConfig } from './config-secret.ts';
-import type { TlsConfig } from './config-tls.ts';
+import type { TlsConfig, SecretConfig } from './config-security.ts';
 
 /** The settings that determine who can connect to a server. */
 export interface Reach {

@@ -36,13 +36,12 @@ import { closeMember, handOver, listen } from './lifecycle.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
 import { Admin } from './admin/admin.ts';
 import { checkOpenFiles, clientCapacity } from './open-files.ts';
-import { randomPrng } from './random-prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import { KnownAddresses } from './members/known-addresses.ts';
 import { logReach } from './reach.ts';
 import { AddressProbe } from './members/address-probe.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
-import { ownAt, ownConfig } from './own-config.ts';
-import { endpointsOf } from './configured-address.ts';
+import { endpointsOf, ownAt, ownConfig } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { visibleStatus, type ServerStatus } from './status.ts';
 

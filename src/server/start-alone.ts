@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 import { isTakenPort } from '../base/listening-port.ts';
-import type { Environment } from './config-variables.ts';
+import type { Environment } from './config-fields.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from './config.ts';
 import { FIRST_PORTS, plainServers, type PlainServer } from './plain-config.ts';
 import type { ServerStatus } from './status.ts';

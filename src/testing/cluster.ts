@@ -4,6 +4,7 @@ import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { createPrng } from '../base/prng.ts';
+import { randomPrng } from '../base/random-prng.ts';
 import type { Dial } from '../client/dial.ts';
 import type { Client, ConnectOptions } from '../client/index.ts';
 import { checkNames, invalid } from '../client/input.ts';
@@ -108,7 +109,7 @@ export class TestCluster implements AsyncDisposable {
         servers: known.map((server) => simAddress(this.#server(server).id)),
         learnServers: servers === undefined,
       },
-      { clock: nodeClock, prng: createPrng(randomInt(PRNG_SEED_MAX)), dial: this.#dial },
+      { clock: nodeClock, prng: randomPrng(), dial: this.#dial },
       this.#clients,
     );
   }

@@ -23,7 +23,7 @@ const FULL_FROM = 3;
 const GROWN_BYTES_MIN = 64 * 1024;
 
 /** Returns the size of a new file for the segment with this sequence number. */
-export function bytesOfSegment(sequence: number, segmentBytes: number): number {
+function bytesOfSegment(sequence: number, segmentBytes: number): number {
   const share = GROWTH ** -Math.max(0, FULL_FROM - sequence);
   return Math.min(segmentBytes, Math.max(GROWN_BYTES_MIN, Math.floor(share * segmentBytes)));
 }

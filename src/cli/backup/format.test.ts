@@ -4,9 +4,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { KvraftError } from '../../base/errors.ts';
 import { encodeBlock as encodeEntries, type BackupEntry } from '../../kv/backup-block.ts';
-import { encodeBlock, MAGIC, type BackupHead } from '../../wire/backup/format.ts';
-import { sealOf } from '../../wire/backup/seal.ts';
-import type { BackupTotals } from '../../wire/backup/totals.ts';
+import { encodeBlock, MAGIC, sealOf, type BackupHead, type BackupTotals } from '../../wire/backup/format.ts';
 import { BackupFile } from './reader.ts';
 import { BackupWriter } from '../../wire/backup/writer.ts';
 

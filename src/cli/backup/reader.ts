@@ -7,11 +7,14 @@ import {
   decodeBlockHeader,
   decompress,
   MAGIC,
+  NOTHING,
+  withEntries,
+  isSeal,
+  SEAL_BYTES_MAX,
   type BackupHead,
   type BlockKind,
+  type BackupTotals,
 } from '../../wire/backup/format.ts';
-import { isSeal, SEAL_BYTES_MAX } from '../../wire/backup/seal.ts';
-import { NOTHING, withEntries, type BackupTotals } from '../../wire/backup/totals.ts';
 
 /** One block of entries from a backup. */
 export interface EntryBlock {

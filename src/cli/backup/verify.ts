@@ -3,8 +3,7 @@ import { SETTINGS_KEY, type AccessSettings } from '../../kv/access/access.ts';
 import { isSavedAccess } from '../../kv/access/saved-access.ts';
 import { namespaces } from '../../kv/namespaces.ts';
 import { counted } from '../counted.ts';
-import type { BackupHead } from '../../wire/backup/format.ts';
-import type { BackupTotals } from '../../wire/backup/totals.ts';
+import type { BackupHead, BackupTotals } from '../../wire/backup/format.ts';
 import { BackupFile } from './reader.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, readValue } from './arguments.ts';
-import { writeVersion } from './results.ts';
+import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface AppendOptions {

@@ -67,7 +67,7 @@ export const staleOption = (): Option =>
   new Option('--stale', "read the connected server's local data, which may be out of date");
 
 /** Parses a version, or a duration that means that long ago. */
-export function parseMoment(text: string): Moment {
+function parseMoment(text: string): Moment {
   if (/^\d+$/.test(text)) return parseVersion(text);
   return { ago: parseDuration(text) };
 }

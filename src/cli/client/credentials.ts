@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { KvraftError } from '../../base/errors.ts';
 import { addressText, parseAddress } from '../../client/address.ts';
 import type { Credentials } from '../../client/index.ts';
-import type { Environment } from '../../server/config-variables.ts';
+import type { Environment } from '../../server/config-fields.ts';
 import { askSecret } from '../secret-input.ts';
 import type { ClusterLocation } from './servers.ts';
 

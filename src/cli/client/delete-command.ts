@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, ifVersionOption, jsonOption } from './arguments.ts';
-import { notFound } from './results.ts';
+import { notFound } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface DeleteOptions {

@@ -8,8 +8,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { foreignEnvironment } from '../node-flags.ts';
-import { textOf } from './output.ts';
-import { writeVersion } from './results.ts';
+import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 const NOTHING = new Uint8Array();

@@ -2,8 +2,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Moment } from '../../client/index.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
-import { entryJson } from './output.ts';
-import { notFound } from './results.ts';
+import { entryJson, notFound } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface GetOptions {

@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
 import type { Entry } from '../../client/index.ts';
 import { consistency, jsonOption, staleOption } from './arguments.ts';
-import { entryJson } from './output.ts';
-import { notFound } from './results.ts';
+import { entryJson, notFound } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface GetmOptions {

@@ -3,8 +3,7 @@ import type { Client, KeyChange, StoredValue } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { tableOf } from '../table.ts';
 import { jsonOption, parseCount } from './arguments.ts';
-import { jsonBytes, lineText } from './output.ts';
-import { notFound } from './results.ts';
+import { jsonBytes, lineText, notFound } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface HistoryOptions {

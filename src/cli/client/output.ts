@@ -1,4 +1,6 @@
 import type { Entry } from '../../client/index.ts';
+import { exitCodes } from '../exit-codes.ts';
+import type { ClientSession } from './session.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -49,4 +51,20 @@ export function lineText(bytes: Uint8Array): string {
 
 function escaped(character: string): string {
   return ESCAPES[character] ?? `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;
+}
+
+/** Prints the result of a write. */
+export function writeVersion(
+  session: ClientSession,
+  { version }: { readonly version: number },
+  json: true | undefined,
+): Promise<void> {
+  return session.write(json ? `${JSON.stringify({ version })}\n` : `OK ${version}\n`);
+}
+
+/** Reports a missing key: `null` on standard output with `--json`, otherwise a message on standard error. */
+export async function notFound(session: ClientSession, key: string, json: true | undefined): Promise<number> {
+  if (json) await session.write('null\n');
+  else console.error(`kvraft: key ${JSON.stringify(key)} not found`);
+  return exitCodes.failed;
 }

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, ifVersionOption, jsonOption, readValue, ttlOption } from './arguments.ts';
-import { writeVersion } from './results.ts';
+import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface PutOptions {

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import type { ServerAddress } from '../../client/index.ts';
 import { KvraftError } from '../../base/errors.ts';
-import { clientFiles } from '../../server/config-tls.ts';
-import type { Environment } from '../../server/config-variables.ts';
+import { clientFiles } from '../../server/config-security.ts';
+import type { Environment } from '../../server/config-fields.ts';
 import { readConfig } from '../../server/config.ts';
 import type { TlsFiles } from '../../tls/tls-files.ts';
 import { DEFAULT_CONFIG } from '../options.ts';

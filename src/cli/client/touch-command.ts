@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, parseLastingTtl } from './arguments.ts';
-import { notFound, writeVersion } from './results.ts';
+import { notFound, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 interface TouchOptions {

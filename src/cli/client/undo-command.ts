@@ -4,7 +4,7 @@ import type { Client, Moment, StoredValue, Entry, Range, KeyEntry } from '../../
 import { KvClient } from '../../client/kv-client.ts';
 import { atOption, jsonOption } from './arguments.ts';
 import { isHidden } from './own-keys.ts';
-import { writeVersion } from './results.ts';
+import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
 /** The maximum number of writes in flight. */

@@ -7,12 +7,11 @@ import {
   describeEntry,
   describeMember,
   describeMessage,
-  describeNode,
   describeReadState,
-  describeRefusal,
   describeSnapshot,
   describeSoftState,
 } from '../describe.ts';
+import { describeNode, describeRefusal } from './describe-node.ts';
 import type { RawNode } from '../raw-node.ts';
 import type { Ready } from '../ready.ts';
 import { bytes, change } from './messages.ts';

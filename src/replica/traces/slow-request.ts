@@ -1,3 +1,5 @@
+const SECOND_MS = 1_000;
+
 /** The steps in which a request spends its time. */
 export type StepName =
   /** Waiting for a leader to be elected. */
@@ -45,4 +47,56 @@ export interface SlowRequest {
   readonly steps: readonly Step[];
   /** The log index of a write, which links a follower's trace to the leader's. */
   readonly index?: number;
+}
+
+/** Formats a duration in seconds or milliseconds, rounded for display. */
+export const durationText = (ms: number): string =>
+  ms >= SECOND_MS ? `${Number((ms / SECOND_MS).toFixed(1))} s` : `${Number(ms.toPrecision(2))} ms`;
+
+const lengthOf = ({ fromMs, toMs }: Step): number => (toMs ?? fromMs) - fromMs;
+
+const longest = (steps: readonly Step[]): Step | undefined =>
+  steps.toSorted((a, b) => lengthOf(b) - lengthOf(a))[0];
+
+/** The steps by which individual members contribute to a quorum. They run in parallel. */
+const contributions: ReadonlySet<StepName> = new Set(['log', 'send', 'sync', 'answer']);
+
+/** Describes what a request spent most of its time waiting for. */
+export function causeOf({ server: asked, steps }: Pick<SlowRequest, 'server' | 'steps'>): string {
+  const stage = longest(steps.filter(({ name }) => !contributions.has(name)));
+  if (stage === undefined) return '';
+  const took = durationText(lengthOf(stage));
+  switch (stage.name) {
+    case 'election':
+      return `there was no leader for ${took}`;
+    case 'queue':
+      return `it waited ${took} behind earlier requests`;
+    case 'execution':
+      return `server ${asked} took ${took} to apply the log up to this request`;
+    case 'reply':
+      return `the response waited ${took} because server ${asked} was busy`;
+    case 'leader': {
+      const decision = steps.find(({ name }) => name === 'quorum');
+      const wasSlow = decision !== undefined && lengthOf(decision) >= lengthOf(stage) / 2;
+      return wasSlow ? majorityText(steps, decision) : `the round trip to the leader took ${took}`;
+    }
+    default:
+      return majorityText(steps, stage);
+  }
+}
+
+/** Describes what delayed the member that completed the quorum. */
+function majorityText(steps: readonly Step[], decision: Step): string {
+  const decidedMs = decision.toMs ?? Infinity;
+  const ends = steps.filter(
+    ({ name, toMs }) => (name === 'log' || name === 'answer') && (toMs ?? Infinity) <= decidedMs,
+  );
+  const last = ends.toSorted((a, b) => (b.toMs ?? 0) - (a.toMs ?? 0))[0];
+  if (last?.server === undefined) return `reaching a quorum took ${durationText(lengthOf(decision))}`;
+  const own = steps.filter(({ name, server }) => contributions.has(name) && server === last.server);
+  const disk = own.find(({ name }) => name === 'log' || name === 'sync');
+  const diskMs = disk === undefined ? 0 : lengthOf(disk);
+  const networkMs = own.reduce((sum, step) => sum + lengthOf(step), -diskMs);
+  if (diskMs >= networkMs) return `the disk of server ${last.server} took ${durationText(diskMs)}`;
+  return `the round trip to server ${last.server} took ${durationText(networkMs)}`;
 }

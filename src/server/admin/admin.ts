@@ -4,7 +4,7 @@ import { randomHex } from '../../replica/members/identity.ts';
 import type { Audit } from '../../service/access/audit.ts';
 import type { AdminCaller } from '../../service/admin.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
-import { randomPrng } from '../random-prng.ts';
+import { randomPrng } from '../../base/random-prng.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
 import { adminRequests, type AdminHost } from './requests.ts';
 

@@ -1,6 +1,5 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import { causeOf } from '../../replica/traces/cause.ts';
-import type { SlowRequest, Step } from '../../replica/traces/slow-request.ts';
+import { causeOf, type SlowRequest, type Step } from '../../replica/traces/slow-request.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { ServerResponse, Silent } from '../admin/client.ts';
 

@@ -1,4 +1,4 @@
-import type { AuditConfig } from '../config-audit.ts';
+import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
 import type { ClusterConfig } from '../config.ts';
 

@@ -20,7 +20,7 @@ export interface Play {
   readonly actions: readonly TimedAction[];
 }
 
-export const SERVERS_MIN = 3;
+const SERVERS_MIN = 3;
 export const SERVERS_MAX = 7;
 /** More actions than this would take too long to replay. */
 const ACTIONS_MAX = 500;

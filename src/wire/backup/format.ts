@@ -13,15 +13,28 @@
  *
  * Numbers are little-endian. The first block is the head, and the last is the end.
  */
+
+import type { Hash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { brotliCompress, brotliDecompress, constants, crc32 } from 'node:zlib';
 import { limits } from '../../base/limits.ts';
+import type { BackupEntry } from '../../kv/backup-block.ts';
+import { namespaces } from '../../kv/namespaces.ts';
 
 export const MAGIC = 'kvraft backup 1\n';
 export const BLOCK_HEADER_BYTES = 13;
 
 const CHECKED_FROM = 4;
 const CHECKSUM_AT = 9;
+
+/**
+ * An optional trailer after the last block, which etcd clients expect in every snapshot that they save: zeros
+ * up to the next multiple of 512 bytes, then the SHA-256 of everything before it.
+ */
+const UNIT_BYTES = 512;
+const HASH_BYTES = 32;
+
+export const SEAL_BYTES_MAX = UNIT_BYTES - 1 + HASH_BYTES;
 
 export const kinds = ['head', 'entries', 'end'] as const;
 export type BlockKind = (typeof kinds)[number];
@@ -82,3 +95,36 @@ export const decodeBlockHeader = (header: Buffer): BlockHeader => ({
 
 export const checksumOf = (header: Buffer, content: Uint8Array): number =>
   crc32(content, crc32(header.subarray(CHECKED_FROM, CHECKSUM_AT)));
+
+/** The totals after the last entry of a backup. */
+export interface BackupTotals {
+  readonly keys: number;
+  readonly users: number;
+  /** The uncompressed size of all entries. */
+  readonly bytes: number;
+}
+
+export const NOTHING: BackupTotals = { keys: 0, users: 0, bytes: 0 };
+
+/** The totals with these entries added. */
+export function withEntries(totals: BackupTotals, entries: readonly BackupEntry[]): BackupTotals {
+  let { keys, users, bytes } = totals;
+  for (const [key, value] of entries) {
+    if (key.startsWith(namespaces.record)) keys++;
+    else if (key.startsWith(namespaces.user)) users++;
+    bytes += key.length + value.length;
+  }
+  return { keys, users, bytes };
+}
+
+/** Returns the seal for a backup of `bytes` bytes, all of which were passed to `hash`. */
+export function sealOf(bytes: number, hash: Hash): Buffer {
+  const zeros = Buffer.alloc(-bytes & (UNIT_BYTES - 1));
+  return Buffer.concat([zeros, hash.update(zeros).digest()]);
+}
+
+/** True if `rest` has the form of a seal for a backup of `bytes` bytes. The hash is not verified. */
+export function isSeal(rest: Uint8Array, bytes: number): boolean {
+  const zeros = -bytes & (UNIT_BYTES - 1);
+  return rest.length === zeros + HASH_BYTES && rest.subarray(0, zeros).every((byte) => byte === 0);
+}

@@ -1,7 +1,15 @@
 import { assert } from '../../base/assert.ts';
 import { decodeBlock } from '../../kv/backup-block.ts';
-import { compress, encodeBlock, MAGIC, type BackupHead, type BlockKind } from './format.ts';
-import { NOTHING, withEntries, type BackupTotals } from './totals.ts';
+import {
+  compress,
+  encodeBlock,
+  MAGIC,
+  NOTHING,
+  withEntries,
+  type BackupHead,
+  type BlockKind,
+  type BackupTotals,
+} from './format.ts';
 
 /** The number of blocks compressed concurrently in the Node.js thread pool. */
 const COMPRESSING_MAX = 4;

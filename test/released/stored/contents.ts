@@ -14,7 +14,7 @@ import { openDataDirectory } from '#dist/replica/open-data-directory.js';
 import { defaultReplicaOptions } from '#dist/replica/options.js';
 import type { StateMachine } from '#dist/base/state-machine.js';
 import { SlicedCommands } from '#dist/replica/sliced-commands.js';
-import { randomPrng } from '#dist/server/random-prng.js';
+import { randomPrng } from '#dist/base/random-prng.js';
 import { openLmdbStore } from '#dist/store/lmdb-backend.js';
 import { namespaces, type StateStorage } from '#dist/store/store.js';
 import { VfsFiles } from '#dist/store/vfs-files.js';

@@ -1,6 +1,6 @@
 import { KvStateMachine } from '../../../kv/machine.ts';
 import { Service } from '../../../service/service.ts';
-import { openViewServer, type OpenViewServer } from '../../../replica/open-view-server.ts';
+import { openViewServer, type OpenViewServer } from '../../../replica/view-server.ts';
 import {
   openPrimaryBackup,
   type OpenPrimaryBackup,

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Clock } from './clock.ts';
-import { Stopwatch } from './stopwatch.ts';
+import { Stopwatch, type Clock } from './clock.ts';
 
 test('time spent in system sleep counts, and setting the wall clock back does not reduce the elapsed time', () => {
   const time = { monotonicMs: 500, wallMs: 1e12 };
