@@ -48,5 +48,5 @@ function revision(): string | null {
 export const createSystem = (name: SystemName, folder: string, keysMax: number): Promise<System> =>
   known[name].create({ folder: join(folder, name), keysMax });
 
-/** The version of a system, null where it is not installed. */
+/** The version of a system, or null if it is not installed. */
 export const versionOf = (name: SystemName): string | null => known[name].version();

@@ -26,7 +26,7 @@ export class FieldReader {
     this.#end = end;
   }
 
-  /** Goes to the next field; false at the end. */
+  /** Advances to the next field. Returns false at the end of the message. */
   advance(): boolean {
     if (this.#next >= this.#end) return false;
     const tag = this.#varint();
@@ -47,7 +47,7 @@ export class FieldReader {
     return true;
   }
 
-  /** Goes to the next field of this number; false when there is none. */
+  /** Advances to the next field with this number. Returns false if there is none. */
   find(number: number): boolean {
     while (this.advance()) if (this.number === number) return true;
     return false;

@@ -61,7 +61,7 @@ function runAtomic(txn: Txn, ops: readonly KeyOp[]): OpResult[] {
     }
     results[overQuota] = failed('quota-exceeded');
   }
-  // A failure must not report a version that another change will take.
+  // The result of a failed batch must not report a version that a later change will get.
   const reported = ({ status, version }: OpResult): OpResult =>
     failed(status, version > txn.baseVersion ? 0 : version);
   return txn.abort(

@@ -49,7 +49,7 @@ function opsOf({ name, hasKey, fields }: AnyRow, parts: OpParts): fc.Arbitrary<O
   return fc.record(drawn, { requiredKeys }) as unknown as fc.Arbitrary<Op>;
 }
 
-/** Generates operations of the wanted rows, with any valid fields. */
+/** Generates operations of the types that `isWanted` selects, with any valid fields. */
 const opsOfAll = (parts: OpParts, isWanted: (row: AnyRow) => boolean): fc.Arbitrary<Op> =>
   fc.oneof(
     ...table

@@ -36,12 +36,12 @@ function countOf(fields: readonly NamedField[], values: Readonly<Values>): numbe
   return fields[count]?.isPaired === true ? count + 1 : count;
 }
 
-/** Maps operation codes to rows. */
+/** Maps operation codes to their rows in the table of operations. */
 type Rows = ReadonlyMap<unknown, AnyRow>;
 
 const logged: Rows = new Map(table.map((row) => [row.code, row]));
 
-/** The rows of the operations that clients may send. Clients may use plain numbers where the log has bigints. */
+/** The types of operations that clients may send. Clients may use plain numbers where the log has bigints. */
 const sent: Rows = new Map(
   table
     .filter(({ isPublic }) => isPublic)
@@ -59,8 +59,8 @@ function asSent(field: NamedField): NamedField {
 }
 
 /**
- * The log decoder trusts its input, so a client's bytes are checked first. Each transaction level takes two
- * MessagePack levels.
+ * The log decoder trusts its input, so a client's bytes are checked first. Each level of a nested transaction takes two
+ * levels of MessagePack nesting.
  */
 const isPlainTransaction = (bytes: Uint8Array): boolean =>
   decoded(() => checkPlain(bufferOf(bytes), 2 * limits.transactionDepthMax + 1)) === undefined;

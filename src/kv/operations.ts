@@ -167,7 +167,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     hasKey: true,
     right: 'write',
     isPublic: true,
-    // The returned number is small.
+    // An increment returns only a small number, so it needs no `readsBack`.
     readsBack: 'nothing',
     rewrites: false,
     isUrgent: false,
@@ -357,7 +357,7 @@ export const rowOf = ({ op }: Op): AnyRow => byName.get(op) as AnyRow;
 export const readsBack = (op: Op): boolean => rowOf(op).readsBack !== 'nothing';
 export const isUrgent = (op: Op): boolean => rowOf(op).isUrgent;
 
-/** True if the operation expires the key that it reads back, so nothing else may run before the read. */
+/** Whether the operation expires the key that it returns, so that no other operation may run before the key is read. */
 export function leavesNothing(op: Op): boolean {
   const { readsBack, fields } = rowOf(op);
   if (readsBack !== 'key') return false;

@@ -143,7 +143,7 @@ export class Quotas {
     const [first] = changes;
     if (first === undefined) return null;
     if (changes.length === 1) {
-      // The common case needs no sums.
+      // Fast path for the common case, in which no changes need to be summed.
       const growth = growthOf(first.key, first.old, first.record);
       return this.matching(first.key).every((quota) => hasCapacity(quota, growth)) ? null : 0;
     }

@@ -51,7 +51,7 @@ interface RestoreState {
   readonly takesAccess: boolean;
   /** Whether quotas are restored. A cluster that has its own keeps them. */
   readonly takesQuotas: boolean;
-  /** The access settings to apply when the restore completes, or null until they arrive. */
+  /** The access settings to apply when the restore completes, or null until their block arrives. */
   readonly access: AccessSettings | null;
   readonly isOver: boolean;
 }

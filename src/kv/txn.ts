@@ -64,7 +64,7 @@ export class Txn {
   /** Bytes of the values in the batch's results so far. */
   #replyBytes = 0;
 
-  /** How operations must encode the records that they write. */
+  /** The options with which operations must encode the records that they write. */
   recordOptions = this.#singleRecordOptions;
   #mode: Mode = 'single';
   /** Whether earlier batches of the entry have used the budget, so that a later entry would have more. */

@@ -75,7 +75,7 @@ export class FlowControl extends HeldBytes {
   #isReading = true;
   #hasEnded = false;
   #isGone = false;
-  /** A handler has thrown. Nothing counts against the server's limit any more, because it might never be released. */
+  /** True once a handler has thrown. The connection's memory is then no longer counted, because it might never be released. */
   #hasFailed = false;
   /** The bytes of pending requests, as last reported. */
   #requestBytes = 0;

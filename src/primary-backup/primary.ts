@@ -10,8 +10,8 @@ import { sameIncarnation, type CommitOk, type Incarnation, type PrepareOk } from
 const BEHIND_MAX = 1_000;
 
 /**
- * A burst of writes can make one catch-up round longer than the last. After this many in a row, the backup is
- * not gaining.
+ * The number of consecutive catch-up rounds, each longer than the last, after which the backup is not catching up. A
+ * burst of writes can cause one such round.
  */
 const LONGER_MAX = 2;
 

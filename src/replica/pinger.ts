@@ -28,7 +28,7 @@ export class Pinger {
   readonly #viewServers: Map<number, MemberId>;
   #isStopping = false;
   #lastReported = '';
-  /** The number of the last question from the view service, which pings echo. */
+  /** The number of the view service's last liveness probe, which pings echo. */
   #answer = 0;
   /** Why the next view cannot start, as last reported by the view service. Empty if nothing is blocking. */
   waiting = '';

@@ -103,7 +103,9 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 
   // Peer connections and messages.
 
-  /** Admits a peer with any data directory, because the view service decides whether its data counts. */
+  /**
+   * Admits a peer regardless of its data directory, because the view service decides which server's data is current.
+   */
   admit(peer: PeerIdentity, self: PeerIdentity): string | null {
     const refusal = refusalOf(peer, self, { incarnation: undefined, conf: NO_CONF });
     // The monitors are a separate cluster with their own cluster version.

@@ -177,7 +177,8 @@ export class RaftEngine implements ReplicaEngine {
     const refusal = refusalOf(peer, self, { incarnation, conf }) ?? this.#loop.release.admit(peer);
     if (this.node.lastIndex === 0) this.#founding.hear(peer);
     if (refusal !== null) return refusal;
-    // Only members are pinned. A rebuilt server's data directory is first bound in the log: see `#join`.
+    // Pin the data directories of members only. The directory of a rebuilt server is first recorded in the log: see
+    // `#join`.
     if (membersOf(conf).includes(peer.member)) this.#founding.meet(peer);
     this.#identities.set(peer.member, peer.incarnation);
     if (

@@ -296,7 +296,7 @@ export class Requests<Result> {
 export const stoppedError = (): KvraftError =>
   new KvraftError('STOPPED', 'the server is stopping', { retryable: true });
 
-/** Such a command must not be committed: every server would stop when it applies the first slice. */
+/** An oversized command must not be committed: every server would stop when it applies the first slice. */
 const tooLarge = ({ length }: Uint8Array): KvraftError | null =>
   length <= limits.entryBytesMax
     ? null

@@ -43,7 +43,9 @@ class ViewServer {
   #proposed = false;
   #leads = false;
   #announcedView = 0;
-  /** The number of the last question sent to a server. Responses to pings repeat the question while it is open. */
+  /**
+   * The number of the last liveness probe sent to a server. Responses to pings repeat the probe until it is answered.
+   */
   #asked = 0;
 
   constructor(parts: ViewServerParts) {
@@ -108,7 +110,10 @@ class ViewServer {
     });
   }
 
-  /** Proposes the next view if one is needed. If a server must answer a question first, sends that immediately. */
+  /**
+   * Proposes the next view if one is needed. If a server must first answer a liveness probe, sends the probe
+   * immediately.
+   */
   #follow(): void {
     const { machine, transport } = this.#parts;
     const command = this.#service.next(machine.state);

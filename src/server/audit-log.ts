@@ -175,7 +175,7 @@ async function endsWithinLine(path: string): Promise<boolean> {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(1), 0, 1, stats.size - 1);
     return bytesRead === 1 && buffer[0] !== NEWLINE;
   } catch (error) {
-    // The server needs only permission to write.
+    // The server needs only write permission on the file, so a denied read is not an error.
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'EACCES' || code === 'EPERM') return false;
     throw error;

@@ -42,7 +42,7 @@ export async function startAlone<Started extends { status(): ServerStatus | Prom
 async function isForPort(error: unknown, config: ClusterConfig): Promise<boolean> {
   if (!(error instanceof KvraftError) || error.code !== 'INVALID_CONFIG' || !error.retryable) return false;
   const { code } = (error.cause ?? {}) as { readonly code?: unknown };
-  // An error that comes from another thread has no cause.
+  // An error from another thread loses its `cause`, so also probe the ports.
   return code === 'EADDRINUSE' || isPortTaken(config);
 }
 

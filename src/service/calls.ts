@@ -7,7 +7,7 @@ import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.
 
 /** A group of write operations with one callback. */
 export interface Call {
-  /** A call is also a request to the policy. */
+  /** Lets the call be passed to the access policy as a request. */
   readonly type: 'write';
   readonly ops: readonly WriteOp[];
   /** The results of this call's operations that already executed in earlier batches. */
@@ -24,7 +24,7 @@ export interface Call {
   readonly checkedAt: number;
   /** When the call started, on the monotonic clock. */
   readonly beganMs: number;
-  /** A call with terms forms a batch of its own. */
+  /** The atomicity and fencing conditions, if any. A call that has them forms its own batch. */
   readonly terms?: WriteTerms | undefined;
 }
 

@@ -58,7 +58,10 @@ export class ReadView {
     return keys.map((key) => map(at === null ? this.#current(key) : this.#source.machine.get(key, { at })));
   }
 
-  /** What a protocol needs to choose between a read and a write. A key that the principal cannot read appears absent. */
+  /**
+   * The key's metadata, from which a protocol chooses between a read and a write. A key that the principal cannot read
+   * appears absent.
+   */
   metadata(key: string): Pick<RecordView, 'expiresAtMs' | 'marks'> | undefined {
     const record = this.#principal.can('read', key) ? this.#current(key) : undefined;
     return record && { expiresAtMs: record.expiresAtMs, marks: record.marks ?? 0 };

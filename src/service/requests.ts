@@ -23,7 +23,10 @@ export type WriteOutcome =
     }
   | { readonly ok: false; readonly error: KvraftError };
 
-/** Conditions for all operations of a write. With terms, the policy admits or refuses the operations together. */
+/**
+ * Conditions that apply to all operations of a write. If present, the access policy admits or refuses the operations
+ * together.
+ */
 export interface WriteTerms {
   /** All operations are applied, or none. They must be operations on keys. */
   readonly isAtomic?: boolean;

@@ -15,7 +15,7 @@ import type { ClientCommand } from './service.ts';
 const ALL = { start: '', end: null };
 const PAGE = { limit: 100, bytesMax: Infinity };
 
-/** A store with the keys `app/1`, `config/1` and `secret/1`. Its clock stands still, so rate quotas do not refill. */
+/** A store with the keys `app/1`, `config/1` and `secret/1`. Its clock is frozen, so rate quotas do not refill. */
 class Bench {
   readonly clock = new ManualClock();
   readonly store = new GuardedStore(this.clock);

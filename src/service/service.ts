@@ -152,7 +152,7 @@ export class Service {
     principal: Principal,
     terms?: WriteTerms,
   ): void {
-    // Most writes change keys and need nothing else.
+    // Fast path: most writes only change keys.
     const isPlain = ops.every(isPlainWrite);
     const answer = isPlain ? done : (outcome: WriteOutcome) => done(this.#completed(ops, outcome, principal));
     const checkedAt = this.#machine.access.version;
@@ -263,7 +263,7 @@ export class Service {
       if (error !== null) return fail(call, error);
       const { ops, principal, terms } = call;
       const denial = this.#policy.denial(principal, call);
-      // A check belongs to the write that follows it.
+      // A `check` operation counts as part of the write that follows it.
       const isDivisible = ops.length > 1 && terms === undefined && !ops.some(({ op }) => op === 'check');
       if (
         isDivisible &&

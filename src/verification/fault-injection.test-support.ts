@@ -190,7 +190,7 @@ export class Trial<Interruption extends string = string> {
       check();
     });
 
-  /** Fails the trial from a place where an exception would be caught by the code under test. */
+  /** Fails the trial without throwing, for callers whose exceptions the code under test would catch. */
   violate(error: Error): void {
     this.#violation ??= error;
     this.#wake();
@@ -290,7 +290,7 @@ export class Trial<Interruption extends string = string> {
       this.clock.nextTurn(() => undefined);
       return timer.fire();
     }
-    // Sockets and LMDB make progress that is not a step.
+    // Let sockets and LMDB make progress, because their I/O is not intercepted as steps.
     await sleep(1);
     this.#delayed = delayed === null ? this.#delayed : null;
     delayed?.start();

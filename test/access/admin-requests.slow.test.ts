@@ -150,7 +150,7 @@ type PeerRequestName = { [N in keyof Rows]: Rows[N]['needs'] extends 'secret' ? 
 const [logPort] = await freePorts(1);
 const place = { host: '127.0.0.1', logPort, clients: ['kvraft:2'] };
 
-/** A valid request for each row, none of which changes anything. The type makes a new row fail to compile. */
+/** A valid request of each kind, none of which changes anything. The type forces an example for every new kind. */
 const examples: Record<PeerRequestName, object> = {
   serving: {},
   'finish-upgrade': {},

@@ -28,7 +28,10 @@ const pick = <T>(prng: Prng, items: readonly T[]): T => items[prng.below(items.l
 interface Store {
   readonly server: PolicyServer;
   readonly guest: RpcConnection;
-  /** Without secrets, every hidden write goes to one key and has no lease. */
+  /**
+   * Returns a write that the restricted user cannot read. In the store without secrets, all such writes go to one key
+   * and have no lease.
+   */
   readonly hide: (key: string, lease?: number) => Op;
 }
 
@@ -83,7 +86,7 @@ after(async () => {
   }
 });
 
-/** Where a request points: at a readable key, at a hidden one, or at a range that contains both. */
+/** The targets of a request: a readable key, a hidden key, or a range that contains both. */
 const aims = ['readable', 'hidden', 'spanning'] as const;
 
 /** Writes the same readable key and different hidden keys to both stores. */

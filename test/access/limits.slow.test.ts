@@ -230,7 +230,7 @@ test('the watches and lock waiters per server are limited', async () => {
   let refused = 0;
   for (const reply of waiting) void reply.then(() => refused++);
   try {
-    // Each read passes its barrier after the waiters of its connection.
+    // A read completes after the lock waiters of its connection, so all waiters are registered once these reads return.
     await Promise.all(
       connections.map((connection) => connection.send({ type: 'get', stale: false, keys: ['lock'] })),
     );

@@ -1,4 +1,6 @@
-/** Every entry of every protocol, against every policy. The entries are in test/support/policy/. */
+/**
+ * Tests every request of every protocol against every access policy. The requests are listed in test/support/policy/.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -57,7 +59,7 @@ interface Attempt {
 }
 
 interface Scenario {
-  /** The rank of the user that sends an entry; null to skip the entry. */
+  /** Returns the privilege level of the user who sends this request, or null to skip the request. */
   readonly rank: (entry: Entry<Disposable>) => Rank | null;
   readonly area?: string;
   readonly keyBytes?: number;

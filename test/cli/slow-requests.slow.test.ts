@@ -21,7 +21,7 @@ test('the latency breakdown of slow requests is shown, and unreachable servers a
   await cluster.kill('SIGKILL', 2);
   const { stdout, stderr } = await run('slow-requests', '--limit', '1000');
   assert.match(stdout, /ms: set slow\\tkey, at server \d, 2/);
-  // If the killed server was the leader, only the total duration of its part is known.
+  // If the killed server was the leader, the trace has only the total time spent on it, without the individual steps.
   assert.match(stdout, /(majority|leader) +#/);
   assert.equal(stderr, 'server 2 does not answer: its requests are not included\n');
 });

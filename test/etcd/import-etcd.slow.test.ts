@@ -295,7 +295,7 @@ test('an import renews leases on another server when its server is killed', { sk
 });
 
 test('an import promptly reports why it cannot connect to etcd', async () => {
-  // The plaintext response of a TLS server to a plaintext client.
+  // Imitate a TLS server, which answers a plaintext client with this HTTP error.
   const answer = 'HTTP/1.0 400 Bad Request\r\n\r\n';
   const other = createServer((socket) =>
     socket.on('error', () => undefined).once('data', () => socket.end(answer)),

@@ -24,7 +24,10 @@ export interface ClientJob {
 /** `stop` stops writing. `finish`, sent once all processes have stopped, verifies the watches and exits. */
 export type ClientRequest = 'stop' | 'finish';
 
-/** A message from the process: the lowest number of completed calls among its players, or the result of a request. */
+/**
+ * A message from the client process: the fewest calls that any of its clients has completed, or the result of a
+ * request.
+ */
 export interface ClientReport {
   readonly answered?: number;
   readonly holds?: readonly Hold[];
@@ -49,7 +52,7 @@ export class ClientProcess {
     });
   }
 
-  /** Waits until each player has completed `calls` more calls. */
+  /** Waits until each client has completed `calls` more calls. */
   async progress(calls: number): Promise<void> {
     await this.#until('begin', () => this.#report.answered !== undefined);
     const goal = (this.#report.answered ?? 0) + calls;

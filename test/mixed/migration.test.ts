@@ -20,7 +20,7 @@ const KILLS = 20;
 /** The maximum number of records that one log entry migrates. */
 const RECORDS_PER_ENTRY = 1_000;
 
-/** A hash of all filled keys with their values, versions and flags, in key order. */
+/** Returns a hash of all prefilled keys with their values, versions and flags, in key order. */
 async function digest(client: Client): Promise<string> {
   const hash = createHash('sha256');
   for await (const { key, value, version, flags } of client.range({ prefix: 'filled/' }))

@@ -3,7 +3,7 @@ import type { Prng } from '#dist/base/prng.js';
 import { formatHistory, HistoryRecorder, type Invocation } from '#dist/verification/linearizability/index.js';
 import type { Caller } from './caller.ts';
 
-/** The prefix of all keys that players use. */
+/** The prefix of all keys that `Player` clients use. */
 export const PLAYED = 'played/';
 /** All players switch to new keys at this interval of their shared clock, which keeps each key's history short. */
 const EPOCH_MS = 2_000;

@@ -38,7 +38,7 @@ let spared = new Set<string>();
 let thrownIn: string | null = null;
 let thrown = 0;
 
-/** These classes and methods handle no requests: they accept connections and account for them. */
+/** These classes and methods only accept and count connections, so no exception is injected into them. */
 const unhandled = /^(HttpListener|HttpConnection|GrpcCounts|RpcService)\.|\.(pressureChanged|shed)$/;
 
 async function plantEverywhere(): Promise<void> {
@@ -66,7 +66,8 @@ async function plantEverywhere(): Promise<void> {
 const planted = (name: string, method: (...args: unknown[]) => unknown) =>
   function (this: unknown, ...args: unknown[]): unknown {
     if (isArmed) {
-      // The same method is called from several loops, which each need their own guard.
+      // Include the caller in the name: a method can be called from several loops, and each needs its own exception
+      // guard.
       const call = `${name} from ${origin()}`;
       if (!spared.has(call)) {
         [isArmed, thrownIn] = [false, call];

@@ -99,7 +99,7 @@ test('transactions reach the scan limit at the same key as in the released build
   };
   statusOf(...Array.from({ length: 500 }, (_, i) => set(`key ${i}`, 'v')));
 
-  // 200 scans of 500 keys are exactly the limit, which conditions and steps have separately.
+  // 200 scans of 500 keys reach the scan limit exactly. Conditions and steps each have their own limit.
   const exists: Comparison = { range: everything, by: 'changes', relation: 'greater', operand: 0 };
   const conditions = Array.from({ length: 200 }, () => exists);
   const count = (range = everything): TransactionStep => ({

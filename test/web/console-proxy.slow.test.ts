@@ -49,7 +49,8 @@ const press = (page: Page, name: string): Promise<void> =>
 test('the console behind nginx edits the right key', { skip: whyWithout('chromium', 'nginx') }, async () => {
   await using fixture = await ConsoleFixture.open(1);
   await using proxy = await startProxy(fixture);
-  // For a loopback address, the browser would send Sec-Fetch-Site, which hides the replaced Host header.
+  // Use a host name: for a loopback address the browser sends Sec-Fetch-Site, which would mask the proxy's rewritten
+  // Host header.
   await using browser = await openBrowser('ops.internal', 'rebound.example');
   const page = await browser.newPage();
   const open = (key: string) =>
@@ -70,7 +71,7 @@ test('the console behind nginx edits the right key', { skip: whyWithout('chromiu
   }
   for (const key of bystanders) assert.equal((await client.get(key))?.string(), `${old}: ${key}`);
 
-  // Without a Content-Length, the start of a large value must not pass for all of it.
+  // The proxy drops Content-Length, so the console must still detect that it shows only the start of a large value.
   await client.put('large', 'a line\n'.repeat(100_000));
   await open('large');
   await seen(page, /Showing the first 256 KiB of 68\d/);

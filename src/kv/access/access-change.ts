@@ -84,7 +84,10 @@ export type AccessChange = UserChange | QuotaChange;
 
 export const isQuotaChange = (change: AccessChange): change is QuotaChange => 'prefix' in change;
 
-/** The error for a change that exceeds a limit by itself, and that the state machine would reject as malformed; otherwise null. */
+/**
+ * Returns the error for a change that exceeds a size limit regardless of the state, or null. The state machine would
+ * reject such a change as malformed.
+ */
 export function excessOf(change: AccessChange): KvraftError | null {
   for (const [what, size, max] of sizesOf(change))
     if (size > max) return new KvraftError('INVALID_ARGUMENT', `too many ${what}: the limit is ${max}`);

@@ -83,7 +83,7 @@ export class ThreadStream implements ClientStream {
 
   requested(head: HttpHead): void {
     this.#request = new ThreadRequest(head, this.#connection);
-    // The stream was paused before its protocol was known, and that would hold back the body.
+    // Undo a pause from before the protocol was known, which would hold back the request body.
     if (this.#isPaused) this.resume();
     // Do not execute a request that can no longer be answered.
     if (this.#isOver || this.#hasEnded) this.#request.closed();

@@ -68,7 +68,7 @@ export class LoneMember implements EtcdCluster {
     return { id: 0, leaderId: 0, ...indexes, refusal, places, learners: [] };
   }
 
-  /** The permissions are tested against a real server, in test/access/admin-requests.slow.test.ts. */
+  /** Allows everything. Permissions are tested against a real server, in test/access/admin-requests.slow.test.ts. */
   async authorize(): Promise<void> {}
 
   async change(change: MemberChange): Promise<void> {
@@ -220,7 +220,7 @@ export class OpenCall<Request, Response> {
     this.stream.write(framed);
   }
 
-  /** Resolves once the responses received so far satisfy `isThere`. */
+  /** Resolves once the responses received so far satisfy the predicate. */
   async until(isThere: (responses: readonly Response[]) => boolean): Promise<readonly Response[]> {
     const { responses } = this.answered;
     while (!isThere(responses)) {

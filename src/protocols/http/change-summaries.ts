@@ -28,7 +28,7 @@ export class ChangeSummaries {
     const name = JSON.stringify([cursor.next, cursor.scope.number, newest, values, ago, cursor.ranges]);
     const make = (): EventPage | 'compacted' => summarize(cursor, query, this.#logTimeMs());
     const page = this.#pages.get(name, make);
-    // A page from before the first change at this position would not advance the stream.
+    // A cached page that ends at this position would not advance the stream, so build a new one.
     return page !== 'compacted' && page.next === cursor.next ? make() : page;
   }
 }
@@ -47,7 +47,7 @@ function summarize(
   if (page === 'compacted') return page;
   const { summaries, ...position } = page;
   const events = summaries.map((summary, i) => {
-    // Only the last event has an id, so a client that is cut off before it gets all of them again.
+    // Only the last event has an id, so a client that disconnects earlier receives all the events again.
     const id = i === summaries.length - 1 ? idLine(page.next - 1, cursor.scope) : '';
     return `${id}event: summary\ndata: ${JSON.stringify({ ...summary, prefix: escapeBytes(summary.prefix) })}\n\n`;
   });

@@ -93,7 +93,7 @@ export class HttpChanges implements StreamsHost {
     if (newest !== undefined) return this.#summaries.read(cursor, { newest, values, ago });
     const page = readChanges(cursor, PAGE_LIMITS);
     if (page === 'compacted') return page;
-    // Only streams that see all keys get the same array.
+    // Cache by the array's identity. Only streams that can read all keys share an array of changes.
     const { changes } = page;
     const texts = this.#texts.get(changes) ?? new Map<ValueStyle | undefined, Buffer>();
     const write = wholeValues(values);

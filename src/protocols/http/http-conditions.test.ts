@@ -19,7 +19,7 @@ test('conditional writes follow HTTP semantics, and a failed one returns the cur
     ['GET', { 'If-None-Match': '"33"' }, 200, '"3"'],
     ['GET', { 'If-Match': '"2"' }, 412, '"3"'],
     ['GET', { 'If-Match': 'W/"3"' }, 412, '"3"'],
-    // Lists, tags of other servers and weak ones.
+    // Lists of tags, tags that this server cannot have produced, and weak tags.
     ['PUT', { 'If-Match': '"1", "2"' }, 412, '"3"'],
     ['PUT', { 'If-Match': 'W/"3"' }, 412, '"3"'],
     ['PUT', { 'If-Match': '"a,b"' }, 412, '"3"'],

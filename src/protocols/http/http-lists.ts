@@ -99,7 +99,7 @@ export class HttpLists {
         this.#options.service.write(ops, deadlineOf(this.#options), done, exchange.principal);
         return false;
       });
-    // Each delete is counted and audited.
+    // The scan is only a step of the request, because each delete is counted and audited separately.
     const options = { right: 'write', action: 'delete', isStep: true } as const;
     read(this.#options, exchange, false, (view) => deleteNext(view.scan({ ...bounds }, options)));
   }

@@ -15,7 +15,7 @@ export interface LockQuery {
   readonly value: Uint8Array;
 }
 
-/** A lock is read to prepare a write, which is counted and audited. */
+/** The options for reading a lock before a write. Only the write is counted and audited. */
 const BEFORE_WRITE = { right: 'write', action: 'lock', isStep: true } as const;
 
 /** Responses give TTLs in seconds. */

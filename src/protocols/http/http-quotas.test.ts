@@ -72,7 +72,7 @@ test('a PUT that is refused consumes no rate quota and stores nothing', async (t
     return response.status;
   };
   assert.deepEqual([await statusOf('PUT', 'config/1'), await statusOf('GET', 'config/1')], [403, 404]);
-  // The quota refills in the middle of some requests.
+  // Vary the clock step, so that the quota refills in the middle of some requests.
   const statuses = new Set<number>();
   for (stepMs = 10; stepMs < 50; stepMs++) {
     const status = await statusOf('PUT', `app/${stepMs}`);

@@ -24,7 +24,7 @@ export interface HttpStore {
 export const deadlineOf = ({ clock, requestTimeoutMs }: HttpStore): number =>
   clock.monotonicMs() + requestTimeoutMs;
 
-/** Calls back with a view of the store. The request fails if there is none, or with the error that `done` throws. */
+/** Calls back with a view of the store. The request fails if the read fails, or with the error that `done` throws. */
 export function read(
   store: HttpStore,
   exchange: HttpExchange,

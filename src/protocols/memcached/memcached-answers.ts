@@ -74,8 +74,8 @@ export function statsLines(group: string, stats: readonly Stat[] | null): string
 }
 
 /**
- * The error for a retried request that had already executed, if its key has changed since and the original
- * reply is lost.
+ * The error for a retried request whose original reply is lost and cannot be rebuilt, because its key has changed
+ * since.
  */
 export const overtaken = new KvraftError('INTERNAL', 'the key has changed since', { outcome: 'unknown' });
 

@@ -29,7 +29,7 @@ const SPARED_PART = 1 / 30;
  */
 export const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   login: true,
-  // A client that only asks for this is not counted as anonymous.
+  // Needs no login, so that a client that only lists users and roles is not counted as anonymous.
   access: true,
   ping: true,
   cancel: true,

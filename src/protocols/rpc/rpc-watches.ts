@@ -25,8 +25,8 @@ export class RpcWatches {
   readonly #waiting = new Map<number, { readonly call: RpcCall; close(): void }>();
   readonly #blocked = new Set<Watch<ChangePage>>();
   /**
-   * For each position returned to the client, the number of replies not yet continued from. A request that
-   * continues one is not a new watch.
+   * Counts, for each position returned to the client, the replies that it has not resumed from yet. A request that
+   * resumes from such a position is not a new watch.
    */
   readonly #positions = new Map<string, number>();
 
@@ -117,7 +117,7 @@ export class RpcWatches {
   #answer(call: RpcCall, request: WatchRequest, { scope, ...page }: Required<RpcWatchPage>): void {
     const name = this.#nameOf(request.prefix, page.next);
     this.#positions.set(name, (this.#positions.get(name) ?? 0) + 1);
-    // A client does not report that it has closed a watch between two requests.
+    // Evict the oldest position, because a client that closes a watch between two requests does not report that.
     const [oldest = ''] = this.#positions.size > rpcLimits.watchesMax ? this.#positions.keys() : [];
     this.#positions.delete(oldest);
     // Clients of release 1 cannot decode `scope`.

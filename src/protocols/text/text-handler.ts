@@ -78,7 +78,7 @@ export class TextHandler implements RequestHandler<TextRequest> {
 
   answerLogin(_request: TextRequest, refusal: KvraftError | null): AfterAnswer {
     if (refusal === null) this.#replies.line('OK');
-    // A cluster that never had users treats `auth` as an unknown command, like the stores whose dialects these are.
+    // A cluster that never had users treats `auth` as an unknown command, like the stores that these dialects imitate.
     else if (refusal.code === 'UNAUTHENTICATED' && this.#service.gate.access.version === 0)
       this.#replies.line(this.#dialect.malformed);
     else this.#fail(refusal);

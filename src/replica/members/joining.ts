@@ -59,7 +59,7 @@ export class Joining {
     // A voter has finished joining, whether or not there is a leader now.
     const votes = node.confStateAt(node.appliedIndex).voters.includes(node.id);
     if (votes || !this.#asks()) return '';
-    // Leaders contact only members, so this server is one. It just cannot know that until it has the state.
+    // Leaders contact only members, so this server is a member, although it cannot confirm that until it has the state.
     if (node.hearsLeader) return "for the leader to send it the cluster's state";
     return 'to be made a member: the other servers must have a leader, and list this server in their configuration';
   }

@@ -15,7 +15,8 @@ const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: 
 const NEXT = memberId(1, 1);
 
 /**
- * Server 0 leads servers 0, 1 and 2, and a new incarnation of server 1 has caught up. Changes take effect immediately.
+ * Server 0 is the leader of servers 0, 1 and 2, and a new incarnation of server 1 has caught up. Changes take effect
+ * immediately.
  */
 function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   let conf: ConfState = {

@@ -9,7 +9,10 @@ import type { AddressBook } from './address-book.ts';
 /** How long an old incarnation stays a learner after losing its vote, so that its clients can move to other servers. */
 const DRAIN_MS = 2_000;
 const HAND_OVER_EVERY_MS = 1_000;
-/** If all voters have pending moves, each leads for this long, or longer while a learner is catching up from it. */
+/**
+ * If all voters have pending moves, each stays the leader for this long, or longer while a learner is catching up from
+ * it.
+ */
 const TURN_MS = 10_000;
 
 export interface MovingOptions {

@@ -40,7 +40,7 @@ function leaderOf(
   const { moving = -1, isInFlight = false } = more;
   const entryOf = (server: number): ServerEntry | undefined =>
     server === moving ? { at: ENDPOINTS, to: { ...ENDPOINTS, host: 'new' } } : undefined;
-  // A removal must work at release 1, too.
+  // Removing a server must also work at cluster version 1.
   const options = { node, addressBook: { entryOf }, recorder: { isInFlight }, release: 1, logTimeMs: 0 };
   const remove = (server: number, known: readonly MemberId[] = []): ChangeAnswer =>
     beginChange({ kind: 'remove', server }, { ...options, known } as unknown as ChangeOptions);

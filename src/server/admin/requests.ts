@@ -207,7 +207,10 @@ export const adminRequests = {
     audit: ({ change, isTrial }, allowed) => (isTrial && allowed ? null : actionOf(change)),
     handle: (host, { change, isTrial }) => changeMembers(host, change, isTrial),
   }),
-  /** Only the permission check and its audit record, for etcd methods that have checks of their own or nothing to do. */
+  /**
+   * Performs only the permission check and writes its audit record, for etcd methods that do their own checks or have
+   * no effect.
+   */
   authorize: client({
     needs: 'manage',
     shape: fields({ action: text }),

@@ -10,7 +10,7 @@ const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>
     ...more,
   }) as ServerStatus;
 
-/** The status of a server with an empty data directory, which knows only its configuration. */
+/** The status of a server with an empty data directory, which knows only its own configuration. */
 const emptied = (id: number): ServerStatus =>
   status(id, {
     ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },

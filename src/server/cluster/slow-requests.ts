@@ -48,8 +48,8 @@ export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): 
 }
 
 /**
- * The first requests that a user may see, with escaped keys. A user who cannot read all keys sees only requests for a readable key, and
- * not how many operations shared their batch.
+ * Returns the first requests that a user may see, with escaped keys. A user who cannot read all keys sees only requests
+ * for readable keys, without their batch sizes.
  */
 export function visibleRequests(
   requests: readonly ExplainedRequest[],

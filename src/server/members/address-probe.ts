@@ -11,7 +11,7 @@ const ASK_EVERY_MS = 1_000;
 
 export interface AddressProbeOptions {
   readonly serverId: number;
-  /** This server's response to the request `process`. */
+  /** The id that this server returns for a `process` request. */
   readonly processId: string;
   readonly addressBook: AddressBook;
   readonly keys: ClusterKeys;

@@ -25,8 +25,8 @@ const settings: Settings = {
   clusterSecretFile: ofMachine,
   clientThreads: ofMachine,
   clusterSecret: ofMachine,
-  // Servers start to require the secret one at a time. One that does not yet must not turn the requirement
-  // off on another.
+  // Not shared, because servers start requiring the secret one at a time, and one server must not turn the requirement
+  // off for another.
   clusterSecretRequired: ofMachine,
   dialect: ofServers,
   monitors: ofPrimaryBackup,

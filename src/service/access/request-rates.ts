@@ -15,7 +15,7 @@ interface Bucket {
 
 /** Enforces the request rates of quotas. Each server counts only the requests that it receives. */
 export class RequestRates {
-  /** A getter, because the state can be replaced. */
+  /** Returns the current quotas. This is a function because a snapshot can replace the state. */
   readonly #quotas: () => QuotaView;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** A quota that is changed starts with a full bucket. */

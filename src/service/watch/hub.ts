@@ -148,7 +148,10 @@ export class WatchHub {
     return this.#scanOf.get(watcher) === this.#live;
   }
 
-  /** A client that would resume below this version needs a progress notification, or it would rescan much or be compacted. */
+  /**
+   * A client that would resume below this version needs a progress notification. Otherwise it would rescan many
+   * changes, or find them compacted.
+   */
   get progressThreshold(): number {
     const { version, safeFrom, hasHistory, oldestVersion } = this.machine;
     return Math.max(version - CHUNK_CHANGES, safeFrom, hasHistory ? oldestVersion : 0);

@@ -127,7 +127,9 @@ export interface SummaryPage<T> extends Page {
   readonly isPartial: boolean;
 }
 
-/** Counts the changes under each prefix, and lists about `newest` of them. `madeAtMs` looks up the log time of a change. */
+/**
+ * Counts the changes under each prefix, and lists about `newest` of them. `madeAtMs` returns the log time of a change.
+ */
 export function readSummaries<T>(
   { hub: { machine }, ranges, scope, next: from }: Cursor,
   newest: number,
@@ -152,8 +154,8 @@ export function readSummaries<T>(
 }
 
 /**
- * All indexes, or if there are more than `most`, the last one of each of the newest keys. A flush and the key that equals the prefix
- * are always included, so that a client can follow a single key.
+ * Returns the indexes of all changes or, if there are more than `most`, of the last change of each recently changed
+ * key. A flush and the key that equals the prefix are always included, so that a client can follow a single key.
  */
 function newestOf(
   keys: readonly string[],

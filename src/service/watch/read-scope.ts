@@ -7,7 +7,7 @@ import { denied, unauthenticated, type Principal } from '../access/principal.ts'
 const UNSET = 0;
 export const ALL_KEYS = 1;
 const NO_KEYS = 2;
-/** Higher numbers are hashes of the readable ranges. */
+/** The base of the scope numbers for partly readable ranges, to which a hash of the readable parts is added. */
 const SOME_KEYS = 3;
 
 /**
@@ -37,7 +37,7 @@ export class ReadScope {
     return numberOf(this.#principal.enforcedPermissions, this.#ranges) !== NO_KEYS;
   }
 
-  /** The scope must not be set from the permissions that a lagging server knows. */
+  /** Whether setting the scope needs a read barrier, because a lagging server may have outdated permissions. */
   get needsBarrier(): boolean {
     return this.number === UNSET && this.#principal.enforcedPermissions !== null;
   }

@@ -46,7 +46,7 @@ export interface WatchSink<P extends Page> {
   deliver(page: P): void;
   /** Reports the error that closed the watch. */
   fail(error: KvraftError): void;
-  /** Called when the watch is back in the hub, so its `progress` may have become known. */
+  /** Called when the watch starts waiting for changes again, at which point its `progress` may be known. */
   waiting?(): void;
 }
 
@@ -165,7 +165,9 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     return null;
   }
 
-  /** Passes the policy once: permission, rate quota and audit log. */
+  /**
+   * Runs the access policy once for the watch: checks the permission, counts the rate quota and writes the audit log.
+   */
   #admit(): KvraftError | null {
     if (this.isAdmitted) return null;
     const refusal = this.#check({ isPartial: this.#request.needsFullAccess !== true });
@@ -193,7 +195,9 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     return this.scope.refusal() ?? (needsHistory && !this.hub.machine.hasHistory ? noHistory() : null);
   }
 
-  /** Continues or ends the watch by the current permissions, which a lagging server may not have applied yet. */
+  /**
+   * Continues or ends the watch according to the current permissions, which a lagging server may not have applied yet.
+   */
   #recheck(): void {
     const decide = (): void => {
       const refusal = this.#refusal() ?? this.#admit();

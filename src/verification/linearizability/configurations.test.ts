@@ -59,7 +59,7 @@ test('a configuration is new exactly once, whichever part of it differs', () => 
   const known = new Set<string>();
   fc.assert(
     fc.property(fc.nat(40), fc.nat(40), fc.nat(3), (mandatory, optional, state) => {
-      // Full up to a point, and one beyond it.
+      // The set contains all numbers up to some point, and one number beyond it.
       const placed = [...Array(mandatory).keys(), mandatory + 2];
       const isNew = seen.add(bitsetOf(placed), bitsetOf([optional]), state);
       const name = `${mandatory} ${optional} ${state}`;

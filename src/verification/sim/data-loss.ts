@@ -77,7 +77,10 @@ export class DataLoss {
     return this.#world.replica.foundingWaitMs !== Infinity && empty.length * 2 > servers.length;
   }
 
-  /** Whether another server knows a cluster to rebuild this one from. Before that, all new servers may have to meet. */
+  /**
+   * Whether another server knows the cluster ID, so that this one can be rebuilt. Until then, bootstrap may need every
+   * server.
+   */
   #isFounded(server: SimServer): boolean {
     const others = this.#cluster.servers.filter((other) => other !== server && other.isIntact);
     return others.some(({ open }) => (open?.replica.status().clusterId ?? '') !== '');

@@ -35,7 +35,7 @@ export interface MachineEvents<Machine> {
   /** Called after every event in the machine's process. */
   observe(machine: Machine): void;
   started(machine: Machine): void;
-  /** The process has exited. `ownAccord` is true unless the caller that ended it will also restart it. */
+  /** The process has exited. `ownAccord` is false if the caller that stopped the process will also restart it. */
   ended(machine: Machine, reason: string, ownAccord: boolean): void;
   sent(machine: Machine, message: PeerMessage): void;
   /** The state machine has advanced to `position`. */

@@ -129,8 +129,8 @@ export class MembershipFaults {
 
   /** Returns the members that may be changed, and the non-members that could join. */
   #candidates({ voters, learners }: ConfState): Record<'known' | 'outside', readonly MemberId[]> {
-    // A rebuilt server asks to join only once, so it must not be removed in the meantime. A read replica
-    // never gets a vote, and a moving server never gets a second one.
+    // Exclude three kinds of servers: a rebuilt one asks to join only once, so it must not be removed; a read replica
+    // must never get a vote; and a moving server must never get a second one.
     const spared = this.#cluster.servers.filter(
       (server) =>
         server.isRebuilt || server.isCopy || isOnTheMove(server, this.#cluster.otherMachineOf(server)),

@@ -177,8 +177,8 @@ export class SimNetwork {
   }
 
   /**
-   * Connects a starting process to all others. A new server keeps retrying, because no server sends to a
-   * rebuilt one before it is a member, and servers without a cluster send nothing until they have met.
+   * Connects a starting process to all others. A new server keeps retrying, because its peers do not contact it until
+   * it is a member, and servers without a cluster send nothing before their handshake.
    */
   introduce(from: SimTransport): void {
     for (const other of this.#endpoints.values()) this.#connect(from, other);

@@ -39,7 +39,7 @@ export class SimProcess {
     return this.#alive;
   }
 
-  /** Stops the process for good, including all pending callbacks. */
+  /** Stops the process permanently and cancels all its pending callbacks. */
   crash(): void {
     this.#alive = false;
   }

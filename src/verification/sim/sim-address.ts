@@ -8,7 +8,7 @@ export const simAddress = (serverId: number): { host: string; port: number } => 
   port: PORT_BASE + serverId,
 });
 
-/** The id of the server at an address that `simAddress` gave. */
+/** Returns the ID of the server at an address from `simAddress`. */
 export const simServerAt = ({ port }: { readonly port: number }): number => port - PORT_BASE;
 
 /** Returns the endpoints of a simulated server after the given number of moves. */

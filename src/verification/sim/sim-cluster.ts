@@ -187,8 +187,8 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   /**
-   * Returns all configurations that any server uses or may still receive in a message. Configurations that
-   * only `gone` uses are excluded: it is about to be stopped for good, and may have missed its own removal.
+   * Returns all configurations that any server uses or may still receive in a message. Configurations that only `gone`
+   * uses are excluded: it is about to be stopped permanently, and may have missed its own removal.
    */
   confs(gone: SimServer | null = null): ConfState[] {
     this.#newConfs = this.#newConfs.filter(({ upTo }) => upTo > this.commitIndex);

@@ -15,7 +15,7 @@ export interface SimulatedCluster<Machine extends SimMachine<OpenParts>>
   readonly counts: Readonly<Record<string, number>>;
   /** Draws a small random set of machines that must be able to make progress alone once healed. */
   core(prng: Prng): readonly Machine[];
-  /** Whether all servers are there again and hold the same state. */
+  /** Whether all servers are running again and have the same state. */
   isWhole(): boolean;
   /** Runs the expensive checks, which read whole logs and states. */
   checkWhole(): void;

@@ -23,7 +23,7 @@ const get = (key: string): TransactionStep => {
 export class TwinKeys {
   #written = 0;
   #unsure = 0;
-  /** The change counts that the writing transactions have seen. */
+  /** The values of the keys' change counter that the writing transactions have read. */
   readonly #found = new Set<number>();
 
   /**

@@ -241,7 +241,7 @@ function mustNotBeRefused(error: { readonly code: string }): void {
   if (isAccessError(error)) throw new SimFailure(`a typed client with all permissions got ${error.code}`);
 }
 
-/** One sequence of calls of a client. */
+/** A sequence of calls that a client makes one at a time. A client runs several lanes concurrently. */
 interface Lane {
   readonly core: ClientCore;
   readonly process: SimProcess;

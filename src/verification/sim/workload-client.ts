@@ -6,7 +6,7 @@ import type { WorldOptions } from './world-options.ts';
 /** The longest TTL that a client gives a key. */
 export const TTL_MS_MAX = 2_000;
 
-/** Takes the requests of clients to the servers. */
+/** Delivers client requests to the servers. */
 interface Sender {
   readonly servers: readonly WorkloadServer[];
   send(options: RequestOptions, done: RequestDone): void;

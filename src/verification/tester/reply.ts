@@ -43,7 +43,7 @@ export class ReplyReader {
     const end = this.#bytes.indexOf('\n');
     if (end === -1) return this.#bytes.length > lineBytesMax ? this.#strange(this.#bytes.length) : null;
     if (end === 0 || this.#bytes[end - 1] !== 0x0d) return this.#strange(end + 1);
-    // One of the original implementations sends a space before the line ending.
+    // Trim the line, because one of the compatible stores sends a space before the line ending.
     const line = this.#bytes.toString('latin1', 0, end - 1).trimEnd();
     if (line.startsWith('VALUE ')) return this.#value(line, end + 1);
     this.#bytes = this.#bytes.subarray(end + 1);

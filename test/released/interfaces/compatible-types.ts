@@ -115,6 +115,6 @@ function typeLines(today: string, released: string, node: Node, kind: Kind): str
   const any = params.length === 0 ? '' : `<${params.map(() => 'any').join()}>`;
   const hasAll = fits(`${today}${any}`, `${released}${any}`);
   const takesAll = fits(`${released}${any}`, `${today}${any}`);
-  // A plain type needs either direction. The functions that use it determine which.
+  // A plain type must stay assignable in at least one direction. The functions that use it determine which.
   return { 'made-by-kvraft': [hasAll], choice: [takesAll], plain: [hasAll, takesAll] }[kind];
 }

@@ -88,7 +88,7 @@ export class RandomLog {
     if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
     if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
     const bytes = Buffer.from(encodeCommand(this.#batch()));
-    // One changed byte, mostly among the operations: malformed commands, transactions and access changes.
+    // Corrupt one byte, usually in the operations, to produce malformed commands, transactions and access changes.
     if (prng.chance(0.05) && bytes.length > 16) bytes[16 + prng.below(bytes.length - 16)] = prng.below(256);
     this.#lastBatch = bytes;
     return bytes;
@@ -111,13 +111,13 @@ export class RandomLog {
 
   #op(isAtomic: boolean): Op {
     const prng = this.#prng;
-    // Most drawn operations fail. These keep the store filled, and let atomic batches succeed.
+    // Most random operations fail, so mix in plain writes, which keep the store filled and let atomic batches succeed.
     if (prng.chance(0.35)) {
       const [key, value] = [this.#pick(KEYS), this.#value()];
       if (prng.chance(0.4)) return { op: 'append', key, value: value.subarray(0, 5), when: 'always' };
       return { op: 'set', key, value, flags: 0, ttlMs: this.#pick([0, 0, 30]), when: 'always' };
     }
-    // A few operations are newer than the cluster. None is newer than the released build.
+    // A few operations are too new for the cluster version, but none is too new for the released build.
     const release = prng.chance(0.01) ? 2 : this.#twins.machine.release;
     const rows = table.filter((row) => row.release <= release && (row.hasKey || !isAtomic));
     const transactions = rows.filter(({ name }) => name === 'transaction');

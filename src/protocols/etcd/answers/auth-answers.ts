@@ -124,7 +124,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
           op: 'access',
           change: { action: 'switch', on: true, version: access.version },
         } as const;
-        // In etcd, an anonymous client can enable authentication. root can disable it again.
+        // In etcd, an anonymous client can enable authentication. The root user can disable it again.
         write(
           backend,
           op,

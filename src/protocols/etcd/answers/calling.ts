@@ -43,7 +43,7 @@ export function write(
   );
 }
 
-/** Calls back with a view of the store. The call fails if there is none, or with the error that `done` throws. */
+/** Calls back with a view of the store. The call fails if the read fails, or with the error that `done` throws. */
 export function read(
   { service }: Pick<EtcdBackend, 'service'>,
   call: Asked,

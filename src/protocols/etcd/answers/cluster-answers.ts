@@ -43,7 +43,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
   const url = (host: string, port: number | string): string =>
     `${cluster.scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-  /** A server is listed once it has joined. */
+  /** The members to list. A server is included only once it has joined. */
   const membersOf = ({ places, learners }: EtcdStatus) =>
     places
       .flatMap(({ id, at }) => (at === null ? [] : [{ id, ...at }]))

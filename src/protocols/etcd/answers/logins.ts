@@ -31,7 +31,7 @@ export class Logins {
 
   /** Calls back with a token for a client that has just provided the password with this hash. */
   tokenFor(principal: Principal, passwordHash: string, callback: Done): void {
-    // Clients on other connections may wait for the same write.
+    // Run the callback in its own connection's guard, because clients on other connections may share the token's write.
     const done: Done = (token) => principal.guard.run(callback, token);
     const { user } = principal;
     const { clock, service, requestTimeoutMs } = this.#backend;
@@ -51,7 +51,7 @@ export class Logins {
     };
     service.write(
       [{ op: 'access', change }],
-      // The write is shared, so the deadline of the first caller must not decide it.
+      // Several logins share this write, so it must not use the first caller's deadline.
       nowMs + requestTimeoutMs,
       (outcome) => {
         if (!outcome.ok) return finish(outcome.error);

@@ -8,7 +8,7 @@ import { backendOf, bytesOf, put, serve } from '../etcd.test-support.ts';
 const KV = 'etcdserverpb.KV';
 const TOO_MANY = /^Error: 8: etcdserver: too many requests$/;
 
-/** The clock of the service stands still, so rate quotas do not refill. */
+/** Opens a service whose clock is frozen, so that rate quotas do not refill. */
 async function open(t: TestContext, leasesMax = 10) {
   const store = new GuardedStore({ ...nodeClock, monotonicMs: () => 0 }, { leasesMax });
   const [ada, app] = [{ token: store.addToken('ada').text }, { token: store.addToken('app').text }];

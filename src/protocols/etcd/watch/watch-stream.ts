@@ -206,7 +206,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
 }
 
 function reasonOf(error: KvraftError): string {
-  // etcd has no limit on watches, so it has no text for this.
+  // etcd has no limit on watches, and therefore no error text for exceeding one.
   if (error.code === 'OVERLOADED') return `kvraft: ${error.message}`;
   return (error.code === 'UNAUTHENTICATED' ? refusal('permissionDenied') : etcdErrorOf(error)).message;
 }

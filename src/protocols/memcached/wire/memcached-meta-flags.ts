@@ -38,7 +38,7 @@ const opaqueBytesMax = 32;
 const uint32Max = 0xffff_ffff;
 
 /**
- * Stands for every version that no key can have: 0, which the store treats as no condition, and those above 2^53 − 1.
+ * Represents every version that no key can have: 0, which the store treats as no condition, and those above 2^53 − 1.
  */
 const unheldVersion = Number.MAX_SAFE_INTEGER;
 

@@ -81,7 +81,7 @@ const binaryTarget = (opcode: number, form: BinaryForm): Target => ({
       form.key === 'none' ? '' : text().slice(0, 65_535),
       form.hasValue ? text() : '',
     );
-    // The header holds the lengths and the version.
+    // Sometimes corrupt a header byte, which changes the packet's lengths or its version.
     if (prng.chance(0.4)) packet[2 + prng.below(HEADER_BYTES - 2)] = extremeByte();
     const login = packetOf(SASL_AUTH, Buffer.alloc(0), 'PLAIN', `\0root\0${tokenFor(prng, server)}`);
     return send(prng, server, 'memcachedPort', login, packet);

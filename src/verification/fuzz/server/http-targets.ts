@@ -142,7 +142,8 @@ export async function httpTargets(described: FuzzedServer): Promise<Target[]> {
       async send(prng, server) {
         const request = requestOf(prng, server, method.toUpperCase(), path, operation);
         let response = (await server.exchange('httpPort', request)).toString('latin1');
-        // The server drops a request that waits as soon as its client half-closes, so that one is sent again and left open.
+        // The server drops a waiting request when its client half-closes, so resend the request and keep the connection
+        // open.
         if (response === '' || response.includes('text/event-stream'))
           response = (await server.exchange('httpPort', request, leftOpen)).toString('latin1');
         return { request, response, isInternalError: /^HTTP\/1.1 500|"code":"INTERNAL"/.test(response) };

@@ -36,7 +36,7 @@ export const logPortTargets: readonly Target[] = [
     name: 'logport hello',
     send: (prng, server) => send(server, frameFor(prng, unpack(hello.subarray(FRAME_HEADER_BYTES)))),
   },
-  // Rows for clients are included: the LogPort has to treat them as unknown.
+  // Include the requests that only client ports accept: the peer port must reject them as unknown.
   ...Object.entries(adminRequests).map(([ask, { shape }]): Target => ({
     name: `logport ${ask}`,
     send(prng, server) {

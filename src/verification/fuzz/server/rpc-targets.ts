@@ -184,7 +184,7 @@ const requestTarget = (type: RpcRequestType): Target => ({
       ...(type.startsWith('backup-') ? [encodeRequest(1, { type: 'backup', stale: true })] : []),
       ...(type.startsWith('range-') ? [encodeRequest(2, { type: 'range', ...range })] : []),
     ];
-    // The same id several times is an error of the client that the server has to survive.
+    // A client may wrongly reuse a request id, and the server must survive that.
     const frames = repeat(prng.chance(0.1) ? 5 : 1, () => frame);
     // The server cancels waiting requests when the client half-closes.
     const waits = /watch|turn|backup|range/.test(type);

@@ -64,7 +64,8 @@ export class ServerFuzzer implements FuzzProtocol {
     try {
       const isUsable = await this.#writeDuring(sending, server);
       checkResponses(await sending);
-      // Valid requests of root can lock the bystander out: with a quota, a restore, or the end of the token.
+      // Valid requests from root can lock out the bystander client, by setting a quota, starting a restore or revoking
+      // its token.
       if (!isUsable || !(await this.#checkMetrics(server))) return await this.close();
       if (/auth.?disable/i.test(target.name)) await server.enableAuthentication();
     } catch (cause) {

@@ -42,7 +42,7 @@ export class Embedded {
 
 const REPEATED_BYTES_MAX = 1_400_000;
 
-/** Picks from a few names, so that requests find what earlier ones have created. */
+/** Picks from a small set of names, so that requests refer to objects that earlier requests created. */
 export const word = (prng: Prng): string => pick(prng, ['a', 'b', 'a/1', 'a/2', 'lock', '1']);
 export const smallNumber = (prng: Prng): number => pick(prng, [0, 0, 1, 1, 2, 3, 10, 1_000]);
 
@@ -57,14 +57,14 @@ const oddTexts: readonly string[] = [
   ...['__proto__', 'constructor', 'toString', 'null', '1e999', '99999999999999999999w', '0x10', '1ms', '-'],
 ];
 
-/** The largest valid number gets past the parsers, so it is the most frequent one. */
+/** Prefers the largest valid number, because it passes the parsers and reaches the handlers. */
 export const extremeNumber = (prng: Prng): number | bigint =>
   prng.chance(0.25) ? Number.MAX_SAFE_INTEGER : pick(prng, extremeNumbers);
 
 export function oddText(prng: Prng): string {
   if (prng.chance(0.6)) return pick(prng, oddTexts);
   const length = pick(prng, [251, 1_024, 1_025, 2_000, 15_000, 60_000, 1_000_000]);
-  // A long run with a different end is what makes a regular expression backtrack.
+  // A long run of one character that ends in another makes a regular expression backtrack.
   return pick(prng, ['a', '=', ' ', '9', '%', '/', ',']).repeat(length - 1) + pick(prng, ['a', '!']);
 }
 
@@ -103,7 +103,7 @@ export function mutated(prng: Prng, value: unknown): unknown {
   if (value instanceof Embedded && prng.chance(0.9))
     return new Embedded(value.format, mutated(prng, value.value));
   if (Array.isArray(value) && value.length > 0 && prng.chance(0.85)) {
-    // Mostly the later items, because the first ones of a tuple say what it is.
+    // Mostly pick later items, because the first items of a tuple identify its type.
     const at = Math.max(prng.below(value.length), prng.below(value.length));
     if (prng.chance(0.1)) return prng.chance(0.5) ? value.slice(0, at) : [...(value as unknown[]), value[at]];
     return value.with(at, mutated(prng, value[at]));
@@ -130,7 +130,7 @@ export const perhapsTruncated = (prng: Prng, bytes: Buffer): Buffer =>
 const definedEntries = (tree: object): [string, unknown][] =>
   Object.entries(tree).filter(([, field]) => field !== undefined);
 
-/** Bytes become base64, and bigints decimal strings, as etcd has them. */
+/** Encodes bytes as base64 and bigints as decimal strings, as etcd's JSON gateway does. */
 export function toJson(value: unknown): string {
   if (value instanceof Nested) {
     const [open, close] = value.isObject ? ['{"a":', '}'] : ['[', ']'];

@@ -7,7 +7,7 @@ export interface ValueEffect {
   readonly writes?: string;
   /** The value that the operation read, or null if the key was missing. */
   readonly reads?: string | null;
-  /** True if the operation cannot take effect while another value lasts without replacing that value. */
+  /** True if the operation cannot take effect while the key holds another value and leave that value in place. */
   readonly isOutsider: boolean;
 }
 

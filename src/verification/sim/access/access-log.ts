@@ -2,7 +2,7 @@ import type { AccessChange } from '../../../kv/access/access-change.ts';
 import type { Outcome } from '../../../base/errors.ts';
 import { PermissionsModel, type Login } from './permissions-model.ts';
 
-/** The period in which a call was in flight: from an acknowledged permission change until a point in time. */
+/** The period in which a call was in flight, which bounds the permissions that can have applied to it. */
 export interface Span {
   /** The version of the last permission change acknowledged before the call. */
   readonly since: number;

@@ -100,7 +100,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     const leader = kind === 'hand-over' ? this.leader() : null;
     if (leader === null) return null;
     leader.run(() => leader.open?.replica.handOver());
-    // A primary hands over only when it is about to stop.
+    // A primary hands over only during shutdown, so stop it.
     this.#scheduler.schedule(this.#prng.below(RESTART_MS_MAX), () => leader.stop());
     return `by ${leader.id}`;
   }

@@ -69,7 +69,10 @@ function bothRestart(stage: PrimaryBackupStage): void {
   }
 }
 
-/** Both servers die before either is missed, and only one restarts. Either one has all acknowledged writes. */
+/**
+ * The primary and the backup both die before either failure is detected, and only one restarts. Each has all
+ * acknowledged writes.
+ */
 function oneOfBothReturns(stage: PrimaryBackupStage): void {
   const load = stage.clients.append({ clients: 3 });
   for (let round = 0; round < 6; round++) {
@@ -157,7 +160,7 @@ export const deathScenarios: readonly PrimaryBackupScenario[] = [
   {
     name: 'PrimaryDiesAfterRest',
     about: 'log time includes an idle period, even if the primary dies right after a view change',
-    // With a shorter timeout, the other servers would happen to learn the log time early enough.
+    // With a shorter timeout, the other servers would learn the log time early and hide the bug.
     options: { replica: { ...SMALL_LOG, electionTimeoutMs: 20_000 } },
     play: diesAfterRest,
   },

@@ -228,7 +228,7 @@ function viewServerDies(stage: PrimaryBackupStage): void {
 function viewServerLosesData(stage: PrimaryBackupStage): void {
   const { clients, network, servers } = stage;
   const { primary, backup, spare } = stage.pair();
-  // The spare cannot learn the view from any other server later.
+  // Wait until the spare knows the view, because no server can send it the view later.
   stage.until('the spare knows the view', () => spare.open?.replica.status().term === stage.viewNumber);
   const viewServer = stage.viewServers[0] as ViewServerMachine;
   // The monitor connects before it has bootstrapped its own cluster. The connections stay open, so its later

@@ -136,8 +136,8 @@ function lateReadIndex(stage: Stage): void {
 }
 
 /**
- * Two leaders of different terms each remove one of four members. Without the rule on first commits, both
- * could have a majority.
+ * Two leaders of different terms each remove one of four members. Both could reach a majority if a leader could change
+ * the membership before committing an entry of its own term.
  */
 function twoChanges(stage: Stage): void {
   const s1 = stage.leader();
@@ -163,7 +163,7 @@ function twoChanges(stage: Stage): void {
   stage.partition([next, friend], [third]);
   const early = remove(next, s1);
   if (typeof early === 'number') {
-    // The second change is in force: both servers of the new majority get it, and the first leader must not win.
+    // Both servers of the new majority commit the second change. The first leader must not be elected after that.
     stage.until(
       'the second change is committed',
       () => (next.open?.replica.node.commitIndex ?? 0) >= early,

@@ -25,7 +25,7 @@ const STAGE: StageOptions = {
   // A server that was down for a while needs a snapshot.
   replica: { ...SMALL_LOG, logBytesMax: 600_000 },
   segmentBytes: 2 ** 21,
-  // Much of the state is only in memory.
+  // With rare checkpoints, much of the state is only in memory.
   checkpointBytes: 200_000,
 };
 

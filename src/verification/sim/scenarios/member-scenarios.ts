@@ -53,7 +53,7 @@ function removalRacesLoss(stage: Stage): void {
     work.progress(10);
     const leader = stage.leader();
     const target = removesItself ? leader : (stage.others(leader, ...removed)[0] as SimServer);
-    // The change never leaves the leader. For its own removal, that applies in half of the seeds.
+    // Keep the change from being replicated. If the leader removes itself, do so only for half of the seeds.
     const isSecret = !removesItself || stage.prng.chance(0.5);
     const release = stage.hold(
       (message, from) =>

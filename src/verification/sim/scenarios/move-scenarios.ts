@@ -25,7 +25,7 @@ function heardOfBothIncarnations(stage: Stage): void {
   const [moving, , lost, next] = stage.servers as [SimServer, SimServer, SimServer, SimServer];
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
   lost.wipe();
-  // Holding a server down keeps the process at the old address from being stopped.
+  // Mark the wiped server as held down, so that the simulated operator does not stop the moving server's old process.
   stage.cluster.held.add(lost.id);
   moveBeside(stage, moving);
   stage.until('the server has moved', () => moving.open?.replica.engine.isReplaced === true);
@@ -40,8 +40,8 @@ function heardOfBothIncarnations(stage: Stage): void {
 }
 
 /**
- * Two servers without data meet, one of them at an address that the other does not know. That one later
- * becomes the leader.
+ * Two servers without data connect to each other, one from an address that the other does not know. The server at the
+ * unknown address later becomes the leader.
  */
 function metBeforeTheyKnew(stage: Stage): void {
   const [moving, staying, lost, next] = stage.servers as [SimServer, SimServer, SimServer, SimServer];

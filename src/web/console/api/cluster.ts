@@ -89,7 +89,7 @@ async function readCluster(signal?: AbortSignal): Promise<void> {
   try {
     cluster.value = await callJson<ClusterState>('GET', 'v1/cluster', { signal });
   } catch (error) {
-    // `isReached` already reflects the failure, and the next poll may succeed.
+    // Ignore the error: `isReached` already reflects it, and the next poll may succeed.
     if (!(error instanceof ApiError) && signal?.aborted !== true) throw error;
   }
 }
