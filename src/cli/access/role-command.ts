@@ -26,7 +26,7 @@ export function registerRole(program: Command, session: ClientSession): void {
     .option('--write <prefix>', 'allow reading and writing keys with this prefix', collect)
     .option(
       '--manage <prefix>',
-      'also allow changing the settings of this prefix; an empty prefix grants full access',
+      'with an empty prefix, allow everything, including managing users; otherwise the same as --write',
       collect,
     )
     .addHelpText(
