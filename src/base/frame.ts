@@ -162,6 +162,6 @@ export class FrameDecoder {
 
 function checked(frame: Buffer): Buffer {
   const payload = frame.subarray(FRAME_HEADER_BYTES);
-  if (checksumOf(payload) !== frame.readUInt32LE(4)) throw protocolError('a frame with a wrong checksum');
+  if (checksumOf(payload) !== frame.readUInt32LE(4)) throw protocolError('the frame has a wrong checksum');
   return payload;
 }

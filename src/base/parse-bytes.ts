@@ -2,7 +2,7 @@
 const UNITS = ['', 'k', 'm', 'g', 't', 'p'];
 const FORM = /^(\d+(?:\.\d+)?) *([kmgtp]?)(i?)b?$/i;
 
-export const BYTES_RULE = 'a number of bytes is written as 500, 64KiB, 1.5GiB or 20GB';
+export const BYTES_RULE = 'must be a size such as 500, 64KiB, 1.5GiB or 20GB';
 
 /** Parses a byte size. Returns null if the text is invalid. */
 export function parseBytes(text: string): number | null {

@@ -20,7 +20,7 @@ export class PeerFields extends Fields {
     let last = NO_MEMBER;
     for (let i = 0; i < list.length; i++) {
       const member = fields.member();
-      if (member <= last) this.fail('members that are not sorted');
+      if (member <= last) this.fail('the members are not sorted');
       members.push(member);
       last = member;
     }

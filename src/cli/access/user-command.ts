@@ -78,7 +78,7 @@ export function registerUser(program: Command, session: ClientSession): void {
       session.run(command, async (client, signal) => {
         const { users } = await client.access.list({ signal });
         if (json) return session.write(`${JSON.stringify({ users })}\n`);
-        await session.write(tableOf([['user', 'roles', 'comes by'], ...users.map(rowOf)]));
+        await session.write(tableOf([['user', 'roles', 'credentials'], ...users.map(rowOf)]));
       }),
     );
 

@@ -45,7 +45,7 @@ export function registerLock(program: Command, session: ClientSession): void {
   session
     .addOptions(lock)
     .usage('[options] <name> [--] <command> [arguments…]')
-    .summary('run a command in a lock')
+    .summary('run under a lock')
     .description("run a command while holding a lock, and exit with the command's exit code")
     .argument('<name>', 'name of the lock: a key that exists while the lock is held')
     .argument('<command...>')

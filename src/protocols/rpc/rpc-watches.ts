@@ -109,7 +109,7 @@ export class RpcWatches {
   #accepts(call: RpcCall): boolean {
     if (this.#waiting.size < rpcLimits.watchesMax && !this.#waiting.has(call.id)) return true;
     // Not retryable: the other requests can wait indefinitely.
-    const message = `this client already waits for ${this.#waiting.size} watches, locks and elections: share them, or open another client`;
+    const message = `this client already has ${this.#waiting.size} pending watches, locks and elections: share them, or open another client`;
     call.fail(new KvraftError('OVERLOADED', message));
     return false;
   }
