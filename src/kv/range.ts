@@ -83,7 +83,7 @@ export function takePage(
   let last = '';
   for (const [key, record] of records) {
     const isFull = entries.length >= limit || bytes >= bytesMax;
-    // A full page that is followed only by tombstones is the last page.
+    // Tombstones after a full page do not require another page, unless a scan limit is reached.
     const isLong = lookedAt >= LOOKED_AT_MAX || passedBytes >= PASSED_BYTES_MAX;
     if ((isFull && record !== null) || isLong) {
       return { entries, next: reverse ? last : `${last}\0` };

@@ -160,7 +160,7 @@ export const deathScenarios: readonly PrimaryBackupScenario[] = [
   {
     name: 'PrimaryDiesAfterRest',
     about: 'log time includes an idle period, even if the primary dies right after a view change',
-    // With a shorter timeout, the other servers would learn the log time early and hide the bug.
+    // With a shorter timeout, the other servers would learn the log time before the primary dies.
     options: { replica: { ...SMALL_LOG, electionTimeoutMs: 20_000 } },
     play: diesAfterRest,
   },
