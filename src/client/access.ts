@@ -7,8 +7,8 @@ export interface Grants {
   /** Prefixes that the role can write. Includes permission to read them. */
   readonly write?: readonly Bytes[];
   /**
-   * Prefixes whose keys and settings the role can change. The empty prefix grants everything, including user
-   * and role management.
+   * Prefixes that the role can manage. The empty prefix grants everything, including user and role management. Any
+   * other prefix is the same as in `write`.
    */
   readonly manage?: readonly Bytes[];
 }
