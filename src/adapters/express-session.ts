@@ -195,7 +195,10 @@ function expiresMsOf({ cookie }: StoredSession): number | null {
   return Number.isNaN(expiresMs) ? null : expiresMs;
 }
 
-/** Versions up to 0.2.0 extended only the key in `touch`, so a live session may have an expired cookie. It gets the key's expiry. */
+/**
+ * Versions up to 0.2.0 extended only the key's TTL in `touch`, so a live session may have an expired cookie. Such a
+ * cookie gets the key's expiry.
+ */
 function textOf(entry: Entry): string {
   const text = entry.string();
   const session = parse(text);

@@ -1,8 +1,8 @@
 import { limits } from './limits.ts';
 
 /**
- * The beginning of a value as JSON, for an error message. It stops after `describedCharsMax` characters, and each level of nesting takes
- * one, so that limit also bounds the recursion.
+ * Formats the beginning of a value as JSON, for an error message. It stops after `describedCharsMax` characters. Each
+ * level of nesting takes at least one character, so that limit also bounds the recursion.
  */
 export function describe(value: unknown): string {
   if (value === undefined) return 'nothing';

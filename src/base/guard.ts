@@ -12,7 +12,7 @@ export type OnException = (error: unknown) => void;
 
 /** The exception boundary of one connection. */
 export class Guard {
-  /** After an exception some requests of the connection never complete. This releases what they hold. */
+  /** Releases the resources of the connection's requests, some of which never complete after an exception. */
   onFailure = (): void => undefined;
   readonly #report: OnException;
   readonly #close: () => void;
@@ -34,7 +34,10 @@ export class Guard {
     }
   }
 
-  /** Reports the exception and closes the connection. Damaged data is rethrown: a handler only noticed it first. */
+  /**
+   * Reports the exception and closes the connection. An error about damaged data is rethrown, because it concerns the
+   * whole server.
+   */
   fail(error: unknown): void {
     if (error instanceof KvraftError && (error.code === 'STORE_DAMAGED' || error.code === 'LOG_DAMAGED'))
       throw error;
@@ -48,7 +51,10 @@ export const rethrow: OnException = (error) => {
   throw error;
 };
 
-/** Catches nothing: for the server's own requests, and for the simulator, where every exception is a finding. */
+/**
+ * A guard that catches nothing. It is for the server's own requests, and for the simulator, where every exception must
+ * fail the run.
+ */
 export const unguarded: Guard = new Guard(rethrow, () => undefined);
 
 /** A client that can trigger an exception at will must not flood the log. */

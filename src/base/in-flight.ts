@@ -7,7 +7,10 @@ export class InFlight {
     this.#count++;
   }
 
-  /** Call this after starting the operation that follows, if there is one. */
+  /**
+   * Ends an operation. Call this only after starting any follow-up operation, so that the count does not reach zero in
+   * between.
+   */
   readonly finish = (): void => {
     this.#count--;
     while (this.#count === 0 && this.#waiting.length > 0) this.#waiting.shift()?.();

@@ -56,23 +56,29 @@ export const limits = {
   quotasMax: 1_000,
   userRolesMax: 100,
   userTokensMax: 100,
-  /** For each of read, write and manage. */
+  /** The limit on a role's prefixes, separately for read, write and manage. */
   rolePrefixesMax: 100,
   roleRangesMax: 1_000,
   nameCharsMax: 128,
-  /** One encoded change of a user, role or quota. */
+  /** The size limit of one encoded change to a user, role or quota. */
   accessChangeBytesMax: 512 * KIB,
-  /** RPC: operations of a batch, those among them that return a value, and keys of a read. */
+  /** RPC limits: the operations in a batch, those among them that return a value, and the keys in a read. */
   rpcBatchOpsMax: 4_096,
   rpcBatchValueOpsMax: 16,
   rpcReadKeysMax: 4_096,
-  /** RPC: watches and lock waiters of one connection. */
+  /** The limit on watches and lock waiters per RPC connection. */
   rpcWatchesMax: 1_024,
-  /** HTTP: operations of a batch, prefixes of a change stream, and a JSON body other than a batch. */
+  /**
+   * HTTP limits: the operations in a batch, the prefixes of a change stream, and the size of a JSON body other than a
+   * batch.
+   */
   httpBatchOpsMax: 1_000,
   httpWatchPrefixesMax: 100,
   httpJsonBytesMax: 64 * KIB,
-  /** etcd's defaults: an encoded request, and the conditions or operations of a transaction, which inner ones share. */
+  /**
+   * etcd's default limits: the size of an encoded request, and the number of conditions or operations in a transaction,
+   * including its nested ones.
+   */
   etcdRequestBytesMax: 1.5 * MIB,
   transactionOpsMax: 128,
   /** The history from which watches can resume. A few large values may take several times this size. */

@@ -32,16 +32,16 @@ const FIRST_VERSIONS = ['', '0.1.0', '0.2.0', '0.3.0'];
 /** The first version of kvraft that supports a release. */
 export const versionFor = (release: number): string => FIRST_VERSIONS[release] ?? '';
 
-/** The requirement of data that this build writes at a release. */
+/** The release requirement of data that this build writes at a release. */
 export function needFor(release: number): ReleaseNeed {
   const need = { release, version: versionFor(release) };
   return release === RELEASE && DRAFT !== 0 ? { ...need, draft: DRAFT } : need;
 }
 
-/** The requirement of data that names no release. */
+/** The release requirement of data that names no release. */
 export const RELEASE_1: ReleaseNeed = needFor(1);
 
-/** Whether a release that this build supports is meant in another draft than the one that this build implements. */
+/** Whether a release that this build supports comes in a different draft than the one that this build implements. */
 export const isOtherDraft = ({ release, draft }: ReleaseDraft): boolean => draft !== needFor(release).draft;
 
 /** For messages: "release 2", or "draft 1 of release 3". */

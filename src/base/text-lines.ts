@@ -5,20 +5,23 @@
 import { KvraftError } from './errors.ts';
 import { limits } from './limits.ts';
 
-/** The largest value with each byte escaped as six characters (`\u0000`), plus a key and the other fields. */
+/**
+ * The line length limit: enough for the largest value with each byte escaped as six characters (`\u0000`), plus a key
+ * and the other fields.
+ */
 const LINE_UNITS_MAX = 7 * limits.valueBytesCeiling;
 const LF = 10;
 /** Enough for any byte order mark. */
 export const HEAD_BYTES = 4;
 
 export interface TextSource {
-  /** For error messages. */
+  /** The file's name, for error messages. */
   readonly name: string;
   /** The first `HEAD_BYTES` of the file, or all of a shorter one. */
   readonly head: Uint8Array;
   /** The bytes from `offset` on. */
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** Where line `number` starts. */
+  /** The byte offset at which line `number` starts. */
   readonly offset: number;
   readonly number: number;
   /** Skips a last line without a line feed, which an interrupted writer may have cut inside a character. */
@@ -26,9 +29,9 @@ export interface TextSource {
 }
 
 export interface Line {
-  /** Without the line ending and without a byte order mark. */
+  /** The line, without its ending and without a byte order mark. */
   readonly text: string;
-  /** Counted from 1. */
+  /** The line number, counted from 1. */
   readonly number: number;
   /** Where the next line starts, in bytes from the start of the file. */
   readonly endOffset: number;

@@ -48,7 +48,7 @@ export function exitCodeOf(error: unknown): number {
     case 'STORE_DAMAGED':
       return exitCodes.damaged;
     case 'LOCK_LOST':
-      // No write of this command is in doubt, and the child process has exited.
+      // The lock was lost, but the command has exited and no write has an unknown outcome.
       return exitCodes.failed;
     case 'QUOTA_EXCEEDED':
       // A rate limit clears by itself. A storage quota stays exceeded until keys are deleted.

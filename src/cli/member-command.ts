@@ -64,12 +64,12 @@ export function registerLeader(program: Command): void {
   addTransfer(leader.command('transfer'));
 }
 
-/** `kvraft remove`, the released spelling of `kvraft member remove`. */
+/** `kvraft remove`, an alias of `kvraft member remove` that earlier releases had. */
 export function registerRemove(program: Command): void {
   addRemove(program.command('remove', { hidden: true }));
 }
 
-/** `kvraft transfer`, the released spelling of `kvraft leader transfer`. */
+/** `kvraft transfer`, an alias of `kvraft leader transfer` that earlier releases had. */
 export function registerTransfer(program: Command): void {
   addTransfer(program.command('transfer', { hidden: true }));
 }

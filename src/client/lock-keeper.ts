@@ -84,8 +84,8 @@ export class LockKeeper implements PendingCall {
     return core.write({ ops, atomic: false, fence: null, deadlineMs }, (outcome) => {
       const results = outcome.ok ? outcome.value : [];
       const [deleted, revoked] = results;
-      // If the lease still existed, another client removed the key. Otherwise, the lease may have ended only
-      // after this call began.
+      // If revoking succeeded, the lease still existed, so another client removed the key. Otherwise, the lease may
+      // have ended only after this call began.
       const wasTaken = revoked?.status === 'ok';
       if (!wasLost && deleted?.status !== 'deleted' && (wasTaken || !isHeld))
         onLost(lockLost('it expired, or its key was deleted'));

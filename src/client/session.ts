@@ -276,7 +276,8 @@ export class Session implements WriteSource {
   /** Fails the batch's calls. Their outcome is unknown if any attempt may have been applied. */
   #fail(batch: WriteBatch, cause: KvraftError): void {
     const outcome = batch.mayBeApplied ? 'unknown' : cause.outcome;
-    // Only an atomic batch has a single call, so only there does the index refer to the caller's operations.
+    // Report the index only for an atomic batch, which holds a single call. In other batches, the index does not refer
+    // to one caller's operations.
     const index = batch.atomic && cause.index !== undefined ? { index: cause.index } : {};
     const error = new KvraftError(cause.code, cause.message, { outcome, cause, ...index });
     this.#remove(batch);
@@ -311,8 +312,8 @@ export class Session implements WriteSource {
   }
 
   /**
-   * Checks the session after a suspension or an outage, when both it and the connection may be gone. A write
-   * must not be the one to find out, because resending it would make its outcome unknown.
+   * Checks the session after a suspension or an outage, when both it and the connection may be gone. Finding this out
+   * with a write would require resending that write, which would make its outcome unknown.
    */
   #askWhetherAlive(window: SessionWindow): void {
     this.#isAsking = true;

@@ -276,7 +276,7 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
   return { command: 'restore-begin', backup, attempt: number, version: second, logTimeMs: third };
 }
 
-/** The command has no fields in older logs, from when only expired sessions could be evicted. */
+/** Parses a `register` command. In older logs it has no fields, because only expired sessions could be evicted then. */
 function parseRegister(fields: readonly unknown[]): Command | null {
   const [, sparedMs, user] = fields;
   if (fields.length === 1) return { command: 'register' };

@@ -131,7 +131,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
       status: () => this.#ownStatus(),
       addressOf: (id) => this.#config.servers.find((server) => server.id === id),
     };
-    // The application decides where replicas are, so they cannot be added or moved from outside.
+    // The application configures the replicas' addresses, so admin requests cannot add or move replicas.
     const { serving, remove } = adminRequests;
     return answerPeer({ serving, remove }, member, request);
   }

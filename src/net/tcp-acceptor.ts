@@ -35,7 +35,7 @@ export interface AcceptorOptions {
 interface IncomingConnection {
   readonly socket: FramedSocket;
   readonly remote: string;
-  /** For the handshake and for administrative requests. Messages of a peer go to the replica, and are not guarded. */
+  /** Guards the handshake and administrative requests. Messages from a peer go to the replica, and are not guarded. */
   readonly guard: Guard;
   onFrame: (payload: Buffer) => void;
   /** Describes the remote side in log messages. Null until it has sent a hello. */
@@ -47,7 +47,10 @@ interface IncomingConnection {
   ticks: number;
 }
 
-/** Without this check, any valid client certificate would grant the access of a server. */
+/**
+ * The refusal for a certificate that matches no configured host. Without this check, any valid client certificate would
+ * grant the access of a server.
+ */
 const notMember = "the certificate's subjectAltName matches no configured server or monitor host";
 
 const noSecret = 'the cluster secret is required: use the same clusterSecretFile as the other servers';

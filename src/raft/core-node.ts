@@ -142,7 +142,7 @@ export abstract class CoreNode<M = unknown> {
   /** Reports that the leader's process is known to have exited. */
   abstract forgetLeader(): void;
 
-  // Reports about followers.
+  // Reports from the caller about followers.
 
   reportUnreachable(to: MemberId): void {
     const peer = this.#state.peer(to);

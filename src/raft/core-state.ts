@@ -5,8 +5,8 @@ import type { Progress } from './tracker/progress.ts';
 import type { Entry, EntryType, MemberId, ReadState, Role, SnapshotMeta } from './types.ts';
 
 /**
- * The state that both engines share: the log, its commit and apply positions, and the pending output. Each
- * engine decides who leads, who is replicated to, and when an entry is committed.
+ * The state that both engines share: the log, its commit and apply positions, and the pending output. Each engine
+ * decides which member leads, which members receive the log, and when an entry is committed.
  */
 export abstract class CoreState<M = unknown> {
   readonly log: RaftLog;

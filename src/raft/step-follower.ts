@@ -42,7 +42,7 @@ function hear(raft: Raft, { from }: Message): boolean {
   return true;
 }
 
-/** A heartbeat response vouches for the term, so it waits until the term and vote are durable. */
+/** A heartbeat response confirms the term, so it is sent only once the term and vote are durable. */
 function answerHeartbeat(raft: Raft, to: number, readRound: number): void {
   const queue = isVoteDurable(raft) ? raft.messages : raft.messagesAfterAppend;
   queue.push({ type: 'HeartbeatResponse', from: raft.id, to, term: raft.term, readRound });

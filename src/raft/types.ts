@@ -5,7 +5,7 @@
  */
 export type MemberId = number;
 
-/** Stands for an unknown leader, or for no vote. */
+/** The member id that means an unknown leader, or no vote. */
 export const NO_MEMBER: MemberId = -1;
 
 const SERVER_IDS = 65_536;

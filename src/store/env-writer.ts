@@ -80,7 +80,7 @@ export class EnvWriter {
   #positionRecord(): PositionRecord | null {
     this.#env.resetReadTxn();
     const record = this.#env.get(POSITION_KEY);
-    // Otherwise the read transaction would pin pages for as long as this thread is idle.
+    // Reset the read transaction, or it would pin pages for as long as this thread is idle.
     this.#env.resetReadTxn();
     return record === undefined ? null : decodePosition(record, this.#directory);
   }

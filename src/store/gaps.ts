@@ -92,7 +92,7 @@ export class Gaps {
     const first = lowerBound(this.#edges, start);
     const behind = this.#edgesUpTo(end);
     const edges: StateKey[] = [];
-    // An edge is needed only where the two sides differ.
+    // Add an edge only where a gap meets a range that is not a gap.
     if ((first % 2 === 0) === isGap) edges.push(start);
     if ((behind % 2 === 0) === isGap) edges.push(end);
     this.#edges.splice(first, behind - first, ...edges);

@@ -154,7 +154,8 @@ class LmdbBackend implements StoreBackend {
     this.#writeId = this.#writer.request(request, 'cannot write the state', (error) => {
       this.#writeId = null;
       if (error === null) {
-        // Otherwise reads in this event-loop iteration would still use the transaction from before the write.
+        // Reset the read transaction, or reads in this event-loop iteration would still see the state from before the
+        // write.
         this.#env.resetReadTxn();
         this.#record = record;
       }

@@ -95,7 +95,7 @@ export class LmdbDirectory {
     try {
       fs.rmSync(this.path(`${POINTER}.${name}`), { force: true });
     } catch {
-      // Nothing reads a prepared pointer.
+      // Ignore the error: a leftover prepared pointer is never read.
     }
   }
 

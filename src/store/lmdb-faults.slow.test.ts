@@ -13,7 +13,10 @@ const snapshot: State = { index: 9, entries: { ks: 'snapshot' }, files: {} };
 
 /** The fatal faults: the death of the thread, and a failed sync of file data, which a second sync would not repair. */
 const FATAL = /^thread |^fdatasync store\/state-1\/files\//;
-/** Cleanup can wait until the next start. A file is written ahead of the checkpoint, which retries before it reports anything. */
+/**
+ * Steps whose failure need not be reported: removals, which can wait until the next start, and file writes, which the
+ * checkpoint retries.
+ */
 const MAY_BE_SILENT = /^rmSync|\/files\//;
 
 test('a checkpoint survives a fault at every step', () =>

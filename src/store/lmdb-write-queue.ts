@@ -51,7 +51,7 @@ export class LmdbWriteQueue {
       case 'write': {
         const bytes = this.#bytesOf(request.directory);
         await this.#answer(request, this.#write(request.directory, request.position));
-        // Nothing else in this thread would trigger a collection before the next batch.
+        // Start a garbage collection, because nothing else in this thread would trigger one before the next batch.
         if (bytes >= LARGE_BATCH_BYTES) beginCollection();
         return;
       }

@@ -109,8 +109,8 @@ export class OverlayStore implements Store {
   #isFreezing = false;
   #freezeTimer: Timer | null = null;
   /**
-   * A checkpoint updates the cache before the backend, and its generation hides both until it completes. The
-   * cache therefore never has an older value than the backend.
+   * The read cache. A checkpoint updates it before the backend, and until the checkpoint completes, reads find its keys
+   * in the frozen generation first. The cache therefore never has an older value than the backend.
    */
   #cache: ReadCache;
   readonly #cacheBytes: number;
@@ -243,13 +243,13 @@ export class OverlayStore implements Store {
     const frozen = this.#checkpoint?.generation.countOf(namespace) ?? 0;
     if (this.#active.countOf(namespace) + frozen <= SCANNED_AT_ONCE_MAX) return;
     this.#active.keepInOrder(namespace);
-    // Include the entry that is being applied.
+    // Wait for the next index, so that the checkpoint includes the entry that is being applied.
     this.#scanDelay.begin(this.#position.index + 1);
     this.#clock.defer(() => this.checkpoint());
   }
 
   get isPrepared(): boolean {
-    // A full disk blocks checkpoints, and the scan may be what frees space.
+    // Do not wait if checkpoints are failing: the disk may be full, and the scan may be what frees space.
     return this.#scanDelay.isOver || this.#checkpointError !== null;
   }
 

@@ -35,7 +35,7 @@ export class ReadCache {
       return;
     }
     entries.put(key, hash, value);
-    // Otherwise a few frequently changed keys would fill the cache with their old values.
+    // Free replaced entries, or a few frequently changed keys would fill the cache with their old values.
     entries.tidy();
     if (this.bytes > 2 * this.#bytesMax) this.#generation = null;
     // Drop the generation on eviction, or it would expose older values of the evicted keys.

@@ -30,7 +30,7 @@ export class ScanDelay {
 
   /** Delays scans until the state is on disk up to this index. */
   begin(index: number): void {
-    // A delay that restarts during the extra time gets no extra time itself, or scans could starve.
+    // If a delay restarts during the extra wait for other servers, skip the next extra wait, or scans could starve.
     if (this.#index === null) this.#sinceMs = this.isOver ? this.#clock.monotonicMs() : null;
     this.#index = index;
   }

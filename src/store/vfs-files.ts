@@ -207,7 +207,8 @@ export class VfsFiles implements StateFiles {
         this.#operations.start();
         free(this.#operations.finish);
       } catch {
-        // The file is absent, or it is listed again by `names`, and its owner removes it at the next start.
+        // Ignore the error: the file is either gone, or `names` lists it again and its owner removes it at the next
+        // start.
       }
     }
     this.#removed.clear();
@@ -234,7 +235,10 @@ interface Write {
 class WrittenFile implements StateFile {
   readonly #all: Pick<VfsFiles, 'waitingBytes'>;
   readonly #operations: InFlight;
-  /** A function while the file is still to be created. Like a failed write, a failed creation is retried. */
+  /**
+   * The open file, or a function that creates it if it does not exist yet. Like a failed write, a failed creation is
+   * retried.
+   */
   #file: VfsFile | (() => VfsFile);
   bytes: number;
   /** Pending writes in order. The first one is in progress. */

@@ -104,7 +104,7 @@ export class DiskWal implements Wal {
   readonly syncDurations: Durations = new Durations();
   #markTimer: Timer | null = null;
   #failed: Error | null = null;
-  /** After a failure, the files are closed when these have finished. */
+  /** The I/O operations in flight. After a failure, the files are closed once these have finished. */
   readonly #operations = new InFlight();
   #closing: Done | null = null;
   #closed = false;

@@ -10,7 +10,10 @@ import { openWal } from './wal.ts';
 const LAST_INDEX = 7;
 /** Each segment fits only one of these entries. */
 const entryAt = (index: number) => entry(index, 1, `${index}`.repeat(600));
-/** The log can do without the next segment for a while, so only these failures are retried. */
+/**
+ * Matches the steps that reserve the next segment. Only their failures are retried, because the log can do without that
+ * segment for a while.
+ */
 const RESERVING = /^statfs |\.tmp |^(openSync|writev|renameSync|fdatasync) \S+\.spare /;
 
 test('the log on real files survives a fault at every step', () =>

@@ -11,7 +11,10 @@ export const UNFINISHED_SUFFIX = '.tmp';
 /** The suffix of a retired segment file that is kept for reuse. */
 export const SPARE_SUFFIX = '.spare';
 
-/** As many segments as one compaction frees under load, and as the log needs until the next compaction. */
+/**
+ * The maximum number of spare files: as many segments as one compaction frees under load, which is also what the log
+ * needs until the next compaction.
+ */
 const SPARES_MAX = 2;
 
 const RETRY_MS = 1_000;

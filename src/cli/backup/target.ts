@@ -87,7 +87,7 @@ class FileTarget implements BackupTarget {
   }
 
   async #removePartial(): Promise<void> {
-    // The content is not needed, so a failure to write it at the close does not matter.
+    // Ignore errors from closing the file, because its content is being discarded.
     await this.#handle?.close().catch(() => undefined);
     this.#handle = null;
     await rm(this.#partial, { force: true });

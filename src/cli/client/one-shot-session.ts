@@ -97,7 +97,7 @@ async function withClient(
   try {
     return (await action(client, interrupted)) ?? exitCodes.done;
   } catch (error) {
-    // The cluster does require a login, so the rejected credentials are the cause.
+    // The cluster requires authentication, so report the earlier rejection of the credentials as the cause.
     throw isUnauthenticated(error) ? (rejection ?? error) : error;
   } finally {
     clearTimeout(timer);

@@ -148,7 +148,10 @@ export class EtcdCopy {
     this.#revision = changes[0]?.kv?.mod_revision ?? this.#revision;
   }
 
-  /** Updates the landmarks. etcd reports a `create_revision` of 0 for a deleted key. */
+  /**
+   * Updates the sample of keys that identifies the etcd cluster. etcd reports a `create_revision` of 0 for a deleted
+   * key.
+   */
   #mark({ key, lease, create_revision }: Kv): void {
     this.#landmarks.note(key, lease === 0n ? create_revision : 0);
   }

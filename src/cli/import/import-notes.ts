@@ -17,7 +17,7 @@ export interface Note {
   readonly revision: number;
   /** True if all keys at that revision were copied, and false if the initial copy is incomplete. */
   readonly isWhole: boolean;
-  /** The landmarks at that revision. */
+  /** A sample of etcd's keys at that revision, which identifies the etcd cluster. See `Landmarks`. */
   readonly landmarks: readonly Landmark[];
 }
 

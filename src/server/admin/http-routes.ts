@@ -188,7 +188,7 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       query: {
         what,
         after: {
-          about: 'the cursor in the next field of the previous page',
+          about: 'the cursor from `next` in the previous page',
           schema: { type: 'string' },
           read: (text = '') => text,
         },
