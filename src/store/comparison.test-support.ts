@@ -66,7 +66,10 @@ export const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ do: 'crash' as const }) },
 );
 
-/** Small enough that checkpoints and evictions are frequent. The smaller cache adopts most generations whole. */
+/**
+ * A checkpoint size small enough that checkpoints and cache evictions are frequent. With the smaller of the cache
+ * sizes, most generations become the cache instead of being copied into it.
+ */
 const CHECKPOINT_BYTES = 1_000;
 export const CACHE_BYTES: readonly number[] = [1_500, 6_000];
 

@@ -205,8 +205,8 @@ const shows = (text: string, { key }: Fixture): string | null =>
     : null;
 
 /**
- * Refusals that a protocol reports with a different error. Each row has the protocol and entry, the refusal,
- * and that error.
+ * Refusals that a protocol reports as a different error. Each row has a pattern for the protocol and request name, the
+ * refusal, and a pattern for the error that is reported instead.
  */
 const substitutes: readonly (readonly [RegExp, Verdict, RegExp])[] = [
   [/^text /, 'unauthenticated', /^ERR_AUTH/],
