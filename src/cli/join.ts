@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../base/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../client/address.ts';
+import { TLS_ADVICE } from '../client/link.ts';
 import { askAdmin, Unwelcome } from '../net/admin-client.ts';
 import { addressText, type Address, type ClusterKeys } from '../net/tcp-sockets.ts';
 import { serverAddress } from '../server/addresses.ts';
@@ -107,6 +108,10 @@ const withoutSecret = ({ code, message, retryable }: Unwelcome): KvraftError =>
     { retryable },
   );
 
+/** A server takes its TLS files from the environment, not from the options of a client. */
+const withServerTlsAdvice = ({ code, message, retryable }: KvraftError): KvraftError =>
+  new KvraftError(code, message.replace(TLS_ADVICE, 'set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA'), { retryable });
+
 type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
 /** Retries the join request until the cluster expects this server. */
@@ -130,7 +135,9 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
     if (error instanceof Unwelcome) throw keys.secret === null ? withoutSecret(error) : error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
     const credentials = await findCredentials([target], process.env);
-    const { status, members } = await askDescription(target, keys.tls, credentials);
+    const { status, members } = await askDescription(target, keys.tls, credentials).catch((cause: unknown) => {
+ throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
+});
     const server = members.servers.find(({ id }) => id === status.id);
     if (server === undefined) throw error;
     return askServer(serverAddress(server, keys), request);

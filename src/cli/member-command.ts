@@ -132,6 +132,7 @@ async function change(
     voters: up[0].voters,
     running: up.map(({ id }) => id),
     hasSecret: addresses.some(({ secret }) => secret != null),
+    hasTls: addresses.some(({ tls }) => tls != null),
   });
   if (kind !== 'transfer') for (const cost of plan.costs) console.error(cost);
   console.log(plan.done(await askServers(plan.change, addresses)));

@@ -28,6 +28,9 @@ import type { KnownServer } from './server-list.ts';
 import { timings } from './timings.ts';
 import { Liveness } from './liveness.ts';
 
+/** How a client enables TLS. */
+export const TLS_ADVICE = 'use the tls option, or --ca on the command line';
+
 export interface LinkHandler {
   /** Called when the handshake has completed, including the login if the client has credentials. */
   welcomed(link: Link, welcome: RpcWelcome): void;
@@ -302,7 +305,7 @@ export class Link {
     if (this.#welcome !== null) return 'closed the connection';
     return (
       'closed the connection without responding: it may be at its connection limit, this may be its peer port (LogPort), or it ' +
-      'may require TLS (use the tls option, or --ca on the command line)'
+      `may require TLS (${TLS_ADVICE})`
     );
   }
 

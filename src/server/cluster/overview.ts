@@ -1,3 +1,4 @@
+import type { ClusterKeys } from '../../net/tcp-sockets.ts';
 import type { Clock } from '../../base/clock.ts';
 import { statusRow } from '../admin/client.ts';
 import type { Directory } from '../directory.ts';
@@ -71,11 +72,12 @@ export async function readOverview({
     leaderId,
     bears: describeCurrentTolerance(servers, engine),
     servers: servers.map((server) => shown(server, servers, leaderId)),
-    expected: expectedOf(servers, directory.addressOf(own.id)?.secret != null),
+    expected: expectedOf(servers, directory.addressOf(own.id)),
   };
 }
 
-function expectedOf(servers: readonly StatusRow[], hasSecret: boolean): ExpectedServer[] {
+function expectedOf(servers: readonly StatusRow[], keys: Partial<ClusterKeys> | null | undefined): ExpectedServer[] {
+  const needs = { hasSecret: keys?.secret != null, hasTls: keys?.tls != null };
   const addresses = newestFirst(servers)[0]?.places ?? [];
   const running = servers.flatMap(({ id, up }) => (up ? [id] : []));
   return addresses.flatMap(({ id, at, to }) =>
@@ -85,7 +87,7 @@ function expectedOf(servers: readonly StatusRow[], hasSecret: boolean): Expected
           {
             id,
             isMove: at !== null,
-            remains: remainingSteps(id, { at, to }, { addresses, running, hasSecret }),
+            remains: remainingSteps(id, { at, to }, { addresses, running, ...needs }),
           },
         ],
   );

@@ -6,7 +6,7 @@ const endpointsAt = (id: number, host = `kv-${id}`) => ({ host, logPort: 9000, c
 const addresses = [0, 1, 2].map((id) => ({ id, at: endpointsAt(id) }));
 
 const planLines = (host: string, running: readonly number[]): readonly string[] => {
-  const members = { addresses, voters: [0, 1, 2], running, hasSecret: false };
+  const members = { addresses, voters: [0, 1, 2], running, hasSecret: false, hasTls: false };
   const plan = planChange({ kind: 'move', server: 0, place: endpointsAt(0, host) }, members);
   return [...plan.costs, ...plan.done([0, 1, 2]).split('\n')];
 };
@@ -30,4 +30,10 @@ test('moving a server to its current address changes nothing, and suggests a reb
     '  kvraft server 0 --rebuild',
   ]);
   assert.equal(planLines('kv-0', [0, 1, 2]).at(-1), 'server 0 stays at kv-0');
+});
+
+test('the steps for joining a cluster with TLS name the variables for its files', () => {
+  const members = { addresses, voters: [0, 1, 2], running: [0, 1, 2], hasSecret: false, hasTls: true };
+  const plan = planChange({ kind: 'add', server: 3, place: endpointsAt(3), copy: false }, members);
+  assert.match(plan.done([]), /KVRAFT_TLS_CERT and KVRAFT_TLS_KEY .* for kv-3, and KVRAFT_TLS_CA/);
 });

@@ -13,6 +13,8 @@ export interface PresentMembers {
   readonly running: readonly number[];
   /** True if a server needs the cluster secret to join. */
   readonly hasSecret: boolean;
+  /** True if a server needs a certificate to join. */
+  readonly hasTls: boolean;
 }
 
 /** A validated membership change with its description. */
@@ -128,6 +130,11 @@ export function remainingSteps(
     `  ${joinLine(server, members)}`,
     ...(members.hasSecret
       ? ['First copy the cluster secret to a file there, and set KVRAFT_CLUSTER_SECRET_FILE to its path.']
+      : []),
+    ...(members.hasTls
+      ? [
+          `The cluster uses TLS: first set KVRAFT_TLS_CERT and KVRAFT_TLS_KEY to the files of a certificate for ${to.host}, and KVRAFT_TLS_CA to the CA file.`,
+        ]
       : []),
     ...(isMove
       ? [
