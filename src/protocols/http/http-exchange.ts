@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
+import { RateExceeded } from '../../service/access/request-rates.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
@@ -255,7 +256,7 @@ export class HttpExchange implements HttpSender {
     const more = {
       'Content-Type': 'application/json',
       ...(known === 401 && { 'WWW-Authenticate': [...challengesFor(this.headers)] }),
-      ...((known === 503 || known === 429) && { 'Retry-After': 1 }),
+      ...((known === 503 || known === 429) && { 'Retry-After': error instanceof RateExceeded ? error.waitS : 1 }),
       ...(version !== undefined && { ETag: etagOf(version) }),
     };
     this.answer(known, { ...more, ...headers }, errorBody(error));

@@ -29,6 +29,29 @@ test('a storage quota gives 507, and a rate limit gives 429', async (t) => {
   assert.deepEqual(answers, ['201', '507', '204', '201', '429 1', '429 1']);
 });
 
+test('Retry-After is the time until the most overdrawn quota admits a request', async (t) => {
+  let nowMs = 0;
+  const store = new GuardedStore({ ...nodeClock, monotonicMs: () => nowMs });
+  store.change(
+    { action: 'switch', on: false },
+    { action: 'set-quota', prefix: '', requests: 20 },
+    { action: 'set-quota', prefix: 'b/', requests: 3 },
+    { action: 'set-quota', prefix: 'b/1', requests: 10 },
+  );
+  const { ask } = await start(t, { store });
+  const keys = Array.from({ length: 100 }, () => 'b/1');
+  assert.equal(store.service.check(store.gate.principal(), { type: 'keys', keys }), null);
+  const answerTo = async (method: string): Promise<string> => {
+    const response = await ask(method, '/v1/keys/b/1', method === 'PUT' ? { body: 'x' } : {});
+    return `${response.status} ${response.headers.get('retry-after')} ${await response.text()}`;
+  };
+  for (const method of ['GET', 'PUT']) assert.match(await answerTo(method), /^429 33 .*try again in 33 seconds/);
+  nowMs = 32_000;
+  assert.match(await answerTo('GET'), /^429 1 /);
+  nowMs = 33_000;
+  assert.match(await answerTo('GET'), /^404 /);
+});
+
 test('lists and counts consume rate quota', async (t) => {
   const store = new GuardedStore({ ...nodeClock, monotonicMs: () => 0 });
   store.change({ action: 'switch', on: false }, { action: 'set-quota', prefix: 'b/', requests: 1 });

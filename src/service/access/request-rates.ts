@@ -30,6 +30,7 @@ export class RequestRates {
   refusal(targets: Iterable<string | readonly KeyRange[]>): KvraftError | null {
     const quotas = this.#quotas();
     const taken = new Map<Bucket, number>();
+    let longest: { readonly prefix: string; readonly perSecond: number; readonly waitS: number } | null = null;
     for (const target of targets) {
       for (const quota of typeof target === 'string'
         ? quotas.matching(target)
@@ -37,10 +38,15 @@ export class RequestRates {
         const perSecond = quota.limits.requests;
         if (perSecond === undefined) continue;
         const bucket = this.#bucketOf(quota, perSecond);
-        if (bucket.left < 1) return tooMany(quota.prefix, perSecond);
+        if (bucket.left < 1) {
+          // A rate of 0 never refills, so the client can only poll for a change of the quota.
+          const waitS = perSecond === 0 ? 1 : Math.ceil((1 - bucket.left) / perSecond);
+          if (longest === null || waitS > longest.waitS) longest = { prefix: quota.prefix, perSecond, waitS };
+        }
         taken.set(bucket, (taken.get(bucket) ?? 0) + 1);
       }
     }
+    if (longest !== null) return new RateExceeded(longest.prefix, longest.perSecond, longest.waitS);
     for (const [bucket, requests] of taken) bucket.left -= requests;
     return null;
   }
@@ -67,8 +73,16 @@ function overlapping(quotas: QuotaView, ranges: readonly KeyRange[]): Set<HeldQu
   return found;
 }
 
-function tooMany(prefix: string, perSecond: number): KvraftError {
-  const keys = prefix === '' ? 'all keys' : `keys with the prefix ${JSON.stringify(prefix)}`;
-  const message = `the quota for ${keys} allows ${perSecond} requests per second on each server: try again shortly`;
-  return new KvraftError('QUOTA_EXCEEDED', message, { retryable: true });
+/** The refusal of a request that exceeds a rate quota. */
+export class RateExceeded extends KvraftError {
+  /** The whole seconds until every quota of the request admits one again. */
+  readonly waitS: number;
+
+  constructor(prefix: string, perSecond: number, waitS: number) {
+    const keys = prefix === '' ? 'all keys' : `keys with the prefix ${JSON.stringify(prefix)}`;
+    const when = waitS > 1 ? `in ${waitS} seconds` : 'shortly';
+    const message = `the quota for ${keys} allows ${perSecond} requests per second on each server: try again ${when}`;
+    super('QUOTA_EXCEEDED', message, { retryable: true });
+    this.waitS = waitS;
+  }
 }
