@@ -77,7 +77,7 @@ export type AccessRequest =
   | ({ readonly type: 'range'; readonly range: KeyRange } & RangeOptions)
   /** Requires an administrator, and is always audited. */
   | { readonly type: 'admin'; readonly action: string; readonly target?: string; readonly isStep?: boolean }
-  /** Requires authentication, and `right` on at least one key. */
-  | { readonly type: 'any'; readonly right?: PermissionLevel | undefined };
+  /** Requires authentication, and `right` on at least one key. `key` is the requested key, which a denial names. */
+  | { readonly type: 'any'; readonly right?: PermissionLevel | undefined; readonly key?: string | undefined };
 
 export const AUTHENTICATED: AccessRequest = { type: 'any' };

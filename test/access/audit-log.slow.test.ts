@@ -45,7 +45,6 @@ test('the audit log records the configured client and operator actions on every 
       'rpc set secrets/a true',
       'rpc get secrets/a true',
       'rpc append secrets/a true',
-      'http check secrets/b true',
       'http set secrets/b true',
       'http get secrets/b true',
       'text get secrets/b true',

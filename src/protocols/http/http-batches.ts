@@ -19,7 +19,7 @@ import {
   type ShapeOf,
 } from './http-shapes.ts';
 import { givenValue, valueFields } from './http-values.ts';
-import { write, type HttpStore } from './http-store.ts';
+import { deadlineOf, type HttpStore } from './http-store.ts';
 
 const KIB = 1_024;
 
@@ -95,7 +95,13 @@ function execute(
     if (failure !== null) return exchange.fail(failure, failure.code === 'NOT_FOUND' ? 412 : undefined);
     exchange.answerJson({ versions: results.map(({ version }) => version) });
   };
-  write(options, exchange, ops, answer, { isAtomic: true, fence });
+  options.service.write(
+    ops,
+    deadlineOf(options),
+    (outcome) => (outcome.ok ? answer(outcome.results) : exchange.fail(outcome.error)),
+    exchange.principal,
+    { isAtomic: true, fence },
+  );
 }
 
 /** The route for atomic batches. */

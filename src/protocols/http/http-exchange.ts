@@ -87,13 +87,13 @@ export class HttpExchange implements HttpSender {
   }
 
   /** Authenticates and authorizes the request. Calls `done` on success, and sends an error response otherwise. */
-  admit(need: HttpNeed, deadlineMs: number, done: () => void): void {
+  admit(need: HttpNeed, deadlineMs: number, done: () => void, keyOf?: () => string | undefined): void {
     this.#connection.principals.identify(this, need, deadlineMs, (principal) => {
       if (principal instanceof KvraftError) return this.fail(principal);
       this.#principal = principal;
       this.#isUnchecked = principal.isSilent && this.#connection.principals.presentedBy(this) !== null;
       done();
-    });
+    }, keyOf);
   }
 
   /** Responds with 405 and the methods that the path supports. */

@@ -58,12 +58,13 @@ export class HttpPrincipals {
     return presentedBy(headers, this.#cookie);
   }
 
-  /** Calls back with the request's principal, or with an error if it does not satisfy `need`. */
+  /** Calls back with the request's principal, or with an error if it does not satisfy `need`. `keyOf` provides the key for a denial. */
   identify(
     sender: HttpSender,
     need: HttpNeed,
     deadlineMs: number,
     done: (principal: Principal | KvraftError) => void,
+    keyOf?: () => string | undefined,
   ): void {
     if (need === 'nothing') return done(this.silent);
     const presented = this.presentedBy(sender);
@@ -77,7 +78,9 @@ export class HttpPrincipals {
     }
     const admit = (principal: Principal): void => {
       if (need === 'anybody') return done(principal);
-      const request = { type: 'any', right: need === 'name' ? undefined : need } as const;
+      const right = need === 'name' ? undefined : need;
+      const isLacking = right !== undefined && principal.permissions?.mayAny(right) === false;
+      const request = { type: 'any', right, key: isLacking ? keyOf?.() : undefined } as const;
       // A client without credentials is challenged at once, even if there is no quorum to confirm that it needs some.
       if (principal.isSilent) done(this.#service.check(principal, request) ?? principal);
       else this.#service.authorize(principal, request, deadlineMs, (refusal) => done(refusal ?? principal));

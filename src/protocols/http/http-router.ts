@@ -60,8 +60,10 @@ export class HttpRouter {
     if (route.isForAnyHost !== true && !exchange.isForThisServer()) return;
     if (route.needsCapacity === true && !exchange.hasCapacity()) return;
     const deadlineMs = this.#clock.monotonicMs() + this.#requestTimeoutMs;
+    const escaped = path.slice(resource.start.length);
     exchange.admit(route.needs, deadlineMs, () =>
-      exchange.orFail(() => this.#ask(prepared, path.slice(resource.start.length), exchange)),
+      exchange.orFail(() => this.#ask(prepared, escaped, exchange)),
+      prepared.takesKey ? () => keyOf(prepared, escaped, exchange.query) : undefined,
     );
   }
 
@@ -123,6 +125,16 @@ function readTarget(
     values[name] = fields[name]?.read(all[0], name, all);
   }
   return { parameter: isInQuery ? (texts.get('key')?.[0] ?? '') : inPath, query: values };
+}
+
+/** The key that a request names, or undefined if the request is malformed. */
+function keyOf(prepared: Prepared, escaped: string, query: string): string | undefined {
+  try {
+    return readTarget(prepared, escaped, query).parameter;
+  } catch (error) {
+    if (error instanceof KvraftError) return undefined;
+    throw error;
+  }
 }
 
 const nothing: readonly string[] = [];

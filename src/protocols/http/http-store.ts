@@ -1,6 +1,6 @@
 /** Passes the reads and writes of HTTP requests to the service. */
 import type { Clock } from '../../base/clock.ts';
-import type { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../base/errors.ts';
 import type {
   KvService,
   ReadOutcome,
@@ -56,6 +56,9 @@ export function write(
   store.service.write(ops, deadlineMs, answer, exchange.principal, terms);
 }
 
-/** Why the write failed, or why its first refused operation was refused. */
-export const errorOf = (outcome: WriteOutcome): KvraftError | undefined =>
-  outcome.ok ? outcome.refusals?.values().next().value : outcome.error;
+/** Why the write failed, or why its first refused operation was refused. Omits the index of the operation, because the client sent no batch. */
+export function errorOf(outcome: WriteOutcome): KvraftError | undefined {
+  const error = outcome.ok ? outcome.refusals?.values().next().value : outcome.error;
+  if (error?.index === undefined) return error;
+  return new KvraftError(error.code, error.message, { outcome: error.outcome, retryable: error.retryable });
+}

@@ -10,7 +10,7 @@ export interface AuditEntry {
   /** The key, user or server that the action applies to. Empty means everything. */
   readonly target: string;
   readonly allowed: boolean;
-  /** What a change of a user, role, token or quota grants. It contains no secrets. */
+  /** What a change of a user, role, token or quota grants, the part of a transaction, or the id of a rejected token. It contains no secrets. */
   readonly details?: object;
 }
 

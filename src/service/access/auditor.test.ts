@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type AccessChange } from '../../kv/access/access-change.ts';
+import { oneKey, type Transaction } from '../../kv/transactions/transaction.ts';
 import type { WriteOp } from '../kv-service.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from './guarded-store.test-support.ts';
@@ -52,4 +53,54 @@ test('each allowed or denied action is audited once, with the user name', async 
     'ada did remove-quota app/',
     'ada did users-off',
   ]);
+});
+
+test('each condition and step of a transaction is audited once, with its operation and branch', async () => {
+  const store = new GuardedStore(nodeClock);
+  const ada = await enter(store, 'ada', 'secret');
+  const put = { step: 'put', key: 'b', value: Buffer.of(1), lease: 0, withPrevious: true } as const;
+  const conditions = [{ range: oneKey('a'), by: 'created', relation: 'equal', operand: 0 }] as const;
+  const remove = { step: 'delete', range: { start: 'c', end: 'e' }, withPrevious: false } as const;
+  const nested = { step: 'transaction', transaction: { conditions, ifHeld: [remove], otherwise: [] } } as const;
+  const transactions: Transaction[] = [
+    { conditions: [], ifHeld: [put], otherwise: [] },
+    { conditions, ifHeld: [{ ...put, withPrevious: false }], otherwise: [nested] },
+  ];
+  for (const transaction of transactions)
+    store.service.check(ada, { type: 'write', ops: [{ op: 'transaction', transaction }] });
+  assert.deepEqual(store.audited, [
+    'ada did transaction b {"operation":"put","previous":true}',
+    'ada did transaction a {"operation":"compare"}',
+    'ada did transaction b {"operation":"put","branch":"success"}',
+    'ada did transaction a {"operation":"compare","branch":"failure"}',
+    'ada did transaction c {"operation":"delete","branch":"failure/success","end":"e"}',
+  ]);
+});
+
+test('a rejected token is audited with its id, and with its user if the token is known', async () => {
+  const store = new GuardedStore(nodeClock);
+  const [, id] = store.addToken('app').text.split('_');
+  const secret = 'x'.repeat(43);
+  for (const token of [`kvraft_${id}_${secret}`, `kvraft_gone_${secret}`, secret])
+    await new Promise((resolve) => store.gate.enter(store.gate.principal(), { token }, Infinity, resolve));
+  assert.deepEqual(store.audited, [
+    `nobody may not login app {"token":"${id}"}`,
+    'nobody may not login  {"token":"gone"}',
+    'nobody may not login  {"token":null}',
+  ]);
+});
+
+test('the denial of a range names its prefix or both of its ends', async () => {
+  const store = new GuardedStore(nodeClock);
+  const app = await enter(store, 'app', 'pässword');
+  for (const [start, end, text] of [
+    ['s/', 's0', 'all keys with the prefix "s/"'],
+    ['s', 'u', 'all keys from "s" to "u" (exclusive)'],
+    ['s', null, 'all keys from "s" to the last key'],
+    ['s', 's\0', '"s"'],
+    ['', null, 'all keys'],
+  ] as const) {
+    const denial = store.service.check(app, { type: 'range', range: { start, end }, right: 'write' });
+    assert.equal(denial?.message, `user "app" is not allowed to write ${text}`);
+  }
 });

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { AccessChange, KeyRange } from '../../kv/access/access-change.ts';
 import { rowOf } from '../../kv/operations.ts';
 import { isKeyOp, type Op } from '../../kv/ops.ts';
-import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
+import { oneKey, onlyKeyOf, type Transaction } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
 
@@ -28,8 +28,7 @@ export class Auditor {
   record(sender: Sender, request: AccessRequest, allowed: boolean): void {
     switch (request.type) {
       case 'write':
-        for (const op of request.ops) this.#recordOp(sender, op, allowed);
-        return;
+        return this.#recordOps(sender, request.ops, allowed);
       case 'keys': {
         const { right = 'read', action = 'get' } = request;
         for (const key of request.keys)
@@ -38,17 +37,32 @@ export class Auditor {
       }
       case 'range': {
         const { range, right = 'read', action = onlyKeyOf(range) === null ? 'range' : 'get' } = request;
-        return this.#recordRange(sender, action, right, range, allowed);
+        if (this.#audit.concerns(right, onlyKeyOf(range))) this.#add(sender, action, range.start, allowed);
+ return;
       }
       case 'admin':
         return this.#add(sender, request.action, request.target ?? '', allowed);
       case 'any':
-        if (!allowed && sender.user !== '') this.#add(sender, request.right ?? 'read', '', false);
+        if (!allowed && sender.user !== '') this.#add(sender, request.right ?? 'read', request.key ?? '', false);
     }
   }
 
-  recordFailedLogin({ peer, protocol }: Sender, name: string): void {
-    this.#add({ user: '', peer, protocol }, 'login', name, false);
+  /** `token` is the id of the token that was presented instead of a name and password, or null if it is malformed. */
+  recordFailedLogin({ peer, protocol }: Sender, name: string, token?: string | null): void {
+    const details = token === undefined ? undefined : { token };
+    this.#add({ user: '', peer, protocol }, 'login', asBytes(name), false, details);
+  }
+
+  #recordOps(sender: Sender, ops: readonly Op[], allowed: boolean): void {
+    let written: ReadonlySet<string> | undefined;
+    for (const op of ops) {
+      if (op.op === 'check' && this.#audit.concerns('write', op.key)) {
+        // A condition on a key that the request writes is part of that write.
+        written ??= new Set(ops.flatMap((op) => (isKeyOp(op) && op.op !== 'check' ? [op.key] : [])));
+        if (written.has(op.key)) continue;
+      }
+      this.#recordOp(sender, op, allowed);
+    }
   }
 
   #recordOp(sender: Sender, op: Op, allowed: boolean): void {
@@ -60,8 +74,15 @@ export class Auditor {
         (isRead && this.#audit.concerns('read', op.key));
       if (isAudited) this.#add(sender, op.op, op.key, allowed);
     } else if (op.op === 'transaction' && op.transaction !== null) {
-      for (const { right, range } of touchedBy(op.transaction))
-        this.#recordRange(sender, op.op, right, range, allowed);
+      for (const { range, ...part } of partsOf(op.transaction)) {
+        const key = onlyKeyOf(range);
+        const isWrite = part.operation === 'put' || part.operation === 'delete';
+        const isAudited =
+          (isWrite && this.#audit.concerns('write', key)) ||
+          ((!isWrite || part.previous === true) && this.#audit.concerns('read', key));
+        const end = key === null ? range.end && asText(range.end) : undefined;
+        if (isAudited) this.#add(sender, op.op, range.start, allowed, { ...part, end });
+      }
     } else if (op.op === 'access' && op.change !== null) {
       const { change } = op;
       const action = change.action === 'switch' ? `users-${change.on ? 'on' : 'off'}` : change.action;
@@ -69,16 +90,6 @@ export class Auditor {
     } else if ((op.op === 'flush' || op.op === 'lease-revoke') && this.#audit.concerns('write', null)) {
       this.#add(sender, op.op, op.op === 'flush' ? '' : String(op.lease), allowed);
     }
-  }
-
-  #recordRange(
-    sender: Sender,
-    action: string,
-    right: 'read' | 'write',
-    range: KeyRange,
-    allowed: boolean,
-  ): void {
-    if (this.#audit.concerns(right, onlyKeyOf(range))) this.#add(sender, action, range.start, allowed);
   }
 
   #add(
@@ -93,12 +104,38 @@ export class Auditor {
   }
 }
 
+/** A condition or step of a transaction, in the terms of etcd. */
+interface Part {
+  readonly operation: 'compare' | 'get' | 'put' | 'delete';
+  readonly range: KeyRange;
+  /** The branches that lead to the part, such as `success/failure`. Absent if no condition decides whether it runs. */
+  readonly branch: string | undefined;
+  /** Set for a write that returns the previous values. */
+  readonly previous?: true | undefined;
+}
+
+function* partsOf({ conditions, ifHeld, otherwise }: Transaction, outer?: string): Generator<Part> {
+  for (const { range } of conditions) yield { operation: 'compare', range, branch: outer };
+  for (const [name, steps] of [['success', ifHeld], ['failure', otherwise]] as const) {
+    const isCertain = conditions.length === 0 && name === 'success';
+    const branch = isCertain ? outer : outer === undefined ? name : `${outer}/${name}`;
+    for (const step of steps) {
+      if (step.step === 'transaction') yield* partsOf(step.transaction, branch);
+      else if (step.step === 'get') yield { operation: 'get', range: step.selection.range, branch };
+      else {
+        const range = step.step === 'put' ? oneKey(step.key) : step.range;
+        yield { operation: step.step, range, branch, previous: step.withPrevious || undefined };
+      }
+    }
+  }
+}
+
 /** Targets are bytes, one per character, like keys. */
 function targetOf(change: AccessChange): string {
   if ('prefix' in change) return change.prefix;
   const name =
     'user' in change ? change.user : 'role' in change ? change.role : 'token' in change ? change.token : '';
-  return Buffer.from(name).toString('latin1');
+  return asBytes(name);
 }
 
 /** What a change grants. Lists its fields one by one, so that the hash of a password or token cannot reach the log. */
@@ -127,5 +164,7 @@ function detailsOf(change: AccessChange): object | undefined {
       return undefined;
   }
 }
+
+const asBytes = (name: string): string => Buffer.from(name).toString('latin1');
 
 const asText = (key: string): string => Buffer.from(key, 'latin1').toString();

@@ -89,8 +89,7 @@ export class Gate implements PrincipalHost {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
     const answer = (login: Login | null): void => {
       principal.enter(login);
-      if (login === null)
-        this.auditor?.recordFailedLogin(principal, 'user' in credentials ? credentials.user : '');
+      if (login === null) this.#recordFailure(principal, credentials);
       done(login === null ? wrong(credentials) : null);
     };
     // The password can change while it is being verified. Logins by other users in the meantime do not matter.
@@ -134,6 +133,12 @@ export class Gate implements PrincipalHost {
     if (by === 'certificate') return true;
     if ('token' in by) return user.tokens[by.token]?.hash === by.hash && !isOrphan(user, by.token);
     return user.password !== null && user.password.hash === by.password.hash;
+  }
+
+  #recordFailure(principal: Principal, credentials: Credentials): void {
+    if (!('token' in credentials)) return this.auditor?.recordFailedLogin(principal, credentials.user);
+    const { token } = credentials;
+    this.auditor?.recordFailedLogin(principal, this.#ownerOf(token) ?? '', parseToken(token)?.id ?? null);
   }
 
   #check(

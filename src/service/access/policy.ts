@@ -5,6 +5,7 @@ import type { Permissions } from '../../kv/access/permissions.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
 import { isKeyOp, type Op, type StateOp } from '../../kv/ops.ts';
+import { prefixEnd } from '../../kv/range.ts';
 import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Auditor } from './auditor.ts';
@@ -137,8 +138,10 @@ export class Policy {
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
   if (request.type === 'admin')
     return permissions.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
-  if (request.type === 'any' || (request.type === 'range' && request.isPartial === true))
-    return request.right === undefined || permissions.mayAny(request.right) ? null : request.right;
+  if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
+    if (request.right === undefined || permissions.mayAny(request.right)) return null;
+    return request.type === 'any' && request.key !== undefined ? onKey(request.right, request.key) : request.right;
+  }
   const { right = 'read' } = request;
   if (request.type === 'keys') {
     const key = request.keys.find((key) => !permissions.may(right, key));
@@ -147,7 +150,7 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
   const { start, end } = request.range;
   return permissions.mayRange(right, start, end)
     ? null
-    : `${right} all keys from ${JSON.stringify(start)} on`;
+    : onRange(right, request.range);
 }
 
 /** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
@@ -211,6 +214,14 @@ const isAccessError = ({ code }: KvraftError): boolean =>
   code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';
 
 const onKey = (right: string, key: string): string => `${right} ${JSON.stringify(key)}`;
+
+function onRange(right: string, range: KeyRange): string {
+  const { start, end } = range;
+  const first = JSON.stringify(start);
+  if (onlyKeyOf(range) !== null) return onKey(right, start);
+  if (end === prefixEnd(start)) return start === '' ? `${right} all keys` : `${right} all keys with the prefix ${first}`;
+  return `${right} all keys from ${first} to ${end === null ? 'the last key' : `${JSON.stringify(end)} (exclusive)`}`;
+}
 
 function actionOf(op: StateOp): string {
   if (op.op !== 'access') return op.op.replaceAll('-', ' ');
