@@ -56,7 +56,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
       session.run(command, async ({ quotas }, signal) => {
         const all = await quotas.list({ signal });
         if (json) return session.write(`${JSON.stringify({ quotas: all.map(jsonOf) })}\n`);
-        await session.write(tableOf([['prefix', 'keys', 'bytes', 'requests a second'], ...all.map(rowOf)]));
+        await session.write(tableOf([['prefix', 'keys', 'bytes', 'requests/s'], ...all.map(rowOf)]));
       }),
     );
 }

@@ -57,7 +57,7 @@ export function registerToken(program: Command, session: ClientSession): void {
           user,
           ttl === null ? 'never' : `in ${span(ttl)}`,
         ]);
-        await session.write(tableOf([['token', 'user', 'ends'], ...rows]));
+        await session.write(tableOf([['token', 'user', 'expires'], ...rows]));
       }),
     );
 }
