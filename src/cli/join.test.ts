@@ -11,7 +11,9 @@ test('if the cluster may require TLS, the error names the variables that a serve
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-join-'));
   t.after(() => rmSync(directory, { recursive: true }));
   // Like a TLS port, it closes the connection when it receives plain text.
-  const server = createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.end()));
+  const server = createServer((socket) =>
+    socket.on('error', () => undefined).once('data', () => socket.end()),
+  );
   t.after(() => server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;

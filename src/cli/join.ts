@@ -110,7 +110,11 @@ const withoutSecret = ({ code, message, retryable }: Unwelcome): KvraftError =>
 
 /** A server takes its TLS files from the environment, not from the options of a client. */
 const withServerTlsAdvice = ({ code, message, retryable }: KvraftError): KvraftError =>
-  new KvraftError(code, message.replace(TLS_ADVICE, 'set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA'), { retryable });
+  new KvraftError(
+    code,
+    message.replace(TLS_ADVICE, 'set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA'),
+    { retryable },
+  );
 
 type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
@@ -135,9 +139,11 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
     if (error instanceof Unwelcome) throw keys.secret === null ? withoutSecret(error) : error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
     const credentials = await findCredentials([target], process.env);
-    const { status, members } = await askDescription(target, keys.tls, credentials).catch((cause: unknown) => {
- throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
-});
+    const { status, members } = await askDescription(target, keys.tls, credentials).catch(
+      (cause: unknown) => {
+        throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
+      },
+    );
     const server = members.servers.find(({ id }) => id === status.id);
     if (server === undefined) throw error;
     return askServer(serverAddress(server, keys), request);

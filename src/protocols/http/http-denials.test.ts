@@ -15,7 +15,11 @@ test('a PUT is audited once, and its denial names the write and no batch index',
     const { message, index } = (await response.json()) as Record<string, unknown>;
     assert.deepEqual([message, index], [`user "app" is not allowed to write "${key}"`, undefined]);
   }
-  assert.deepEqual(store.audited, ['app did set app/a', 'app may not set config/a', 'app may not set secret/a']);
+  assert.deepEqual(store.audited, [
+    'app did set app/a',
+    'app may not set config/a',
+    'app may not set secret/a',
+  ]);
 });
 
 test('the denial of a user without roles names the key, in the error and in the audit log', async (t) => {

@@ -88,12 +88,18 @@ export class HttpExchange implements HttpSender {
 
   /** Authenticates and authorizes the request. Calls `done` on success, and sends an error response otherwise. */
   admit(need: HttpNeed, deadlineMs: number, done: () => void, keyOf?: () => string | undefined): void {
-    this.#connection.principals.identify(this, need, deadlineMs, (principal) => {
-      if (principal instanceof KvraftError) return this.fail(principal);
-      this.#principal = principal;
-      this.#isUnchecked = principal.isSilent && this.#connection.principals.presentedBy(this) !== null;
-      done();
-    }, keyOf);
+    this.#connection.principals.identify(
+      this,
+      need,
+      deadlineMs,
+      (principal) => {
+        if (principal instanceof KvraftError) return this.fail(principal);
+        this.#principal = principal;
+        this.#isUnchecked = principal.isSilent && this.#connection.principals.presentedBy(this) !== null;
+        done();
+      },
+      keyOf,
+    );
   }
 
   /** Responds with 405 and the methods that the path supports. */
@@ -256,7 +262,9 @@ export class HttpExchange implements HttpSender {
     const more = {
       'Content-Type': 'application/json',
       ...(known === 401 && { 'WWW-Authenticate': [...challengesFor(this.headers)] }),
-      ...((known === 503 || known === 429) && { 'Retry-After': error instanceof RateExceeded ? error.waitS : 1 }),
+      ...((known === 503 || known === 429) && {
+        'Retry-After': error instanceof RateExceeded ? error.waitS : 1,
+      }),
       ...(version !== undefined && { ETag: etagOf(version) }),
     };
     this.answer(known, { ...more, ...headers }, errorBody(error));

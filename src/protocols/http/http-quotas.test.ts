@@ -45,7 +45,8 @@ test('Retry-After is the time until the most overdrawn quota admits a request', 
     const response = await ask(method, '/v1/keys/b/1', method === 'PUT' ? { body: 'x' } : {});
     return `${response.status} ${response.headers.get('retry-after')} ${await response.text()}`;
   };
-  for (const method of ['GET', 'PUT']) assert.match(await answerTo(method), /^429 33 .*try again in 33 seconds/);
+  for (const method of ['GET', 'PUT'])
+    assert.match(await answerTo(method), /^429 33 .*try again in 33 seconds/);
   nowMs = 32_000;
   assert.match(await answerTo('GET'), /^429 1 /);
   nowMs = 33_000;

@@ -61,8 +61,10 @@ export class HttpRouter {
     if (route.needsCapacity === true && !exchange.hasCapacity()) return;
     const deadlineMs = this.#clock.monotonicMs() + this.#requestTimeoutMs;
     const escaped = path.slice(resource.start.length);
-    exchange.admit(route.needs, deadlineMs, () =>
-      exchange.orFail(() => this.#ask(prepared, escaped, exchange)),
+    exchange.admit(
+      route.needs,
+      deadlineMs,
+      () => exchange.orFail(() => this.#ask(prepared, escaped, exchange)),
       prepared.takesKey ? () => keyOf(prepared, escaped, exchange.query) : undefined,
     );
   }

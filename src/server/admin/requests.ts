@@ -230,7 +230,13 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
   const { places: addresses = [], voters } = host.status();
   const running = servers.flatMap(({ id, up, isEmptied }) => (up && !isEmptied ? [id] : []));
   const own = host.addressOf(serverId);
-  const plan = planChange(change, { addresses, voters, running, hasSecret: own?.secret != null, hasTls: own?.tls != null });
+  const plan = planChange(change, {
+    addresses,
+    voters,
+    running,
+    hasSecret: own?.secret != null,
+    hasTls: own?.tls != null,
+  });
   if (isTrial) return [...plan.costs];
   const asks: Ask[] = [(message) => ask(serverId, message)];
   // A removed server no longer hears the leader, so it must learn the outcome from the others. `passedOn` prevents a second audit record.

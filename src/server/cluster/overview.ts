@@ -76,7 +76,10 @@ export async function readOverview({
   };
 }
 
-function expectedOf(servers: readonly StatusRow[], keys: Partial<ClusterKeys> | null | undefined): ExpectedServer[] {
+function expectedOf(
+  servers: readonly StatusRow[],
+  keys: Partial<ClusterKeys> | null | undefined,
+): ExpectedServer[] {
   const needs = { hasSecret: keys?.secret != null, hasTls: keys?.tls != null };
   const addresses = newestFirst(servers)[0]?.places ?? [];
   const running = servers.flatMap(({ id, up }) => (up ? [id] : []));

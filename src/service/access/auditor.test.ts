@@ -61,7 +61,10 @@ test('each condition and step of a transaction is audited once, with its operati
   const put = { step: 'put', key: 'b', value: Buffer.of(1), lease: 0, withPrevious: true } as const;
   const conditions = [{ range: oneKey('a'), by: 'created', relation: 'equal', operand: 0 }] as const;
   const remove = { step: 'delete', range: { start: 'c', end: 'e' }, withPrevious: false } as const;
-  const nested = { step: 'transaction', transaction: { conditions, ifHeld: [remove], otherwise: [] } } as const;
+  const nested = {
+    step: 'transaction',
+    transaction: { conditions, ifHeld: [remove], otherwise: [] },
+  } as const;
   const transactions: Transaction[] = [
     { conditions: [], ifHeld: [put], otherwise: [] },
     { conditions, ifHeld: [{ ...put, withPrevious: false }], otherwise: [nested] },

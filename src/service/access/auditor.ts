@@ -38,12 +38,13 @@ export class Auditor {
       case 'range': {
         const { range, right = 'read', action = onlyKeyOf(range) === null ? 'range' : 'get' } = request;
         if (this.#audit.concerns(right, onlyKeyOf(range))) this.#add(sender, action, range.start, allowed);
- return;
+        return;
       }
       case 'admin':
         return this.#add(sender, request.action, request.target ?? '', allowed);
       case 'any':
-        if (!allowed && sender.user !== '') this.#add(sender, request.right ?? 'read', request.key ?? '', false);
+        if (!allowed && sender.user !== '')
+          this.#add(sender, request.right ?? 'read', request.key ?? '', false);
     }
   }
 
@@ -116,7 +117,10 @@ interface Part {
 
 function* partsOf({ conditions, ifHeld, otherwise }: Transaction, outer?: string): Generator<Part> {
   for (const { range } of conditions) yield { operation: 'compare', range, branch: outer };
-  for (const [name, steps] of [['success', ifHeld], ['failure', otherwise]] as const) {
+  for (const [name, steps] of [
+    ['success', ifHeld],
+    ['failure', otherwise],
+  ] as const) {
     const isCertain = conditions.length === 0 && name === 'success';
     const branch = isCertain ? outer : outer === undefined ? name : `${outer}/${name}`;
     for (const step of steps) {

@@ -140,7 +140,9 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
     return permissions.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
     if (request.right === undefined || permissions.mayAny(request.right)) return null;
-    return request.type === 'any' && request.key !== undefined ? onKey(request.right, request.key) : request.right;
+    return request.type === 'any' && request.key !== undefined
+      ? onKey(request.right, request.key)
+      : request.right;
   }
   const { right = 'read' } = request;
   if (request.type === 'keys') {
@@ -148,9 +150,7 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
     return key === undefined ? null : onKey(right, key);
   }
   const { start, end } = request.range;
-  return permissions.mayRange(right, start, end)
-    ? null
-    : onRange(right, request.range);
+  return permissions.mayRange(right, start, end) ? null : onRange(right, request.range);
 }
 
 /** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
@@ -219,7 +219,8 @@ function onRange(right: string, range: KeyRange): string {
   const { start, end } = range;
   const first = JSON.stringify(start);
   if (onlyKeyOf(range) !== null) return onKey(right, start);
-  if (end === prefixEnd(start)) return start === '' ? `${right} all keys` : `${right} all keys with the prefix ${first}`;
+  if (end === prefixEnd(start))
+    return start === '' ? `${right} all keys` : `${right} all keys with the prefix ${first}`;
   return `${right} all keys from ${first} to ${end === null ? 'the last key' : `${JSON.stringify(end)} (exclusive)`}`;
 }
 

@@ -30,7 +30,8 @@ export class RequestRates {
   refusal(targets: Iterable<string | readonly KeyRange[]>): KvraftError | null {
     const quotas = this.#quotas();
     const taken = new Map<Bucket, number>();
-    let longest: { readonly prefix: string; readonly perSecond: number; readonly waitS: number } | null = null;
+    let longest: { readonly prefix: string; readonly perSecond: number; readonly waitS: number } | null =
+      null;
     for (const target of targets) {
       for (const quota of typeof target === 'string'
         ? quotas.matching(target)
