@@ -11,3 +11,4 @@ export type { StateBackup } from '../kv/backup.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
+export { RateExceeded } from './access/request-rates.ts';

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
-import { RateExceeded } from '../../service/access/request-rates.ts';
+import { RateExceeded } from '../../service/kv-service.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
