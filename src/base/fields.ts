@@ -1,4 +1,4 @@
-import { protocolError } from './protocol-error.ts';
+import { protocolError } from './errors.ts';
 
 /**
  * Reads and validates the fields of a received array in order. Every method throws `PROTOCOL` if the next

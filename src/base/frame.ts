@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { assert } from './assert.ts';
 import { checksumOf, joinedChecksum } from './checksum.ts';
 import { pack } from './msgpack.ts';
-import { protocolError } from './protocol-error.ts';
+import { protocolError } from './errors.ts';
 
 /** A frame header holds the payload's length and CRC-32, as two little-endian 32-bit integers. */
 export const FRAME_HEADER_BYTES = 8;

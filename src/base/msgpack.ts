@@ -1,7 +1,6 @@
 import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack';
-import { messageOf } from './errors.ts';
+import { messageOf, protocolError } from './errors.ts';
 import { limits } from './limits.ts';
-import { protocolError } from './protocol-error.ts';
 
 const packr = new Packr({
   useRecords: false,

@@ -1,10 +1,9 @@
 import type { LinkReply } from './pending-requests.ts';
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
-import { errorCodes, KvraftError, messageOf, type ErrorCode } from '../base/errors.ts';
+import { errorCodes, KvraftError, messageOf, decoded, type ErrorCode } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
 import { FrameDecoder } from '../base/frame.ts';
-import { decoded } from '../base/protocol-error.ts';
 import { tlsFault } from '../tls/tls-faults.ts';
 import {
   allClientFeatures,

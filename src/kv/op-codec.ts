@@ -5,7 +5,7 @@
 import { bufferOf } from '../base/buffer-of.ts';
 import { limits } from '../base/limits.ts';
 import { checkPlain } from '../base/msgpack.ts';
-import { decoded } from '../base/protocol-error.ts';
+import { decoded } from '../base/errors.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
 import { rowOf, table, type AnyRow, type NamedField } from './operations.ts';
 import { isKeyOp, type Op } from './ops.ts';

@@ -36,7 +36,7 @@ export interface RequestGroup<Request> {
 }
 
 /** The size limits of a group. A single request always fits. */
-export const groupRequestsMax = 4_096;
+const groupRequestsMax = 4_096;
 const groupBytesMax = 1_024 * 1_024;
 /**
  * An operation that reads back more than this starts a new group. It may have to wait for the next log entry,

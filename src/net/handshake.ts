@@ -6,7 +6,7 @@ import { packFrame } from '../base/frame.ts';
 import { unpack } from '../base/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import { netLimits } from './net-limits.ts';
-import { protocolError } from '../base/protocol-error.ts';
+import { protocolError } from '../base/errors.ts';
 import { isEndpoints, type OwnAddress } from './server-address.ts';
 
 export const MAGIC = 'KVRP';

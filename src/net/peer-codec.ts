@@ -8,7 +8,7 @@ import { PeerFields } from './peer-fields.ts';
 import { checksumOf, deriveChecksum } from '../base/checksum.ts';
 import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../base/frame.ts';
 import { arrayHead, bytesHead, pack, packOpen, unpack } from '../base/msgpack.ts';
-import { protocolError } from '../base/protocol-error.ts';
+import { protocolError } from '../base/errors.ts';
 import type { ForwardRefused, PeerMessage } from './transport.ts';
 
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError, decoded, protocolError } from '../base/errors.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../raft/types.ts';
 import { frameBytesMax, type Channel } from './transport.ts';
 import { newNonce, sealsOf, type ClusterSecret } from './cluster-secret.ts';
@@ -18,7 +18,6 @@ import {
 import { netLimits } from './net-limits.ts';
 import { FRAME_HEADER_BYTES } from '../base/frame.ts';
 import { Guard, type OnException } from '../base/guard.ts';
-import { decoded, protocolError } from '../base/protocol-error.ts';
 import type { TcpContext } from './tcp-context.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
 import { AdminConversation, PeerConversation, type OnAdmin } from './tcp-incoming.ts';

@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
-import type { KvraftError } from '../base/errors.ts';
+import { decoded, type KvraftError } from '../base/errors.ts';
 import { FrameDecoder, type FrameSeal } from '../base/frame.ts';
-import { decoded } from '../base/protocol-error.ts';
 
 export interface FramedSocketEvents {
   /** Receives the payload of a frame. The buffer is never reused. */

@@ -1,12 +1,11 @@
 import type { Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError, decoded } from '../base/errors.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
 import { reconnectDelayMs } from './backoff.ts';
 import type { Channel } from './transport.ts';
 import { FIRST_VERSION, PROTOCOL_VERSION, refusalOfWelcome, type SpokenVersion } from './handshake.ts';
 import { Introduction } from './introduction.ts';
 import { netLimits } from './net-limits.ts';
-import { decoded } from '../base/protocol-error.ts';
 import type { TcpContext } from './tcp-context.ts';
 import { FrameSender } from './tcp-frame-sender.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';

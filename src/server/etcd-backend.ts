@@ -1,5 +1,4 @@
-import { memberIdOf, revisionOf, type EtcdBackend } from '../protocols/etcd/etcd-backend.ts';
-import type { EtcdCluster } from '../protocols/etcd/etcd-cluster.ts';
+import { memberIdOf, revisionOf, type EtcdBackend, type EtcdCluster } from '../protocols/etcd/etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
+import type { AdminCaller, MemberChange, ServerEntry } from '../../service/admin.ts';
 import type { KvService } from '../../service/kv-service.ts';
-import type { EtcdCluster } from './etcd-cluster.ts';
 import type { ValueOf } from './wire/message.ts';
 import type { ResponseHeader } from './wire/messages/header.ts';
 
@@ -27,3 +27,32 @@ export const versionOf = (revision: number): number => revision - 1;
 /** The etcd member id of a server. etcd reserves 0 for no member. */
 export const memberIdOf = (serverId: number): number => serverId + 1;
 export const serverIdOf = (memberId: number): number => memberId - 1;
+
+/** The part of a server's status that etcd clients see. */
+export interface EtcdStatus {
+  readonly id: number;
+  readonly leaderId: number | null;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly lastApplied: number;
+  readonly bytesOnDisk: number;
+  /** Why the disk accepts no writes; empty if it does. */
+  readonly refusal: string;
+  readonly learners: readonly number[];
+  /** The addresses of all servers, including those that were added and have not joined yet. */
+  readonly places: readonly (ServerEntry & { readonly id: number })[];
+}
+
+/** The administrative requests of the etcd API. Each checks the caller's permission, and rejects only with a `KvraftError`. */
+export interface EtcdCluster {
+  /** The scheme of member URLs. */
+  readonly scheme: 'http' | 'https';
+  /** Requires authentication. */
+  status(caller: AdminCaller): Promise<EtcdStatus>;
+  /** Requires an administrator, and records `action` in the audit log. */
+  authorize(action: string, caller: AdminCaller): Promise<void>;
+  change(change: MemberChange, caller: AdminCaller): Promise<unknown>;
+  /** The version of kvraft. */
+  readonly program: string;
+  clusterId(): string;
+}

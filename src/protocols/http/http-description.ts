@@ -5,7 +5,7 @@ import { oneOf, optional, record, text, whole, type Schema } from './http-shapes
 const PATH = '/v1/openapi.json';
 
 /** The body of every error response. */
-export const errorShape = record({
+const errorShape = record({
   code: oneOf(...errorCodes),
   message: text,
   outcome: oneOf('not-applied', 'unknown'),
@@ -78,7 +78,7 @@ const operationOf = (row: HttpRoute): object => ({
 });
 
 /** Generates an OpenAPI 3.1 document from the route table. */
-export function describeRoutes(routes: readonly HttpRoute[]): object {
+function describeRoutes(routes: readonly HttpRoute[]): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const row of routes) {
     const path = (paths[row.path] ??= {});

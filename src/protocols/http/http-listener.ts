@@ -2,7 +2,7 @@ import { HttpConnection, type HttpConnectionSetup } from './http-connection.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import { batchRoute } from './http-batches.ts';
-import { changesRoute } from './http-changes-route.ts';
+import { changesRoute } from './http-changes.ts';
 import { withDescription } from './http-description.ts';
 import { keyRoutes } from './http-key-routes.ts';
 import type { HttpStore } from './http-store.ts';
@@ -33,7 +33,7 @@ export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpCon
 export const excessConnectionsMax = 32;
 
 /** All routes of an HTTP port. */
-export const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
+const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
   withDescription([
     ...options.routes,
     ...keyRoutes(options),

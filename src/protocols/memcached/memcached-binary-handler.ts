@@ -1,34 +1,20 @@
 import { assert } from '../../base/assert.ts';
-import type { Credentials } from '../../wire/credentials.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { BinaryReplies } from './wire/memcached-binary-replies.ts';
-import type {
-  BinaryGet,
-  BinaryLogin,
-  BinaryRequest,
-  BinaryStat,
-  BinaryTouch,
-  BinaryWrite,
-} from './wire/memcached-binary-requests.ts';
-import { binaryStatus } from './wire/memcached-binary-requests.ts';
-import { memcachedVersion } from './wire/memcached-requests.ts';
-import type { ReadOutcome, ReadRecord, WriteResult } from '../../service/kv-service.ts';
+import type { OpStatus } from '../../kv/replies.ts';
+import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import type { Principal } from '../../service/access/principal.ts';
+import type { ReadOutcome, ReadRecord, WriteResult, WriteOp } from '../../service/kv-service.ts';
+import type { Credentials } from '../../wire/credentials.ts';
 import { overtaken } from './memcached-answers.ts';
-import {
-  faultOf,
-  faultOfError,
-  notFound,
-  unauthenticated,
-  type BinaryFault,
-} from './memcached-binary-answers.ts';
-import { binaryOpOf } from './memcached-binary-ops.ts';
 import { credentialsOfPlain } from './memcached-credentials.ts';
 import type { MemcachedHandlerSetup } from './memcached-handler.ts';
+import { flushOp, whens } from './memcached-ops.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
-import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
+import type { BinaryReplies } from './wire/memcached-binary-replies.ts';
+import { binaryStatus, type BinaryGet, type BinaryLogin, type BinaryRequest, type BinaryStat, type BinaryTouch, type BinaryWrite, type BinaryStatus } from './wire/memcached-binary-requests.ts';
+import { memcachedVersion, ttlOf } from './wire/memcached-requests.ts';
 
 /** The only supported SASL mechanism. */
 const PLAIN = 'PLAIN';
@@ -224,4 +210,83 @@ function uint64(digits: Uint8Array): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(BigInt(Buffer.from(digits).toString('latin1')));
   return bytes;
+}
+
+/** The store operation for a binary request, which is the same as for the text command of that name. */
+function binaryOpOf(request: BinaryWrite, wallMs: number): WriteOp {
+  switch (request.kind) {
+    case 'set':
+    case 'add':
+    case 'replace': {
+      const { kind, key, value, flags, exptime, version } = request;
+      const put = { key, value, flags, ttlMs: ttlOf(exptime, wallMs) };
+      return version === 0 ? { op: 'set', ...put, when: whens[kind] } : { op: 'cas', ...put, version };
+    }
+    case 'append':
+    case 'prepend': {
+      const { kind, key, value, version } = request;
+      return { op: kind, key, value, when: 'present', version };
+    }
+    case 'delete':
+      return { op: 'delete', key: request.key, version: request.version };
+    case 'incr':
+    case 'decr': {
+      const { kind, key, delta, initial, exptime, version } = request;
+      const ttlMs = ttlOf(exptime, wallMs);
+      return { op: 'increment', key, by: delta, down: kind === 'decr', initial, ttlMs, version };
+    }
+    case 'touch':
+    case 'gat': {
+      const { key, exptime } = request;
+      return { op: 'visit', key, ttlMs: ttlOf(exptime, wallMs), vivifyTtlMs: null, recacheMs: null };
+    }
+    case 'flush_all':
+      return flushOp(request, wallMs);
+  }
+}
+
+/** A failure status and its human-readable reason. */
+type BinaryFault = readonly [status: BinaryStatus, reason: string];
+
+/** memcached's reply to an unauthenticated client. */
+const unauthenticated: BinaryFault = [binaryStatus.unauthenticated, 'Auth failure.'];
+
+const pastQuota: BinaryFault = [binaryStatus.outOfMemory, 'Quota exceeded'];
+
+const notFound: BinaryFault = [binaryStatus.notFound, 'Not found'];
+
+/** Returns the failure for an operation's status, or null if it succeeded. */
+export function faultOf(kind: BinaryWrite['kind'], status: OpStatus): BinaryFault | null {
+  switch (status) {
+    case 'ok':
+    case 'deleted':
+      return null;
+    case 'not-found':
+      return kind === 'append' || kind === 'prepend' ? [binaryStatus.notStored, 'Not stored.'] : notFound;
+    case 'exists':
+    case 'version-mismatch':
+      return [binaryStatus.exists, 'Data exists for key.'];
+    case 'too-large':
+      return [binaryStatus.tooLarge, 'Too large.'];
+    case 'quota-exceeded':
+      return pastQuota;
+    case 'not-a-number':
+      return [binaryStatus.notANumber, 'Non-numeric server-side value for incr or decr'];
+    default:
+      // No operation of this protocol should produce another status.
+      return [binaryStatus.internal, 'Not executed'];
+  }
+}
+
+/** The failure for an error. It lets the client distinguish "not executed" from an unknown outcome. */
+function faultOfError({ code, outcome }: KvraftError): BinaryFault {
+  if (outcome === 'unknown') {
+    return [binaryStatus.internal, `Unknown outcome (${code}): it may or may not have been executed`];
+  }
+  if (code === 'UNAUTHENTICATED') return unauthenticated;
+  if (code === 'PERMISSION_DENIED') return [binaryStatus.denied, 'Permission denied'];
+  if (code === 'QUOTA_EXCEEDED') return pastQuota;
+  return code === 'NO_SPACE'
+    ? [binaryStatus.outOfMemory, 'Out of memory']
+    : [binaryStatus.temporary, `Not executed (${code})`];
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
-import { faultOf } from './memcached-binary-answers.ts';
+import { faultOf } from './memcached-binary-handler.ts';
 import { MemcachedBench } from './memcached.test-support.ts';
 import { binaryStatus } from './wire/memcached-binary-requests.ts';
 

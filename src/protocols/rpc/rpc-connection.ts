@@ -1,6 +1,5 @@
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, decoded } from '../../base/errors.ts';
 import { FrameDecoder } from '../../base/frame.ts';
-import { decoded } from '../../base/protocol-error.ts';
 import { limits } from '../../base/limits.ts';
 import {
   allFeatures,

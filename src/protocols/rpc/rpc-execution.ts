@@ -27,7 +27,7 @@ const SPARED_PART = 1 / 30;
  * Whether each request type is allowed without authentication. Further permissions are checked on execution:
  * by the operation table for batches, and by key for reads and watches.
  */
-export const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
+const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   login: true,
   // Needs no login, so that a client that only lists users and roles is not counted as anonymous.
   access: true,

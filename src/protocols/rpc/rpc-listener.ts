@@ -4,7 +4,7 @@ import type { RpcService } from './rpc-service.ts';
 import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';
 
 /** The refusal sent to a client beyond the connection limit. */
-export const rpcRefusal: Uint8Array = encodeRefusal({
+const rpcRefusal: Uint8Array = encodeRefusal({
   code: 'OVERLOADED',
   message: 'the server has reached its connection limit',
   retryable: true,

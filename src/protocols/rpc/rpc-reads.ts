@@ -1,15 +1,14 @@
 import { KvraftError } from '../../base/errors.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { clientFeature } from './wire/rpc-handshake.ts';
-import { encodeReply, type RpcRangePage } from './wire/rpc-replies.ts';
-import type { GetRequest, HistoryRequest, RpcRequest } from './wire/rpc-requests.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
-import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import { RpcRanges } from './rpc-ranges.ts';
+import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-service.ts';
+import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 import { oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
-import type { KvService, ReadOutcome, ReadView } from '../../service/kv-service.ts';
+import { clientFeature } from './wire/rpc-handshake.ts';
+import { rpcLimits } from './wire/rpc-limits.ts';
+import { encodeReply, type RpcRangePage } from './wire/rpc-replies.ts';
+import type { GetRequest, HistoryRequest, RpcRequest, RangeRequest } from './wire/rpc-requests.ts';
 
 type ReadRequest = Extract<
   RpcRequest,
@@ -225,3 +224,79 @@ const needsBarrier = (request: ReadRequest): boolean =>
   request.type === 'history' ||
   request.type === 'access' ||
   (request.type !== 'range-next' && !request.stale);
+
+/** A range that is read page by page. */
+interface OpenRange {
+  readonly scan: Scan;
+  /** An earlier version, which needs no pin; null for the current one. */
+  readonly at: number | null;
+  readonly reverse: boolean;
+  readonly keysOnly: boolean;
+  readonly stampMs: number;
+  start: string;
+  end: string | null;
+}
+
+/** The open ranges of one connection. Each reads from a fixed version of the store. */
+class RpcRanges {
+  readonly #ranges = new Map<number, OpenRange>();
+
+  /**
+   * Opens a range, identified by its request id, and returns its first page. Throws `OVERLOADED` if too many are open.
+   */
+  open(id: number, request: RangeRequest, view: ReadView, at: number | null): RpcRangePage {
+    const { start, end, reverse, keysOnly, entriesMax } = request;
+    if (this.#ranges.size >= rpcLimits.rangesMax || this.#ranges.has(id)) {
+      const message = `this connection already has ${this.#ranges.size} open ranges: finish or close some first`;
+      throw new KvraftError('OVERLOADED', message, { retryable: true });
+    }
+    const scan = view.scan({ start, end }, { action: 'range', isPartial: true });
+    if (at === null) scan.pin();
+    const range = { scan, at, reverse, keysOnly, stampMs: view.stampMs, start, end };
+    this.#ranges.set(id, range);
+    return this.#page(id, range, entriesMax);
+  }
+
+  /** Returns the next page. Throws `SNAPSHOT_EXPIRED` if the range's version is no longer pinned. */
+  next(id: number, entriesMax: number): RpcRangePage {
+    const range = this.#ranges.get(id);
+    if (range === undefined) {
+      throw new KvraftError(
+        'SNAPSHOT_EXPIRED',
+        'the snapshot for this range has expired: start the range again',
+      );
+    }
+    return this.#page(id, range, entriesMax);
+  }
+
+  close(id: number): void {
+    this.#ranges.get(id)?.scan.unpin();
+    this.#ranges.delete(id);
+  }
+
+  closeAll(): void {
+    for (const id of this.#ranges.keys()) this.close(id);
+  }
+
+  #page(id: number, range: OpenRange, entriesMax: number): RpcRangePage {
+    const { scan, at, reverse, keysOnly, start, end, stampMs } = range;
+    const limit = Math.min(Math.max(1, entriesMax), rpcLimits.pageEntriesMax);
+    const version = at ?? scan.version;
+    try {
+      const query = { start, end, reverse, keysOnly, limit, bytesMax: rpcLimits.pageBytesMax };
+      const { entries, next } = scan.page(query, at === null ? {} : { at });
+      const isPartial = !scan.isComplete;
+      const records = entries.map(({ key, record }) => ({
+        key,
+        ...(at === null ? recordOf(record, stampMs, scan) : oldRecordOf(record)),
+      }));
+      if (next === null) this.close(id);
+      else if (reverse) range.end = next;
+      else range.start = next;
+      return { range: next === null ? 0 : id, version, entries: records, isPartial };
+    } catch (error) {
+      this.close(id);
+      throw error;
+    }
+  }
+}

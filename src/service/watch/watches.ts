@@ -1,14 +1,16 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { KeyRange } from '../../kv/access/access-change.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessOptions } from '../requests.ts';
-import { WatchHub } from './hub.ts';
-import { LockQueue, type LockWaiter } from './lock-queue.ts';
+import { WatchHub, type Watcher } from './hub.ts';
 import { readChanges, type Page } from './pages.ts';
 import { ReadScope } from './read-scope.ts';
 import { Watch, type WatchPolicy, type WatchRequest, type WatchSink } from './watch.ts';
+
+/** The time that a woken waiter has to take the lock. Then twice as many are woken, because it may have crashed or be cut off. */
+const GRACE_MS = 250;
 
 export interface LockRequest extends Omit<LockWaiter, 'wake'> {
   readonly key: string;
@@ -136,5 +138,57 @@ export class Watches {
   /** The clients that wait for this lock, longest first. */
   waitersFor(key: string): readonly Omit<LockWaiter, 'wake'>[] {
     return [...(this.#locks.get(key)?.waiters ?? [])];
+  }
+}
+
+interface LockWaiter {
+  readonly principal: Principal;
+  /** When the client began to wait, on the monotonic clock. */
+  readonly sinceMs: number;
+  /** Must remove the waiter from its queue. */
+  wake(): void;
+}
+
+/** The clients that wait for one key to be deleted. They are woken one at a time, in order, since only one can take the lock. */
+class LockQueue implements Watcher {
+  readonly prefixes: readonly [string];
+  readonly resumeFrom = Infinity;
+  readonly waiters = new Set<LockWaiter>();
+  next = 0;
+  readonly #hub: WatchHub;
+  readonly #clock: Clock;
+  #timer: Timer | null = null;
+
+  constructor(hub: WatchHub, clock: Clock, key: string) {
+    this.#hub = hub;
+    this.#clock = clock;
+    this.prefixes = [key];
+    this.#wait();
+  }
+
+  covers(key: string): boolean {
+    return key === this.prefixes[0];
+  }
+
+  run(): void {
+    this.#wait();
+    this.#timer?.cancel();
+    this.#wakeIfFree(1);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#hub.remove(this);
+  }
+
+  #wait(): void {
+    this.next = this.#hub.machine.version + 1;
+    this.#hub.add(this);
+  }
+
+  #wakeIfFree(count: number): void {
+    if (this.#hub.machine.get(this.prefixes[0]) !== undefined) return;
+    this.#timer = this.#clock.setTimer(GRACE_MS, () => this.#wakeIfFree(2 * count));
+    for (const waiter of [...this.waiters].slice(0, count)) waiter.wake();
   }
 }

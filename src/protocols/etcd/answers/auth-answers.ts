@@ -1,21 +1,17 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import type { PasswordHash } from '../../../base/password-hash.ts';
-import {
-  capacityError,
-  isAccessName,
-  type Grants,
-  type UserChange,
-} from '../../../kv/access/access-change.ts';
+import { capacityError, isAccessName, type Grants, type UserChange } from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
+import { makeLoginToken } from '../../../service/access/login-tokens.ts';
+import type { Principal } from '../../../service/access/principal.ts';
+import { AUTHENTICATED } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend, Header } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
-import { type Asked, ifAllowed, read, within, write } from './calling.ts';
-import { Logins } from './logins.ts';
+import { ifAllowed, read, within, write, type Asked } from './calling.ts';
 import { keysOf, permissionsOf, withoutPermission, withPermission, type Permission } from './permissions.ts';
-import { AUTHENTICATED } from '../../../service/kv-service.ts';
 
 /** etcd's name for the superuser and its role. */
 const ROOT = 'root';
@@ -26,6 +22,9 @@ const EVERYTHING: Permission = {
 };
 const MANAGE_USERS = { type: 'admin', action: 'manage-users', isStep: true } as const;
 const NOTHING: Grants = { read: [], write: [], manage: [] };
+
+/** The lifetime of a token. A client logs in again when it expires. */
+const TOKEN_MS = 60 * 60_000;
 
 /** Implements etcd's Auth service on kvraft's users and roles. */
 export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> {
@@ -310,3 +309,59 @@ const badName = (name: string): EtcdError =>
     'invalidArgument',
     `kvraft: invalid name ${JSON.stringify(name)}: a name has up to ${limits.nameCharsMax} characters, and no colons, control characters, or leading or trailing spaces`,
   );
+
+type Done = (token: string | KvraftError | EtcdError) => void;
+
+interface Issued {
+  readonly id: string;
+  readonly text: string;
+  readonly passwordHash: string;
+  readonly untilMs: number;
+  /** The logins that wait for the token to be committed; null once it is. */
+  waiting: Done[] | null;
+}
+
+/** Issues tokens for passwords. Logins of the same user share a token, because a program can open hundreds of connections. */
+class Logins {
+  readonly #backend: EtcdBackend;
+  /** The latest token of each user. */
+  readonly #issued = new Map<string, Issued>();
+
+  constructor(backend: EtcdBackend) {
+    this.#backend = backend;
+  }
+
+  /** Calls back with a token for a client that has just provided the password with this hash. */
+  tokenFor(principal: Principal, passwordHash: string, callback: Done): void {
+    // Run the callback in its own connection's guard, because clients on other connections may share the token's write.
+    const done: Done = (token) => principal.guard.run(callback, token);
+    const { user } = principal;
+    const { clock, service, requestTimeoutMs } = this.#backend;
+    const nowMs = clock.monotonicMs();
+    const known = this.#issued.get(user);
+    if (known?.passwordHash === passwordHash && known.untilMs > nowMs) {
+      if (known.waiting !== null) return void known.waiting.push(done);
+      if (service.gate.access.ownerOf(known.id) === user) return done(known.text);
+    }
+    const { text, change } = makeLoginToken(user, passwordHash, TOKEN_MS);
+    const waiting = [done];
+    const issued: Issued = { id: change.token, text, passwordHash, untilMs: nowMs + TOKEN_MS / 2, waiting };
+    this.#issued.set(user, issued);
+    const finish: Done = (token) => {
+      issued.waiting = null;
+      for (const each of waiting) each(token);
+    };
+    service.write(
+      [{ op: 'access', change }],
+      // Several logins share this write, so it must not use the first caller's deadline.
+      nowMs + requestTimeoutMs,
+      (outcome) => {
+        if (!outcome.ok) return finish(outcome.error);
+        if (outcome.results[0]?.status === 'ok') return finish(text);
+        finish(new EtcdError('resourceExhausted', `kvraft: ${capacityError(change).message}`));
+      },
+      principal,
+      { isGranted: true },
+    );
+  }
+}

@@ -2,7 +2,7 @@ import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
-import { idOfLease, leaseOf, nameOf } from '../kv/lease-ids.ts';
+import { idOfLease, leaseOf, nameOf } from '../kv/key-values.ts';
 import { type Asked, failure, ifAllowed, read, write } from './calling.ts';
 
 /** etcd raises shorter TTLs to the minimum, and rejects those above the maximum. */

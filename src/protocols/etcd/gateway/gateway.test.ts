@@ -24,7 +24,7 @@ import { etcdListener } from '../etcd-listener.ts';
 import { backendOf, openStore, put } from '../etcd.test-support.ts';
 import { GrpcCounts } from '../grpc/grpc-counts.ts';
 import { answerJson } from './http-reply.ts';
-import { JsonValues } from './json-values.ts';
+import { JsonValues } from './json-call.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));

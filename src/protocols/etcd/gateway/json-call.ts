@@ -1,6 +1,6 @@
 import type { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
 import { parseJson } from '../../../base/json.ts';
+import { limits } from '../../../base/limits.ts';
 import { BodyBuffer } from '../../../wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
@@ -9,10 +9,15 @@ import { fromJson, JsonFault, toJson } from '../wire/json.ts';
 import type { Draft } from '../wire/message.ts';
 import { encodeMessage } from '../wire/protobuf.ts';
 import { answerJson, type HttpReply } from './http-reply.ts';
-import { JsonValues } from './json-values.ts';
 
 /** etcd's request size limit in base64, plus a margin for the surrounding JSON. */
 const BODY_BYTES_MAX = 2.5 * 1024 * 1024;
+
+const SPACE = 0x20;
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
 
 /** The HTTP status for each gRPC code. All others map to 500. */
 const httpStatuses: Readonly<Record<number, number>> = {
@@ -113,5 +118,34 @@ export class JsonCall extends ServedCall {
       if (!(error instanceof JsonFault || error instanceof SyntaxError)) throw error;
       return new EtcdError('invalidArgument', error.message);
     }
+  }
+}
+
+/** Splits a stream of JSON objects as it arrives. Looks at each byte once, and drops the white space between objects. */
+export class JsonValues {
+  /** The bytes received after the last complete object. */
+  readonly rest = new BodyBuffer();
+  #depth = 0;
+  #isInString = false;
+  #isEscaped = false;
+
+  /** Returns the texts of the objects that this chunk completes. */
+  read(chunk: Buffer): string[] {
+    const complete: string[] = [];
+    let start = 0;
+    for (let at = 0; at < chunk.length; at++) {
+      const byte = chunk[at] as number;
+      if (this.#isEscaped) this.#isEscaped = false;
+      else if (byte === QUOTE) this.#isInString = !this.#isInString;
+      else if (this.#isInString) this.#isEscaped = byte === BACKSLASH;
+      else if (byte === OPEN_OBJECT) this.#depth++;
+      else if (byte === CLOSE_OBJECT && --this.#depth === 0) {
+        this.rest.append(chunk.subarray(start, at + 1));
+        complete.push(this.rest.take().toString());
+        start = at + 1;
+      } else if (byte <= SPACE && at === start && this.rest.length === 0) start++;
+    }
+    if (start < chunk.length) this.rest.append(chunk.subarray(start));
+    return complete;
   }
 }

@@ -1,25 +1,36 @@
-import type { KvraftError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
+import type { KvraftError } from '../../../base/errors.ts';
 import { unguarded } from '../../../base/guard.ts';
 import { limits } from '../../../base/limits.ts';
-import type { Gate } from '../../../service/access/gate.ts';
-import type { Principal } from '../../../service/access/principal.ts';
 import type { Admission } from '../../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts';
-import { grpcCode, refusal, type EtcdError } from '../etcd-error.ts';
+import type { Gate } from '../../../service/access/gate.ts';
+import type { Principal } from '../../../service/access/principal.ts';
+import { grpcCode, refusal, EtcdError } from '../etcd-error.ts';
 import { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import { Http2Reply } from '../gateway/http2-reply.ts';
 import { Http2Session, type Http2Host } from '../http2/http2-session.ts';
 import { discardBody, type Http2Stream, type StreamReceiver } from '../http2/http2-stream.ts';
-import type { CallHost, ServedCall } from '../served-call.ts';
-import { parseTimeout } from '../wire/grpc-messages.ts';
+import { ServedCall, type CallHost } from '../served-call.ts';
+import { parseTimeout, encodeStatusText, GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../wire/grpc-messages.ts';
 import { encodeFields } from '../wire/hpack.ts';
 import { PREFACE } from '../wire/http2-frames.ts';
-import { GrpcCall } from './grpc-call.ts';
+import type { Draft } from '../wire/message.ts';
+import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
 import type { GrpcCounts } from './grpc-counts.ts';
 import type { GrpcMethod } from './grpc-method.ts';
+
+/** Requests up to this size are read in full, so that one above etcd's limit gets etcd's error. */
+const READ_BYTES_MAX = limits.etcdRequestBytesMax + 512 * 1024;
+
+/** Approximate heap size of a decoded message or list item. */
+const ITEM_BYTES = 128;
+
+const HEAD_FIELDS = { ':status': '200', 'content-type': 'application/grpc' } as const;
+const HEAD = encodeFields(HEAD_FIELDS);
+const DONE = encodeFields({ 'grpc-status': '0' });
 
 /** The settings that all gRPC connections of a server share. */
 export interface GrpcConnectionSetup {
@@ -248,5 +259,82 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
       : this.#requestBytes;
     this.#flow.count(this.#awaitedBytes + blockedBytes, requestBytes, output.length);
     this.#flow.regulate(true, isBlocked || this.#awaitedBytes > 0);
+  }
+}
+
+/** One gRPC request, from its first byte to its status. */
+class GrpcCall extends ServedCall {
+  readonly #http: Http2Stream;
+  readonly #reader = new GrpcMessageReader(READ_BYTES_MAX);
+  #hasHead = false;
+
+  constructor(method: GrpcMethod, http: Http2Stream, host: CallHost, deadlineMs: number) {
+    super(method, host, deadlineMs);
+    this.#http = http;
+  }
+
+  received(bytes: Buffer): void {
+    if (this.isOver) return;
+    const messages = this.#reader.read(bytes);
+    this.await(this.#reader.announcedBytes);
+    for (const message of messages) {
+      if (message.length > limits.etcdRequestBytesMax) return this.breakOff(refusal('requestTooLarge'));
+      const reader = new MessageReader(message, limits.protobufItemsMax);
+      const request = reader.read(this.method.request);
+      if (reader.excess !== null) return this.breakOff(new EtcdError('invalidArgument', reader.excess));
+      if (request === null)
+        return this.breakOff(new EtcdError('internal', 'grpc: cannot decode the request'));
+      this.take(request, message.length + reader.items * ITEM_BYTES);
+      if (this.isOver) return;
+    }
+    if (this.#reader.fault === 'compressed')
+      this.breakOff(new EtcdError('unimplemented', 'grpc: compressed requests are not supported'));
+    if (this.#reader.fault === 'too-large')
+      this.breakOff(
+        new EtcdError('resourceExhausted', `grpc: the request exceeds the limit of ${READ_BYTES_MAX} bytes`),
+      );
+  }
+
+  answer(response: Draft<unknown>): void {
+    if (this.isOver) return;
+    this.#sendHead();
+    const framed = this.#encode(response);
+    this.finish(grpcCode.ok);
+    this.#http.data(framed, DONE);
+  }
+
+  send(response: Draft<unknown>): void {
+    if (this.isOver) return;
+    this.#sendHead();
+    this.#http.data(this.#encode(response));
+    this.responded();
+  }
+
+  end(): void {
+    if (this.isOver) return;
+    this.#sendHead();
+    this.finish(grpcCode.ok);
+    this.#http.end(DONE);
+  }
+
+  fail(error: EtcdError | KvraftError): void {
+    if (this.isOver) return;
+    const { code, message } = this.errorOf(error);
+    const status = { 'grpc-status': String(code), 'grpc-message': encodeStatusText(message) };
+    this.finish(code);
+    if (this.#hasHead) this.#http.end(encodeFields(status));
+    else this.#http.endWith(encodeFields({ ...HEAD_FIELDS, ...status }));
+  }
+
+  #encode(response: Draft<unknown>): Buffer {
+    const framed = encodeMessage(this.method.response, response, PREFIX_BYTES);
+    writePrefix(framed);
+    return framed;
+  }
+
+  #sendHead(): void {
+    if (this.#hasHead) return;
+    this.#hasHead = true;
+    this.#http.headers(HEAD);
   }
 }

@@ -23,8 +23,7 @@ import type {
 } from '../wire/messages/kv.ts';
 import { isEarlier, nothingOf, type EarlierRanges } from './earlier-ranges.ts';
 import { keyToPut, rangeOf } from './key-ranges.ts';
-import { keyValueOf } from './key-values.ts';
-import { leaseOf, type LeaseNames } from './lease-ids.ts';
+import { keyValueOf, leaseOf, type LeaseNames } from './key-values.ts';
 
 const sortedBy = {
   KEY: 'key',

@@ -150,7 +150,7 @@ export const memcachedVersion = '1.6.18';
 export const relativeExptimeMax = 60 * 60 * 24 * 30;
 
 /** The time to live of a key that has already expired. */
-export const expiredTtlMs = -1;
+const expiredTtlMs = -1;
 
 const MS_PER_S = 1_000;
 

@@ -5,7 +5,7 @@
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
 import { unpack } from '../../../base/msgpack.ts';
-import { protocolError } from '../../../base/protocol-error.ts';
+import { protocolError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { rpcLimits } from './rpc-limits.ts';
 

@@ -2,11 +2,10 @@
  * Encodes and decodes replies. A reply is an array: 0 (success) or 1 (error), the request id, and the fields
  * of the request's type or of the error. Id 0 marks a notification. Bytes in a decoded reply alias its frame.
  */
-import type { Outcome } from '../../../base/errors.ts';
+import { protocolError, type Outcome } from '../../../base/errors.ts';
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
 import { unpack } from '../../../base/msgpack.ts';
-import { protocolError } from '../../../base/protocol-error.ts';
 import { encodeKey } from '../../../kv/fields.ts';
 import { parseResult, resultFields, type OpResult } from '../../../kv/replies.ts';
 import type { AccessPage } from '../../../wire/access-page.ts';

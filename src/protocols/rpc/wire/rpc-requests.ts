@@ -5,7 +5,7 @@
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
 import { unpack } from '../../../base/msgpack.ts';
-import { decoded, protocolError } from '../../../base/protocol-error.ts';
+import { decoded, protocolError } from '../../../base/errors.ts';
 import { encodeKey } from '../../../kv/fields.ts';
 import { decodeSentOp, encodeOp } from '../../../kv/op-codec.ts';
 import type { Fence, Op } from '../../../kv/ops.ts';

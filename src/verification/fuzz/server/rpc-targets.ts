@@ -3,7 +3,7 @@ import { Fields } from '../../../base/fields.ts';
 import { FRAME_HEADER_BYTES, FrameDecoder, sealFrame } from '../../../base/frame.ts';
 import { unpack } from '../../../base/msgpack.ts';
 import type { Prng } from '../../../base/prng.ts';
-import { decoded } from '../../../base/protocol-error.ts';
+import { decoded } from '../../../base/errors.ts';
 import { table, type AnyRow, type NamedField } from '../../../kv/operations.ts';
 import {
   allClientFeatures,

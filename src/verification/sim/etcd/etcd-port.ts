@@ -1,6 +1,5 @@
 import { EtcdError, refusal } from '../../../protocols/etcd/etcd-error.ts';
-import { revisionOf, type EtcdBackend } from '../../../protocols/etcd/etcd-backend.ts';
-import type { EtcdCluster } from '../../../protocols/etcd/etcd-cluster.ts';
+import { revisionOf, type EtcdBackend, type EtcdCluster } from '../../../protocols/etcd/etcd-backend.ts';
 import type { Answers, Call } from '../../../protocols/etcd/calls.ts';
 import { within } from '../../../protocols/etcd/answers/calling.ts';
 import { kvAnswers } from '../../../protocols/etcd/answers/kv-answers.ts';
