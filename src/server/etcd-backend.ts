@@ -1,4 +1,9 @@
-import { memberIdOf, revisionOf, type EtcdBackend, type EtcdCluster } from '../protocols/etcd/etcd-backend.ts';
+import {
+  memberIdOf,
+  revisionOf,
+  type EtcdBackend,
+  type EtcdCluster,
+} from '../protocols/etcd/etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 

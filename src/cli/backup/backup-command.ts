@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { addressText } from '../../client/address.ts';
@@ -19,7 +21,7 @@ import { reportNotice } from '../errors.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
 import { durationOption } from '../options.ts';
 import { promised } from './promised.ts';
-import { keepBackingUp } from './service.ts';
+import { backupName, backupsIn, removeSurplus, timeOf } from './schedule.ts';
 import { targetOf, type BackupTarget } from './target.ts';
 import { bytesText, describeBackup, verifyBackup } from './verify.ts';
 
@@ -28,6 +30,9 @@ const STEP_MS_MAX = 60_000;
 
 /** A short timeout, so that an unreachable server is skipped quickly. */
 const CONNECT_MS_MAX = 2_000;
+
+/** A failed backup is retried after this delay, or at the next scheduled time if that is sooner. */
+const AGAIN_MS = 60_000;
 
 interface BackupOptions {
   readonly verify?: true;
@@ -275,3 +280,38 @@ const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 /** True if the failure is specific to this server and the target can be restarted. */
 const canRetry = (error: unknown, target: BackupTarget): boolean =>
   target.mayBegin && error instanceof KvraftError && !FINAL.includes(error.code);
+
+interface ServiceOptions {
+  readonly everyMs: number;
+  readonly keep: number;
+  readonly keepDays: number;
+  readonly signal: AbortSignal;
+  /** Takes a backup and returns a one-line summary. */
+  readonly take: (file: string) => Promise<string>;
+}
+
+/**
+ * Writes a backup to the directory at every interval until interrupted. The schedule continues from the
+ * newest existing backup, so a restart does not trigger an extra one.
+ */
+async function keepBackingUp(directory: string, options: ServiceOptions): Promise<void> {
+  const { everyMs, keep, keepDays, signal, take } = options;
+  const last = (await backupsIn(directory)).at(-1);
+  let dueMs = last === undefined ? 0 : (timeOf(last) ?? 0) + everyMs;
+  while (!signal.aborted) {
+    await sleep(Math.max(0, dueMs - Date.now()), undefined, { signal }).catch(() => undefined);
+    if (signal.aborted) return;
+    const startMs = Date.now();
+    try {
+      console.error(await take(join(directory, backupName(startMs))));
+      dueMs = startMs + everyMs;
+      await removeSurplus(directory, keep, keepDays);
+    } catch (error) {
+      if (signal.aborted) return;
+      dueMs = Math.min(startMs + everyMs, Date.now() + AGAIN_MS);
+      console.error(
+        `kvraft: backup failed, retrying at ${new Date(dueMs).toISOString()}: ${messageOf(error)}`,
+      );
+    }
+  }
+}

@@ -1,10 +1,12 @@
+import { randomInt } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Fields } from '../../base/fields.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { mayRepeat, versionAfter } from '../../client/restorer.ts';
-import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
+import { mayRepeat, versionAfter, Restorer } from '../../client/restorer.ts';
+import { namespaces } from '../../kv/namespaces.ts';
+import { parseReply, type RpcRestore } from '../../protocols/rpc/wire/rpc-replies.ts';
 import type { RpcRequest } from '../../protocols/rpc/wire/rpc-requests.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
@@ -12,13 +14,19 @@ import { withSourceFile } from '../client/source-file.ts';
 import { counted } from '../counted.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
 import { promised } from './promised.ts';
-import { restoreAll } from './restore-all.ts';
+import type { BackupFile } from './reader.ts';
 import { compare, existingChoices, restorePrefix, type Comparison, type Existing } from './restore-prefix.ts';
 import { ageText, openBackup, verifyBackup, type VerifiedBackup } from './verify.ts';
 
 const ASK_MS_MAX = 60_000;
 
 const NAMES_SHOWN_MAX = 5;
+
+/** The timeout for each block. It is long because the disks of a quorum may need to catch up. */
+const STEP_MS_MAX = 60_000;
+/** The maximum number of blocks in flight. */
+const AHEAD = 8;
+const ATTEMPT_MAX = 2 ** 48 - 1;
 
 interface RestoreOptions {
   readonly prefix?: string;
@@ -262,4 +270,49 @@ function notRestored(names: readonly string[]): string {
     `the users and roles of the backup were not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
     `${shown}. To keep them, restore into a cluster without users and roles`
   );
+}
+
+interface RestoreAllOptions {
+  readonly signal: AbortSignal;
+  /** Receives the number of keys restored so far. */
+  readonly onProgress: (keys: number) => void;
+}
+
+interface RestoreResult {
+  readonly keys: number;
+  /** All new versions are greater than this one. */
+  readonly version: number;
+  /** The block at which this run started: 0, unless it resumed an interrupted restore. */
+  readonly firstBlock: number;
+}
+
+/** Restores a backup into an empty cluster, or resumes an interrupted restore. */
+async function restoreAll(
+  client: Client,
+  file: BackupFile,
+  { signal, onProgress }: RestoreAllOptions,
+): Promise<RestoreResult> {
+  const { core, clock } = KvClient.partsOf(client);
+  const { id, logTimeMs, takenAt } = file.head;
+  const version = versionAfter(file.head.version, Date.parse(takenAt), Date.now());
+  const restorer = new Restorer(core, clock, STEP_MS_MAX, { id, version, logTimeMs });
+  const attempt = randomInt(ATTEMPT_MAX);
+  const { next: firstBlock } = await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
+  const inFlight: Promise<unknown>[] = [];
+  let keys = 0;
+  let number = 0;
+  for await (const { bytes, entries } of file.blocks()) {
+    keys += entries.filter(([key]) => key.startsWith(namespaces.record)).length;
+    const own = number++;
+    if (own < firstBlock) continue;
+    const sent = promised<null>(signal, (done) => restorer.send(own, bytes, done));
+    // Prevent an unhandled rejection. The error is thrown when the promise is awaited below.
+    sent.catch(() => undefined);
+    inFlight.push(sent);
+    if (inFlight.length >= AHEAD) await inFlight.shift();
+    onProgress(keys);
+  }
+  await Promise.all(inFlight);
+  await promised<null>(signal, (done) => restorer.end(number, done));
+  return { keys, version, firstBlock };
 }

@@ -9,7 +9,18 @@ import { bodyBytesOf, type Http1Request } from '../http1/http1-request.ts';
 import { SocketPort } from '../socket-port.ts';
 import { PAYLOAD_BYTES_MAX } from './byte-ring.ts';
 import { PortCopies } from './port-copies.ts';
-import { decode, encode, fromClients, toClients, decodeAnswer, SHORT_BODY_BYTES_MAX, REPORTED_BYTES_MIN, type Listen, type Listening, type LogLine } from './records.ts';
+import {
+  decode,
+  encode,
+  fromClients,
+  toClients,
+  decodeAnswer,
+  SHORT_BODY_BYTES_MAX,
+  REPORTED_BYTES_MIN,
+  type Listen,
+  type Listening,
+  type LogLine,
+} from './records.ts';
 import type { SocketSlots } from './socket-slots.ts';
 import { ThreadPipe, type PipeMemory } from './thread-pipe.ts';
 

@@ -1,4 +1,14 @@
-import { consistency, fenceHeader, lease, ttl, TTL, word, bytes, isAsked, valuesField } from './http-fields.ts';
+import {
+  consistency,
+  fenceHeader,
+  lease,
+  ttl,
+  TTL,
+  word,
+  bytes,
+  isAsked,
+  valuesField,
+} from './http-fields.ts';
 import { historyRoute } from './http-history.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
 import { HttpKeys } from './http-keys.ts';

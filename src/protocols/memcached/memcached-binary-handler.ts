@@ -13,7 +13,16 @@ import type { MemcachedHandlerSetup } from './memcached-handler.ts';
 import { flushOp, whens } from './memcached-ops.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
 import type { BinaryReplies } from './wire/memcached-binary-replies.ts';
-import { binaryStatus, type BinaryGet, type BinaryLogin, type BinaryRequest, type BinaryStat, type BinaryTouch, type BinaryWrite, type BinaryStatus } from './wire/memcached-binary-requests.ts';
+import {
+  binaryStatus,
+  type BinaryGet,
+  type BinaryLogin,
+  type BinaryRequest,
+  type BinaryStat,
+  type BinaryTouch,
+  type BinaryWrite,
+  type BinaryStatus,
+} from './wire/memcached-binary-requests.ts';
 import { memcachedVersion, ttlOf } from './wire/memcached-requests.ts';
 
 /** The only supported SASL mechanism. */

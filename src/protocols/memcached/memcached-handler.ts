@@ -5,7 +5,14 @@ import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import { unauthenticated, type Principal } from '../../service/access/principal.ts';
-import type { KvService, ReadOutcome, ReadRecord, ReadView, WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadRecord,
+  ReadView,
+  WriteOp,
+  WriteResult,
+} from '../../service/kv-service.ts';
 import type { Credentials } from '../../wire/credentials.ts';
 import { errorLine, lineOf, overtaken, statsLines } from './memcached-answers.ts';
 import { credentialsOfSet } from './memcached-credentials.ts';

@@ -4,12 +4,24 @@ import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
-import type { KvService, ReadOutcome, ReadRecord, ReadView, WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadRecord,
+  ReadView,
+  WriteOp,
+  WriteResult,
+} from '../../service/kv-service.ts';
 import type { Credentials } from '../../wire/credentials.ts';
 import type { TextDialect } from './wire/text-dialects.ts';
 import { TextParser } from './wire/text-parser.ts';
 import { TextReplies } from './wire/text-replies.ts';
-import type { TextRequest, TextRequestLimits, TextReadRequest, TextWriteRequest } from './wire/text-requests.ts';
+import type {
+  TextRequest,
+  TextRequestLimits,
+  TextReadRequest,
+  TextWriteRequest,
+} from './wire/text-requests.ts';
 
 const MS_PER_S = 1_000;
 

@@ -1,7 +1,12 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import type { PasswordHash } from '../../../base/password-hash.ts';
-import { capacityError, isAccessName, type Grants, type UserChange } from '../../../kv/access/access-change.ts';
+import {
+  capacityError,
+  isAccessName,
+  type Grants,
+  type UserChange,
+} from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
 import { makeLoginToken } from '../../../service/access/login-tokens.ts';

@@ -1,7 +1,13 @@
 import { KvraftError } from '../../../base/errors.ts';
 import type { MemberChange, ServerEntry } from '../../../service/admin.ts';
 import type { Answers, Call } from '../calls.ts';
-import { memberIdOf, serverIdOf, type EtcdBackend, type EtcdCluster, type EtcdStatus } from '../etcd-backend.ts';
+import {
+  memberIdOf,
+  serverIdOf,
+  type EtcdBackend,
+  type EtcdCluster,
+  type EtcdStatus,
+} from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { Draft } from '../wire/message.ts';
 import { read } from './calling.ts';

@@ -2,7 +2,14 @@ import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../../base/errors.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
-import { memberIdOf, revisionOf, serverIdOf, versionOf, type EtcdBackend, type Header } from '../etcd-backend.ts';
+import {
+  memberIdOf,
+  revisionOf,
+  serverIdOf,
+  versionOf,
+  type EtcdBackend,
+  type Header,
+} from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { ifManager, read } from './calling.ts';
 import { asyncMethod, changeMembers } from './cluster-answers.ts';

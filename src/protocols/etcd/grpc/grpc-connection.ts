@@ -14,7 +14,13 @@ import { Http2Reply } from '../gateway/http2-reply.ts';
 import { Http2Session, type Http2Host } from '../http2/http2-session.ts';
 import { discardBody, type Http2Stream, type StreamReceiver } from '../http2/http2-stream.ts';
 import { ServedCall, type CallHost } from '../served-call.ts';
-import { parseTimeout, encodeStatusText, GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../wire/grpc-messages.ts';
+import {
+  parseTimeout,
+  encodeStatusText,
+  GrpcMessageReader,
+  PREFIX_BYTES,
+  writePrefix,
+} from '../wire/grpc-messages.ts';
 import { encodeFields } from '../wire/hpack.ts';
 import { PREFACE } from '../wire/http2-frames.ts';
 import type { Draft } from '../wire/message.ts';

@@ -1,7 +1,8 @@
-import { useEffect } from 'preact/hooks';
-import { Toasts, Button, Dialog } from '../../ui/index.ts';
-import { account, watchAccount } from '../api/account.ts';
+import { useEffect, useState } from 'preact/hooks';
+import { Toasts, Button, Dialog, Field, Mark, Notice } from '../../ui/index.ts';
+import { account, watchAccount, logIn } from '../api/account.ts';
 import { watchCluster } from '../api/cluster.ts';
+import { ApiError, textOfError } from '../api/request.ts';
 import { ClusterView } from '../cluster/cluster-view.tsx';
 import { textOfKey } from '../keys/key-text.ts';
 import { KeysView } from '../keys/keys-view.tsx';
@@ -9,7 +10,6 @@ import { LiveView } from '../live/live-view.tsx';
 import { SlowView } from '../slow/slow-view.tsx';
 import { Condition } from './condition.tsx';
 import { Header, titles } from './header.tsx';
-import { Login } from './login.tsx';
 import { route, type View } from './route.ts';
 import { useSearchKey } from './search-key.ts';
 import './shell.css';
@@ -70,3 +70,38 @@ const UnsavedDialog = () =>
       <p>Your changes have not been saved and will be lost.</p>
     </Dialog>
   );
+
+function Login() {
+  const [fault, setFault] = useState<string | null>(null);
+  const [isBusy, setBusy] = useState(false);
+  const submit = async (form: HTMLFormElement): Promise<void> => {
+    const fields = new FormData(form);
+    setBusy(true);
+    try {
+      await logIn(fields.get('user') as string, fields.get('password') as string);
+    } catch (error) {
+      const isUnknown = error instanceof ApiError && error.status === 401;
+      setFault(isUnknown ? 'Incorrect user name or password.' : textOfError(error));
+      setBusy(false);
+    }
+  };
+  return (
+    <main class="login">
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void submit(event.currentTarget);
+        }}
+      >
+        <Mark size={40} />
+        <h1>Log in to kvraft</h1>
+        {fault !== null && <Notice tone="bad">{fault}</Notice>}
+        <Field label="User" name="user" required autofocus autocomplete="username" autocapitalize="none" />
+        <Field label="Password" name="password" type="password" required autocomplete="current-password" />
+        <Button kind="primary" type="submit" isBusy={isBusy}>
+          Log in
+        </Button>
+      </form>
+    </main>
+  );
+}
