@@ -116,4 +116,4 @@ function countDown(storage: StateStorage, namespace: StateKey, count: number, wh
 const show = (key: string): string => JSON.stringify(key);
 
 const damaged = (what: string): KvraftError =>
-  new KvraftError('STORE_DAMAGED', `the stored ${what}: restore this server from the others`);
+  new KvraftError('STORE_DAMAGED', `the stored ${what}: rebuild this server from the others`);

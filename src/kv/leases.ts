@@ -270,7 +270,7 @@ export function decodeLease(bytes: Uint8Array): Lease | null {
 function parseLease(bytes: Uint8Array): Lease {
   const lease = decodeLease(bytes);
   if (lease !== null) return lease;
-  const message = 'a stored lease is damaged: restore this server from the others';
+  const message = 'a stored lease is damaged: rebuild this server from the others';
   throw new KvraftError('STORE_DAMAGED', message);
 }
 

@@ -290,7 +290,7 @@ function parse(bytes: Uint8Array): Quota {
   try {
     return JSON.parse(Buffer.from(bytes).toString('utf8')) as Quota;
   } catch (cause) {
-    const message = 'a stored quota is damaged: restore this server from the others';
+    const message = 'a stored quota is damaged: rebuild this server from the others';
     throw new KvraftError('STORE_DAMAGED', message, { cause });
   }
 }

@@ -264,6 +264,6 @@ export const isWhole = (record: Uint8Array): boolean =>
 export function checkRecord(key: string, record: Uint8Array): void {
   if (isWhole(record)) return;
   const name = JSON.stringify(key);
-  const message = `the stored record of key ${name} is damaged: restore this server from the others`;
+  const message = `the stored record of key ${name} is damaged: rebuild this server from the others`;
   throw new KvraftError('STORE_DAMAGED', message);
 }

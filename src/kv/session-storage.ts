@@ -58,7 +58,7 @@ export function loadSessions(storage: StateStorage): SavedSession[] {
     const session = sessions.at(-1);
     const results = decodeResults(bytes);
     if (session?.id !== id || results === null) {
-      const message = `the stored session ${id} is damaged: restore this server from the others`;
+      const message = `the stored session ${id} is damaged: rebuild this server from the others`;
       throw new KvraftError('STORE_DAMAGED', message);
     }
     session.replies.push([parseSortableNumber(key, SESSION_KEY_LENGTH), results]);

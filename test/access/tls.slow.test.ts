@@ -31,7 +31,7 @@ test('a cluster serves every protocol over TLS, and keeps serving after its lead
   cluster.tls = await openTls(files);
   const config = ['--config', cluster.configFile];
   using launcher = new Command('cluster', ...config);
-  await until('the launcher reports a leader', async () => launcher.stdout.includes('leads'));
+  await until('the launcher reports a leader', async () => launcher.stdout.includes('is the leader'));
 
   const servers = cluster.servers.map(({ Hostname: host, ClientPort: port }) => ({ host, port }));
   await using db = await connect({ servers, tls: { ca } });

@@ -346,7 +346,7 @@ function parse(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString('utf8'));
   } catch (cause) {
-    const message = 'the stored users and roles are damaged: restore this server from the others';
+    const message = 'the stored users and roles are damaged: rebuild this server from the others';
     throw new KvraftError('STORE_DAMAGED', message, { cause });
   }
 }

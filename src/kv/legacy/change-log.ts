@@ -165,4 +165,4 @@ export class ChangeLog {
 const segmentKey = (first: number): StateKey => namespaces.change + sortableNumber(first);
 
 const damaged = (what: string): KvraftError =>
-  new KvraftError('STORE_DAMAGED', `the stored change log ${what}: restore this server from the others`);
+  new KvraftError('STORE_DAMAGED', `the stored change log ${what}: rebuild this server from the others`);
