@@ -51,7 +51,7 @@ test('the package contains every module that an entry point loads, and no tests'
   for (const { types } of entries) assert.ok(paths.has(types.replace('./', '')), `${types} is not packed`);
   // Browser assets are not imported by any module, so check them separately.
   const page = readdirSync(join(root, 'dist', 'console')).map((name) => `dist/console/${name}`);
-  assert.ok(page.includes('dist/web/console/index.html'));
+  assert.ok(page.includes('dist/console/index.html'));
   for (const file of page) assert.ok(paths.has(file), `${file} is not packed`);
   const ofTests = [...paths].filter((path) => /\.test|\btest-|^dist\/test\//.test(path));
   assert.deepEqual(ofTests, []);
