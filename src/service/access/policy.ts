@@ -224,8 +224,18 @@ function onRange(right: string, range: KeyRange): string {
   return `${right} all keys from ${first} to ${end === null ? 'the last key' : `${JSON.stringify(end)} (exclusive)`}`;
 }
 
+/** Completes "is not allowed to". */
+const ACTIONS = {
+  flush: 'flush all keys',
+  transaction: 'access all keys of this request',
+  'lease-grant': 'create leases',
+  'lease-open': 'create leases',
+  'lease-keep-alive': 'renew this lease',
+  'lease-revoke': 'revoke this lease',
+} as const;
+
 function actionOf(op: StateOp): string {
-  if (op.op !== 'access') return op.op.replaceAll('-', ' ');
+  if (op.op !== 'access') return ACTIONS[op.op];
   return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
 }
 
