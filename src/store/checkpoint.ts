@@ -54,7 +54,8 @@ export class Checkpoint {
   /** The value of `writtenCost` at the start of the last slice. */
   #writtenBefore = 0;
   #isAlone = false;
-  #retry: Timer | null = null;
+  /** The pause before the next slice, or before a retry. */
+  #timer: Timer | null = null;
 
   constructor(options: CheckpointOptions) {
     this.#options = options;
@@ -77,7 +78,7 @@ export class Checkpoint {
   /** Suppresses all further callbacks. A backend write that has already started continues. */
   cancel(): void {
     this.#state = 'ended';
-    this.#retry?.cancel();
+    this.#timer?.cancel();
   }
 
   #begin(): void {
@@ -105,7 +106,7 @@ export class Checkpoint {
     }
     const { clock } = this.#options;
     if (this.#isAlone) clock.nextTurn(() => this.#encodeSlice());
-    else clock.setTimer(SLICE_PAUSE_MS, () => this.#encodeSlice());
+    else this.#timer = clock.setTimer(SLICE_PAUSE_MS, () => this.#encodeSlice());
   }
 
   #encode(entry: Entry, batch: BackendWrite): number {
@@ -148,7 +149,7 @@ export class Checkpoint {
 
   #retryLater(): void {
     this.#state = 'waiting for space';
-    this.#retry = this.#options.clock.setTimer(RETRY_AFTER_MS, () => {
+    this.#timer = this.#options.clock.setTimer(RETRY_AFTER_MS, () => {
       if (this.#state === 'waiting for space') this.#begin();
     });
   }
