@@ -32,6 +32,12 @@ const ALL = { key: bytesOf(PREFIX), range_end: bytesOf(`${PREFIX}\xff`) };
 
 /** The maximum extra delay before a client's next request after a failure. */
 const FAILED_MS_MAX = 20;
+/**
+ * After this many unknown outcomes in a row, a client backs off. Each one can double the checker's work, so a long
+ * outage would leave the history undecided.
+ */
+const UNKNOWN_STREAK_MAX = 3;
+const BACKOFF_MS = 1_000;
 
 /** One client, which sends one request at a time. */
 interface Actor {
@@ -39,6 +45,8 @@ interface Actor {
   readonly prng: Prng;
   values: number;
   hasFailed: boolean;
+  /** Unknown outcomes since the last success. */
+  unknownStreak: number;
 }
 
 /** A request as it appears in the history, and the function that sends it. */
@@ -85,7 +93,7 @@ export class EtcdClients {
     this.#recorder = new HistoryRecorder(() => scheduler.nowMs, { model: 'versioned' });
     this.#watchers = Array.from({ length: world.etcdClients }, (_, at) => {
       const own = createPrng(prng.uint32());
-      this.#next({ name: `e${at}`, prng: own, values: 0, hasFailed: false });
+      this.#next({ name: `e${at}`, prng: own, values: 0, hasFailed: false, unknownStreak: 0 });
       return new EtcdWatcher({
         ...{ name: `e${at}.watch`, prefix: PREFIX, caller: this.#caller, scheduler, transcript, past },
         prng: createPrng(own.uint32()),
@@ -128,7 +136,8 @@ export class EtcdClients {
     if (!this.#working) return;
     const { prng } = actor;
     const waitMs = prng.float() * (this.#world.thinkMsMax * 2 + (actor.hasFailed ? FAILED_MS_MAX : 0));
-    this.#scheduler.schedule(0.1 + waitMs, () => {
+    const backoffMs = Math.max(0, actor.unknownStreak - UNKNOWN_STREAK_MAX + 1) * BACKOFF_MS;
+    this.#scheduler.schedule(0.1 + waitMs + backoffMs, () => {
       if (!this.#working) return;
       if (prng.chance(0.03)) this.#compact(actor);
       else this.#operate(actor);
@@ -166,10 +175,12 @@ export class EtcdClients {
       actor.hasFailed = typeof ending === 'string';
       if (typeof ending !== 'string') {
         this.counts.ok++;
+        actor.unknownStreak = 0;
         this.#answered(asked, ending);
         call.ok(ending);
       } else if (ending === 'unknown') {
         this.counts.unknown++;
+        actor.unknownStreak++;
         call.unknown();
       } else {
         this.counts.failed++;
