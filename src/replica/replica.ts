@@ -7,6 +7,7 @@ import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type Membe
 import { needFor } from '../base/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { decodeEntry, releaseNeededBy } from './envelope.ts';
+import { LeaderContact } from './leader-contact.ts';
 import { LogCompaction } from './log-compaction.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
@@ -38,6 +39,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   implements Replicator<Result>, StateHolder, TransportHandler
 {
   readonly engine: Engine;
+  readonly leaderContact: LeaderContact;
   readonly #parts: ReplicaParts<Result>;
   readonly #node: Core;
   readonly #logTime: LogTime;
@@ -68,8 +70,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       this.#schedule();
     };
     this.#parts = parts;
+    this.leaderContact = new LeaderContact(node, options);
     this.#ticks = new Ticks(clock, options.tickMs, {
-      pass: (ticks) => this.engine.pass(ticks),
+      pass: (ticks) => {
+        this.engine.pass(ticks);
+        this.leaderContact.pass(ticks);
+      },
       poll: () => this.#poll(),
     });
     this.#node = node;

@@ -8,6 +8,7 @@ import type { Service } from './service.ts';
 export type KvService = Omit<Service, 'self'>;
 
 export type { StateBackup } from '../kv/backup.ts';
+export type { LeaderView } from '../replica/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';

@@ -2,12 +2,17 @@ import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { Op } from '../kv/ops.ts';
+import { LeaderContact } from '../replica/leader-contact.ts';
+import { defaultReplicaOptions } from '../replica/options.ts';
 import { plainPasswords } from '../verification/sim/access/plain-passwords.ts';
 import type { WriteOutcome, WriteTerms } from './requests.ts';
 import { Service, type ServiceSetup } from './service.ts';
 
 /** A service over a replica of which a test supplies only the methods that it needs. */
 export class TestService extends Service {
+  readonly #node: { hearsLeader: boolean };
+  readonly #contact: LeaderContact;
+
   constructor(
     clock: Clock,
     machine: KvStateMachine,
@@ -17,9 +22,12 @@ export class TestService extends Service {
     const error = new KvraftError('OVERLOADED', 'the test replica does not implement this method');
     const refuse = (done: (outcome: { ok: false; error: KvraftError }) => void): void =>
       clock.defer(() => done({ ok: false, error }));
+    const node = { hearsLeader: true };
+    const leaderContact = new LeaderContact(node, defaultReplicaOptions);
     super({
       ...{ clock, machine, passwords: plainPasswords(clock), ...setup },
       replica: {
+        leaderContact,
         propose: (...proposal) =>
           replica.propose === undefined ? refuse(proposal[2]) : replica.propose(...proposal),
         holdState: (...hold) =>
@@ -33,6 +41,19 @@ export class TestService extends Service {
         },
       },
     });
+    this.#node = node;
+    this.#contact = leaderContact;
+  }
+
+  /** Lets this much time pass without a leader. */
+  loseLeader(durationMs = 60_000): void {
+    this.#node.hearsLeader = false;
+    this.#contact.pass(durationMs / defaultReplicaOptions.tickMs);
+  }
+
+  findLeader(): void {
+    this.#node.hearsLeader = true;
+    this.#contact.pass(1);
   }
 
   /** Without a principal, the server itself writes. */

@@ -6,6 +6,7 @@ import type { KvStateMachine } from '../kv/machine.ts';
 import { isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
 import type { OpResult, Reply } from '../kv/replies.ts';
 import { halfRestored } from '../kv/restore.ts';
+import type { LeaderView } from '../replica/leader-contact.ts';
 import type {
   ProposeOutcome,
   ReadOutcome as BarrierOutcome,
@@ -31,7 +32,7 @@ import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
-    StateHolder & { readonly logTimeMs: number };
+    StateHolder & { readonly logTimeMs: number; readonly leaderContact: LeaderView };
   readonly machine: KvStateMachine;
 }
 
@@ -61,6 +62,8 @@ export class Service {
   readonly gate: Gate;
   /** Watches, and waits for locks. */
   readonly watch: Watches;
+  /** Lets a protocol end its streams when this server has had no leader for too long. */
+  readonly leader: LeaderView;
   /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
   readonly self: Principal;
   readonly #replica: ServiceSetup['replica'];
@@ -80,6 +83,7 @@ export class Service {
       readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
     });
     this.gate = gate;
+    this.leader = replica.leaderContact;
     this.watch = new Watches(machine, this, clock);
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);

@@ -29,10 +29,19 @@ const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, admission, pages, hosts } = options;
   const { clock, service, requestTimeoutMs } = backend;
-  const { gate } = service;
+  const { gate, leader } = service;
   const methods = grpcMethods(etcdAnswers(backend), counts);
-  const gateway = new Gateway({ methods, clock, requestTimeoutMs, pages, hosts });
-  const setup: GrpcConnectionSetup = { methods, gateway, counts, gate, clock, admission, requestTimeoutMs };
+  const gateway = new Gateway({ methods, leader, clock, requestTimeoutMs, pages, hosts });
+  const setup: GrpcConnectionSetup = {
+    methods,
+    gateway,
+    counts,
+    gate,
+    leader,
+    clock,
+    admission,
+    requestTimeoutMs,
+  };
   return new SocketListener({
     ...options,
     clock,

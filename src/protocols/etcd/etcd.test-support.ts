@@ -102,7 +102,8 @@ export async function serve(
 ): Promise<EtcdClient> {
   const admission = new Admission({ clock: nodeClock, connectionsMax: 100 });
   const methods = grpcMethods(answers, counts);
-  const common = { methods, counts, gate: store.gate, clock: nodeClock, admission, requestTimeoutMs: 30_000 };
+  const { gate, leader } = store.service;
+  const common = { methods, counts, gate, leader, clock: nodeClock, admission, requestTimeoutMs: 30_000 };
   const setup = { ...common, gateway: gatewayTo(common) };
   const listener = new SocketListener({
     ...{ clock: nodeClock, logger: silentLogger, admission, port: 0, host: '127.0.0.1' },

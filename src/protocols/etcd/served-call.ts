@@ -1,6 +1,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { Principal } from '../../service/access/principal.ts';
+import type { LeaderView } from '../../service/kv-service.ts';
 import type { Call, Receiver, Stream } from './calls.ts';
 import { EtcdError, etcdErrorOf, grpcCode, refusal } from './etcd-error.ts';
 import type { GrpcMethod } from './grpc/grpc-method.ts';
@@ -56,6 +57,9 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   #unanswered = 0;
   #heldBytes = 0;
   #awaitedBytes = 0;
+  /** Set if the client requires a leader. */
+  #leader: LeaderView | null = null;
+  #ignoreLeader: (() => void) | null = null;
 
   constructor(method: GrpcMethod, host: CallHost, deadlineMs: number) {
     this.method = method;
@@ -84,15 +88,28 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     return this.method.streams || this.method.waits;
   }
 
+  /**
+   * Applies the metadata `hasleader`, before `begin`. The call fails at once if no leader is known, and a stream also
+   * fails when the leader is lost later. Clients then try another server.
+   */
+  requireLeader(leader: LeaderView): void {
+    if (leader.isKnown) this.#leader = leader;
+    else this.fail(refusal('noLeader'));
+  }
+
   /** Starts the call once its principal is known, or fails it with the authentication error. */
   begin(principal: Principal | EtcdError | KvraftError): void {
     if (this.isOver) return;
     if (principal instanceof Error) return this.fail(principal);
-    this.#principal = principal;
+    // A client cannot replace the token of a call in progress.
+    this.#principal = this.takesLong ? principal.beyondLoginToken() : principal;
     const { streams, answer } = this.method;
     if (answer === null)
       return this.fail(new EtcdError('unimplemented', 'kvraft does not implement this method'));
-    if (streams) this.#receiver = answer(this);
+    if (streams) {
+      this.#ignoreLeader = this.#leader?.onLost(principal.guard, (error) => this.breakOff(error)) ?? null;
+      this.#receiver = answer(this);
+    }
     this.#proceed();
   }
 
@@ -206,6 +223,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.isOver = true;
     const { ended } = this.method.counts;
     ended[code] = (ended[code] ?? 0) + 1;
+    this.#ignoreLeader?.();
     this.#receiver = null;
     this.#waiting = [];
     this.#hold(-this.#heldBytes);

@@ -26,12 +26,19 @@ export function makeLoginToken(user: string, parentHash: string, ttlMs: number, 
   return { text, change: { action: 'add-token', user, token, hash, ttlMs, isLogin: true } };
 }
 
+/** The fingerprint of a login token's parent, or undefined for any other token. */
+const parentOf = ({ tokens }: User, id: string): string | undefined =>
+  tokens[id]?.isLogin === true ? PARENT.exec(id)?.[1] : undefined;
+
+/** Whether this is a login token that was issued for the user's current password. */
+export const isOfPassword = (user: User, id: string): boolean =>
+  user.password !== null && fingerprintOf(user.password.hash) === parentOf(user, id);
+
 /** Whether this is a login token whose parent has been changed or removed, or has expired. */
-export function isOrphan({ password, tokens }: User, id: string): boolean {
-  const parent = tokens[id]?.isLogin === true ? PARENT.exec(id)?.[1] : undefined;
-  if (parent === undefined) return false;
-  if (password !== null && fingerprintOf(password.hash) === parent) return false;
-  return !Object.values(tokens).some(
+export function isOrphan(user: User, id: string): boolean {
+  const parent = parentOf(user, id);
+  if (parent === undefined || isOfPassword(user, id)) return false;
+  return !Object.values(user.tokens).some(
     ({ hash, isLogin }) => isLogin !== true && fingerprintOf(hash) === parent,
   );
 }

@@ -9,6 +9,7 @@ import {
   type Permissions,
 } from '../../kv/access/permissions.ts';
 import { SERVER } from '../../kv/commands.ts';
+import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 
 /** An authenticated user and the credential used. The login is valid as long as the credential is. */
@@ -76,6 +77,20 @@ export class Principal {
     this.#login = login;
     this.#goesByCertificate = false;
     this.#seenVersion = -1;
+  }
+
+  /**
+   * If the client presented a token that it got for a password, returns a principal that is logged in with that password,
+   * and so outlasts the token. Otherwise returns this principal.
+   */
+  beyondLoginToken(): Principal {
+    const { login } = this;
+    if (login === null || login.by === 'certificate' || !('token' in login.by)) return this;
+    const user = this.#host.access.users.get(login.user);
+    if (!user?.password || !isOfPassword(user, login.by.token)) return this;
+    const principal = new Principal(this.#host, this.peer, this.protocol);
+    principal.enter({ ...login, by: { password: user.password } });
+    return principal;
   }
 
   /** True if the client has presented neither credentials nor a certificate. */

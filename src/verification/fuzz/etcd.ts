@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import { gateTo } from '../../service/access/gate.test-support.ts';
 import { Admission } from '../../listeners/admission.ts';
-import { gatewayTo } from '../../protocols/etcd/gateway/gateway.test-support.ts';
+import { gatewayTo, steadyLeader } from '../../protocols/etcd/gateway/gateway.test-support.ts';
 import { GrpcConnection } from '../../protocols/etcd/grpc/grpc-connection.ts';
 import { GrpcCounts } from '../../protocols/etcd/grpc/grpc-counts.ts';
 import { grpcMethods } from '../../protocols/etcd/grpc/grpc-method.ts';
@@ -78,6 +78,7 @@ function answersTo(input: Iterable<Buffer>): string {
     gateway: gatewayTo({ methods, clock, requestTimeoutMs: 30_000 }),
     counts: new GrpcCounts(),
     gate: gateTo(clock),
+    leader: steadyLeader,
     clock,
     admission,
     requestTimeoutMs: 30_000,

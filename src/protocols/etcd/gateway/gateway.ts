@@ -1,5 +1,6 @@
 import { authenticationRequired, type Principal } from '../../../service/access/principal.ts';
 import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
+import type { LeaderView } from '../../../service/kv-service.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
 import type { HttpHosts } from '../../http/http-hosts.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
@@ -22,6 +23,7 @@ export interface GatewayOptions {
   readonly methods: ReadonlyMap<string, GrpcMethod>;
   readonly clock: { monotonicMs(): number };
   readonly requestTimeoutMs: number;
+  readonly leader: LeaderView;
   readonly pages: ReadonlyMap<string, GatewayPage>;
   /** The host names by which web pages can address the server. */
   readonly hosts: HttpHosts;
@@ -69,6 +71,8 @@ export class Gateway {
     else if (method !== 'POST') answerFault(reply, 501, 12, 'Method Not Allowed');
     else {
       const call = new JsonCall(found, reply, host, deadlineMs);
+      // A header with this prefix is gRPC metadata.
+      if (headers['grpc-metadata-hasleader'] === 'true') call.requireLeader(this.#options.leader);
       host.identify(authorization, deadlineMs, (principal) => call.begin(principal));
       return call;
     }

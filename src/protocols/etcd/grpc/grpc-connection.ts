@@ -7,6 +7,7 @@ import type { ClientConnection, ConnectionStream } from '../../../listeners/clie
 import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts';
 import type { Gate } from '../../../service/access/gate.ts';
 import type { Principal } from '../../../service/access/principal.ts';
+import type { LeaderView } from '../../../service/kv-service.ts';
 import { grpcCode, refusal, EtcdError } from '../etcd-error.ts';
 import { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from '../gateway/gateway.ts';
@@ -45,6 +46,7 @@ export interface GrpcConnectionSetup {
   readonly gateway: Pick<Gateway, 'open'>;
   readonly counts: GrpcCounts;
   readonly gate: Gate;
+  readonly leader: LeaderView;
   readonly clock: Clock;
   readonly admission: Admission;
   readonly requestTimeoutMs: number;
@@ -163,6 +165,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
       return discardBody;
     }
     const call = new GrpcCall(method, stream, this, clock.monotonicMs() + timeoutMs);
+    if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
     this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (principal) =>
       call.begin(principal),
     );

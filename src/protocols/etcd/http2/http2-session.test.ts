@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { gateTo } from '../../../service/access/gate.test-support.ts';
 import { Admission } from '../../../listeners/admission.ts';
 import { FakeStream, ManualClock } from '../../text/connection.test-support.ts';
-import { gatewayTo } from '../gateway/gateway.test-support.ts';
+import { gatewayTo, steadyLeader } from '../gateway/gateway.test-support.ts';
 import { GrpcConnection } from '../grpc/grpc-connection.ts';
 import { GrpcCounts } from '../grpc/grpc-counts.ts';
 import { grpcMethods } from '../grpc/grpc-method.ts';
@@ -52,6 +52,7 @@ class Bench {
       gateway: gatewayTo({ methods, clock, requestTimeoutMs: 1 }),
       counts: new GrpcCounts(),
       gate: gateTo(clock),
+      leader: steadyLeader,
       clock,
       admission: new Admission({ clock }),
       requestTimeoutMs: 1,

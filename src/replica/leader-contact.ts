@@ -1,0 +1,63 @@
+import { KvraftError } from '../base/errors.ts';
+import type { Guard } from '../base/guard.ts';
+import type { ReplicaOptions } from './options.ts';
+
+/**
+ * The number of election timeouts after which the leader counts as lost. Reconnecting costs clients more than waiting
+ * for an election, so this allows for a few split votes. With the default timings it is 3 seconds, as in etcd.
+ */
+const LOST_AFTER_TIMEOUTS = 6;
+
+/** What protocols know about this server's contact with a leader. */
+export type LeaderView = Omit<LeaderContact, 'pass'>;
+
+/**
+ * Detects that this server has had no leader for longer than an election takes: it is cut off, was removed, or the
+ * cluster has no majority. It then learns of no changes, which a waiting client cannot tell from an idle store.
+ */
+export class LeaderContact {
+  readonly #node: { readonly hearsLeader: boolean };
+  readonly #ticksMax: number;
+  readonly #waiting = new Set<() => void>();
+  /** Counted in ticks, so that a pause of this process does not count as a loss. */
+  #leaderlessTicks = 0;
+
+  constructor(
+    node: { readonly hearsLeader: boolean },
+    { electionTimeoutMs, tickMs }: Pick<ReplicaOptions, 'electionTimeoutMs' | 'tickMs'>,
+  ) {
+    this.#node = node;
+    this.#ticksMax = (LOST_AFTER_TIMEOUTS * electionTimeoutMs) / tickMs;
+  }
+
+  /** Whether this server is the leader or has heard from one within the election timeout. False during an election. */
+  get isKnown(): boolean {
+    return this.#node.hearsLeader;
+  }
+
+  /** Whether this server has had no leader for too long. */
+  get isLost(): boolean {
+    return this.#leaderlessTicks >= this.#ticksMax && !this.isKnown;
+  }
+
+  /**
+   * Calls back once, with a retryable `NOT_LEADER` error, at the first tick at which the leader is lost, even if it is
+   * lost already. Returns a function that cancels the callback.
+   */
+  onLost(guard: Guard, callback: (error: KvraftError) => void): () => void {
+    const notify = (): void => guard.run(callback, leaderLost());
+    this.#waiting.add(notify);
+    return () => void this.#waiting.delete(notify);
+  }
+
+  /** Called with the number of ticks that have passed. */
+  pass(ticks: number): void {
+    this.#leaderlessTicks = this.isKnown ? 0 : this.#leaderlessTicks + ticks;
+    if (!this.isLost) return;
+    // A callback can add or cancel others.
+    for (const notify of Array.from(this.#waiting)) if (this.#waiting.delete(notify)) notify();
+  }
+}
+
+const leaderLost = (): KvraftError =>
+  new KvraftError('NOT_LEADER', 'this server has no leader: try another server', { retryable: true });
