@@ -6,7 +6,7 @@ import { counted } from '../counted.ts';
 import { consistency, staleOption } from './arguments.ts';
 import { ExportFile, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
-import { isHidden } from './own-keys.ts';
+import { isHidden } from '../../wire/own-keys.ts';
 import { createProgress, noProgress, type Progress } from './progress.ts';
 import type { ClientSession } from './session.ts';
 

@@ -4,7 +4,7 @@ import type { Line } from '../../base/text-lines.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { operationOf, readLines } from './line-reader.ts';
-import { LOAD_PREFIX } from './own-keys.ts';
+import { LOAD_PREFIX } from '../../wire/own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
 /** The limits of one batch. A single operation may exceed the byte limit. */

@@ -5,7 +5,7 @@ import { coloured } from '../colours.ts';
 import { reportNotice } from '../errors.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
 import { entryJson, jsonBytes, lineText } from './output.ts';
-import { isHidden, mayHide } from './own-keys.ts';
+import { isHidden, mayHide } from '../../wire/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 interface RangeCommandOptions {

@@ -6,7 +6,7 @@ import { asksForJson, reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { dataCommands } from './data-commands.ts';
 import { addConnectionOptions, connectBy, oneShotSession } from './one-shot-session.ts';
-import { isHidden } from './own-keys.ts';
+import { isHidden } from '../../wire/own-keys.ts';
 import type { ClientSession } from './session.ts';
 import { complete, type ShellVocabulary } from './shell-completion.ts';
 import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';

@@ -3,7 +3,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment, StoredValue, Entry, Range, KeyEntry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { atOption, jsonOption } from './arguments.ts';
-import { isHidden } from './own-keys.ts';
+import { isHidden } from '../../wire/own-keys.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 

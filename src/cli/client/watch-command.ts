@@ -7,7 +7,7 @@ import { exitCodes } from '../exit-codes.ts';
 import { foreignEnvironment } from '../node-flags.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
 import { entryJson, jsonBytes, lineText, textOf } from './output.ts';
-import { isHidden } from './own-keys.ts';
+import { isHidden } from '../../wire/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 /** Linux limits the size of an environment variable, including its name (MAX_ARG_STRLEN in execve(2)). */

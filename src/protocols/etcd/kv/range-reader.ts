@@ -7,6 +7,7 @@ import {
   type StepResult,
 } from '../../../kv/transactions/transaction.ts';
 import { isPlain, selectKeys } from '../../../kv/transactions/select-keys.ts';
+import { visibleScan, type VisibleScan } from './hidden-keys.ts';
 import { foundKeyOf } from './key-values.ts';
 import type { RangePage } from '../../../kv/range.ts';
 import type { Scan } from '../../../service/kv-service.ts';
@@ -28,7 +29,7 @@ export type Found = Omit<Extract<StepResult, { step: 'get' }>, 'step'>;
  * it does not block other clients.
  */
 export class RangeReader {
-  readonly #scan: Scan;
+  readonly #scan: VisibleScan;
   readonly #clock: Clock;
   readonly #selection: Selection;
   readonly #at: number;
@@ -43,7 +44,7 @@ export class RangeReader {
   #count = 0;
 
   constructor(scan: Scan, clock: Clock, selection: Selection, at: number) {
-    this.#scan = scan;
+    this.#scan = visibleScan(scan, selection.range);
     this.#clock = clock;
     this.#selection = selection;
     this.#at = at;

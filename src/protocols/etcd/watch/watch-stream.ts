@@ -7,6 +7,7 @@ import type { Watch } from '../../../service/watch/watch.ts';
 import type { Receiver, Stream } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { etcdErrorOf, refusal } from '../etcd-error.ts';
+import { visibleChanges } from '../kv/hidden-keys.ts';
 import { bytesOf, rangeOf } from '../kv/key-ranges.ts';
 import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
@@ -108,7 +109,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     return this.#backend.service.watch.open<ChangePage>(
       { principal: this.#stream.principal, ranges: [range], from, wantsProgress, ...semantics },
       {
-        read: (cursor) => readTransactions(cursor, PAGE_LIMITS, isWanted),
+        read: (cursor) => visibleChanges(readTransactions(cursor, PAGE_LIMITS, isWanted), range),
         hasCapacity: () => this.#stream.hasCapacity,
         blocked: () => this.#blocked.add(this.#watches.get(id) as Watch<ChangePage>),
         deliver: ({ changes, next }) => {

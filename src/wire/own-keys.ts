@@ -1,6 +1,9 @@
 /** The prefix of the progress markers of loads (load-file.ts) and imports (import-notes.ts). */
 export const LOAD_PREFIX = '.kvraft/load/';
 
+/** The etcd id of the lease that expires the progress markers of imports: "kvraft" in ASCII, then 1. */
+export const IMPORT_LEASE = 0x6b76_7261_6674_0001n;
+
 /** True if the keys with this prefix can include hidden keys. */
 export const mayHide = (prefix = ''): boolean => LOAD_PREFIX.startsWith(prefix);
 
