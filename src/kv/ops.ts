@@ -164,6 +164,12 @@ export interface LeaseGrantOp {
   readonly owner?: number;
 }
 
+/**
+ * The owner of a lease that was imported from etcd, where leases have none. Any user with write permission can renew it,
+ * and a user who can write all its keys can revoke it. No user has this id.
+ */
+export const SHARED_OWNER = 2;
+
 /** Creates a lease with a client-chosen name. The result is `exists` if a live lease already has that name. */
 export interface LeaseOpenOp extends Omit<LeaseGrantOp, 'op'> {
   readonly op: 'lease-open';

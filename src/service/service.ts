@@ -3,7 +3,7 @@ import { KvraftError } from '../base/errors.ts';
 import { StateBackup } from '../kv/backup.ts';
 import { encodeCommand, type Command, type ExpireCommand } from '../kv/commands.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
-import { isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
+import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
 import type { OpResult, Reply } from '../kv/replies.ts';
 import { halfRestored } from '../kv/restore.ts';
 import type { LeaderView } from '../replica/leader-contact.ts';
@@ -396,11 +396,11 @@ function requestOf(command: ClientCommand): AccessRequest {
 const isPlainWrite = ({ op }: Op): boolean =>
   op !== 'visit' && op !== 'lease-grant' && op !== 'lease-open' && op !== 'lease-keep-alive';
 
-/** A lease belongs to the user who creates it, whatever owner the request names. */
+/** A lease belongs to the user who creates it, whatever other user the request names. */
 function withOwner(ops: readonly Op[], { userId }: Principal): readonly Op[] {
   if (!ops.some(createsLease)) return ops;
   return ops.map((op) => {
-    if (!createsLease(op)) return op;
+    if (!createsLease(op) || (op.op === 'lease-open' && op.owner === SHARED_OWNER)) return op;
     const { owner: _named, ...grant } = op;
     return userId === 0 ? grant : { ...grant, owner: userId };
   });

@@ -4,7 +4,7 @@ import { excessOf, isQuotaChange, type KeyRange } from '../../kv/access/access-c
 import type { Permissions } from '../../kv/access/permissions.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
-import { isKeyOp, type Op, type StateOp } from '../../kv/ops.ts';
+import { isKeyOp, SHARED_OWNER, type Op, type StateOp } from '../../kv/ops.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
@@ -15,7 +15,7 @@ import type { RequestRates } from './request-rates.ts';
 type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
 
 export interface PolicySetup {
-  readonly machine: Pick<KvStateMachine, 'access' | 'quotas' | 'release' | 'lease'>;
+  readonly machine: Pick<KvStateMachine, 'access' | 'quotas' | 'release' | 'lease' | 'leaseKeys'>;
   readonly rates: RequestRates;
   /** Null without an audit log. */
   readonly auditor: Auditor | null;
@@ -122,8 +122,13 @@ export class Policy {
         return true;
       case 'lease-keep-alive':
       case 'lease-revoke': {
-        const owner = this.#setup.machine.lease(op.lease)?.owner ?? 0;
-        return permissions.mayAny('write') && (owner === 0 || owner === principal.userId);
+        const { machine } = this.#setup;
+        const owner = machine.lease(op.lease)?.owner ?? 0;
+        if (!permissions.mayAny('write')) return false;
+        if (owner !== SHARED_OWNER) return owner === 0 || owner === principal.userId;
+        if (op.op === 'lease-revoke')
+          for (const key of machine.leaseKeys(op.lease)) if (!permissions.may('write', key)) return false;
+        return true;
       }
       case 'access': {
         // Users are allowed to change their own password.

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { backendOf, openStore, put, serve } from '../etcd.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import { etcdAnswers } from '../etcd-answers.ts';
+import { backendOf, bytesOf, openStore, put, serve } from '../etcd.test-support.ts';
 import { leaseAnswers } from './lease-answers.ts';
 
 const LEASE = 'etcdserverpb.Lease';
@@ -76,4 +79,32 @@ test('a renewal that is followed by a revocation still reports the TTL', async (
   }
   const answers = await call.until((responses) => responses.length === 10);
   assert.deepEqual(new Set(answers.map(({ TTL }) => TTL)), new Set([10]));
+});
+
+test('any writer can renew a shared lease, but only one who can write all its keys can revoke it', async (t) => {
+  const store = new GuardedStore(nodeClock);
+  store.change(
+    { action: 'set-role', role: 'reader', grants: { read: [''], write: [], manage: [] } },
+    { action: 'set-user', user: 'reader', roles: ['reader'], password: null },
+  );
+  const client = await serve(t, etcdAnswers(backendOf(store)), store);
+  const [ada, app, reader] = ['ada', 'app', 'reader'].map((user) => ({ token: store.addToken(user).text }));
+  for (const [ID, kvraft_shared, key, byApp] of [
+    [101n, true, 'app/a', 'renews revokes'],
+    [102n, true, 'config/a', 'renews denied'],
+    [103n, false, 'app/b', 'denied denied'],
+  ] as const) {
+    await client.ask(LEASE, 'LeaseGrant', { TTL: 100, ID, kvraft_shared }, ada);
+    await client.ask('etcdserverpb.KV', 'Put', { key: bytesOf(key), lease: ID }, ada);
+    const outcomes = async (user: typeof app): Promise<string> => {
+      const ask = (method: 'LeaseKeepAlive' | 'LeaseRevoke', done: string): Promise<string> =>
+        client.ask(LEASE, method, { ID }, user).then(
+          () => done,
+          (error: Error) => error.message.replace('7: etcdserver: permission ', ''),
+        );
+      return `${await ask('LeaseKeepAlive', 'renews')} ${await ask('LeaseRevoke', 'revokes')}`;
+    };
+    assert.equal(await outcomes(reader), 'denied denied');
+    assert.equal(await outcomes(app), byApp);
+  }
 });

@@ -1,4 +1,6 @@
+import { SHARED_OWNER } from '../../../kv/ops.ts';
 import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
+import { IMPORT_LEASE } from '../../../wire/own-keys.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
@@ -40,12 +42,14 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
   }
 
   return {
-    LeaseGrant({ TTL, ID }, call) {
+    LeaseGrant({ TTL, ID, kvraft_shared: isShared }, call) {
       if (TTL > TTL_S_MAX) return call.fail(refusal('leaseTtlTooLarge'));
       const seconds = Math.max(TTL, TTL_S_MIN);
       const ttlMs = seconds * MS_PER_S;
       const op: WriteOp =
-        ID === 0n ? { op: 'lease-grant', ttlMs } : { op: 'lease-open', ttlMs, name: nameOf(ID) };
+        ID === 0n
+          ? { op: 'lease-grant', ttlMs }
+          : { op: 'lease-open', ttlMs, name: nameOf(ID), ...(isShared && { owner: SHARED_OWNER }) };
       write(backend, op, call, (result) => {
         const { status, lease } = result;
         if (status === 'exists') call.fail(refusal('leaseExists'));
@@ -127,7 +131,7 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     LeaseLeases(_request, call) {
       read(backend, call, (view) => {
         const leases = view.leaseIds().map((id) => ({ ID: idOfLease(store, id) }));
-        call.answer({ header: header(), leases });
+        call.answer({ header: header(), leases: leases.filter(({ ID }) => ID !== IMPORT_LEASE) });
       });
     },
   };

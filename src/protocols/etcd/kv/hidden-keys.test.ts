@@ -28,7 +28,10 @@ for (const size of [3, 1_100]) {
       assert.equal((await client.ask(KV, 'Range', { ...ALL, count_only: true })).count, visible.length);
     }
     const own = await client.ask(KV, 'Range', { key: bytesOf(NOTES[0]!), range_end: bytesOf('/') });
-    assert.deepEqual(own.kvs.map(({ key }) => String(key)), NOTES);
+    assert.deepEqual(
+      own.kvs.map(({ key }) => String(key)),
+      NOTES,
+    );
   });
 }
 
@@ -42,6 +45,9 @@ test('watches and the list of leases omit the progress records', async (t) => {
   await client.ask(KV, 'Put', { key: bytesOf(NOTES[0]!), lease: IMPORT_LEASE });
   await client.ask(KV, 'Put', { key: bytesOf('k') });
   const [, next] = await watch.until((responses) => responses.length > 1);
-  assert.deepEqual(next?.events.map(({ kv }) => String(kv?.key)), ['k']);
+  assert.deepEqual(
+    next?.events.map(({ kv }) => String(kv?.key)),
+    ['k'],
+  );
   assert.deepEqual((await client.ask('etcdserverpb.Lease', 'LeaseLeases', {})).leases, []);
 });

@@ -4,6 +4,8 @@ import { ResponseHeader } from './header.ts';
 export const LeaseGrantRequest = message('LeaseGrantRequest', {
   TTL: [1, 'int64'],
   ID: [2, 'id'],
+  /** Not in etcd, which ignores it. With `ID`, the lease gets `SHARED_OWNER` instead of the caller. */
+  kvraft_shared: [1000, 'bool'],
 });
 
 export const LeaseGrantResponse = message('LeaseGrantResponse', {
