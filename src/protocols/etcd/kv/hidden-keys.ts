@@ -44,8 +44,8 @@ function withoutHidden(scan: Scan, range: KeyRange): VisibleScan {
       const count = scan.knownCount(at);
       return count === null ? null : count - hiddenCount(at);
     },
-    cacheCount: (at, count, start = range.start) =>
-      scan.cacheCount(at, start < LOAD_PREFIX ? count + hiddenCount(at) : count, start),
+    cacheCount: (at, count, start?: string) =>
+      scan.cacheCount(at, (start ?? range.start) < LOAD_PREFIX ? count + hiddenCount(at) : count, start),
   };
 }
 
