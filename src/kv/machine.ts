@@ -341,6 +341,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#changes.bytes;
   }
 
+  /** The bytes in the storage's files that are still needed. */
+  get fileBytesInUse(): number {
+    return this.#history.bytesInUse;
+  }
+
   /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
     return this.#known.safeFrom;

@@ -4,6 +4,7 @@ import {
   type EtcdBackend,
   type EtcdCluster,
 } from '../protocols/etcd/etcd-backend.ts';
+import { bytesInUse } from './disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 
@@ -33,7 +34,8 @@ const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): 
   scheme: config.tls === null ? 'http' : 'https',
   async status(caller) {
     const { places = [], ...status } = await admin.request('status', {}, caller);
-    return { ...status, places, bytesOnDisk: measured().store.bytesOnDisk };
+    const parts = measured();
+    return { ...status, places, bytesOnDisk: parts.store.bytesOnDisk, bytesInUse: bytesInUse(parts) };
   },
   authorize: (action, caller) => admin.request('authorize', { action }, caller),
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),

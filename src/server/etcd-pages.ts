@@ -3,6 +3,7 @@ import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
 import type { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
+import { bytesInUse } from './disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import type { MeasuredParts } from './metrics.ts';
 import { PrometheusText } from './prometheus-text.ts';
@@ -87,7 +88,8 @@ function etcdMetricsOf({ replica, machine, wal, store }: MeasuredParts): string 
   const syncs = 'Time until a log write is durable.';
   to.histogram('etcd_disk_wal_fsync_duration_seconds', syncs, wal.syncDurations);
   to.gauge('etcd_mvcc_db_total_size_in_bytes', 'Size of the store on disk.', store.bytesOnDisk);
-  to.gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'Size of the store on disk.', store.bytesOnDisk);
+  const inUse = 'Size of the store on disk, without free space and compacted history.';
+  to.gauge('etcd_mvcc_db_total_size_in_use_in_bytes', inUse, bytesInUse({ store, machine }));
   to.gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', machine.keyCount);
   return to.text;
 }

@@ -57,6 +57,8 @@ export interface StoreBackend {
   /** See `Store.installedIndex`. */
   readonly installedIndex: number;
   readonly bytesOnDisk: number;
+  /** See `Store.entryBytesOnDisk`. */
+  readonly entryBytesOnDisk: number;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
   readonly files:
     (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;

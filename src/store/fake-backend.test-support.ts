@@ -27,6 +27,7 @@ export class FakeBackend implements StoreBackend {
   position: Position = ZERO_POSITION;
   installedIndex = 0;
   bytesOnDisk = 0;
+  entryBytesOnDisk = 0;
   readonly files = null;
   onFatal: (error: Error) => void = () => undefined;
   /** The write in progress. */

@@ -333,3 +333,14 @@ test('the death of the writer thread is fatal, and the store can still be closed
     assert.equal(await close(store), null);
   }
 });
+
+test('the size of the entries on disk follows writes and deletions, while the file keeps its size', async () => {
+  const store = open(newDirectory());
+  const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
+  await checkpoint(store, 1, Object.fromEntries(keys.map((key) => [key, 'x'.repeat(10_000)])));
+  assert.ok(store.entryBytesOnDisk >= 2_000_000 && store.entryBytesOnDisk <= store.bytesOnDisk);
+  for (const key of keys.slice(1)) store.delete(key);
+  await checkpoint(store, 2, {});
+  assert.ok(store.entryBytesOnDisk < 100_000 && store.bytesOnDisk >= 2_000_000);
+  await close(store);
+});

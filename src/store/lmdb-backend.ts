@@ -15,7 +15,7 @@ import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batc
 import type { Generation } from './generation.ts';
 import { POSITION_KEY } from './keys.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
-import { EnvReader, openEnv, type Env, type ReadTransaction } from './lmdb-env.ts';
+import { EnvReader, openEnv, usedBytes, type Env, type ReadTransaction } from './lmdb-env.ts';
 import { errorOf, failureOf } from './lmdb-failures.ts';
 import { dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
@@ -75,6 +75,10 @@ class LmdbBackend implements StoreBackend {
 
   get bytesOnDisk(): number {
     return dataFileBytes(this.#path) + this.files.bytes;
+  }
+
+  get entryBytesOnDisk(): number {
+    return usedBytes(this.#env);
   }
 
   unwritten(): Generation | null {

@@ -74,6 +74,14 @@ export function openEnv(directory: string, readOnly: boolean): Env {
   }
 }
 
+type PageCounts = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>;
+
+/** The size of the pages that hold the environment's latest state. The rest of its file is free for reuse. */
+export function usedBytes(env: Env): number {
+  const { pageSize, treeBranchPageCount, treeLeafPageCount, overflowPages } = env.getStats() as PageCounts;
+  return pageSize * (treeBranchPageCount + treeLeafPageCount + overflowPages);
+}
+
 /**
  * Reads one environment, either at its latest state or through a given transaction. Every value is a copy. No
  * cursor stays open between calls, even if the caller abandons a scan. Client-supplied keys and bounds may

@@ -9,10 +9,10 @@ import { keyOf, valueOf, type Entry, type Layered } from './byte-map.ts';
 import { Generation } from './generation.ts';
 import { hashKey } from '../base/key-hash.ts';
 import { assertKey } from './keys.ts';
-import { mergeLayers, withoutDeleted, type Layer } from '../base/merge-layers.ts';
+import { mergeLayers, type Layer } from '../base/merge-layers.ts';
 import { ReadCache } from './read-cache.ts';
 import { SnapshotInstall } from './snapshot-install.ts';
-import { OpenSnapshots } from './snapshots.ts';
+import { completed, OpenSnapshots } from './snapshots.ts';
 import type {
   HeldState,
   Position,
@@ -177,6 +177,10 @@ export class OverlayStore implements Store {
     return this.#backend.bytesOnDisk;
   }
 
+  get entryBytesOnDisk(): number {
+    return this.#backend.entryBytesOnDisk;
+  }
+
   get checkpointError(): Error | null {
     return this.#checkpointError;
   }
@@ -308,7 +312,7 @@ export class OverlayStore implements Store {
 
   readonly #openInBackend = (): BackendSnapshot => {
     const snapshot = this.#backend.openSnapshot();
-    return snapshot.isWhole ? snapshot : this.#completed(snapshot);
+    return snapshot.isWhole ? snapshot : completed(snapshot, this.#checkpoint?.generation);
   };
 
   /** Reads a value that a backend scan skipped. */
@@ -323,25 +327,6 @@ export class OverlayStore implements Store {
     if (this.#checkpoint !== null) layers.push(this.#checkpoint.generation.range(start, end, reverse));
     layers.push(this.#backend.range({ start, end, reverse }));
     return layers;
-  }
-
-  /** Overlays a snapshot with the write in progress, which the backend has only partly applied. */
-  #completed(snapshot: BackendSnapshot): BackendSnapshot {
-    const generation = this.#checkpoint?.generation;
-    assert(generation !== undefined, 'a write in progress stays in memory until it completes');
-    return {
-      position: snapshot.position,
-      isWhole: true,
-      get(key) {
-        const written = generation.get(key);
-        return written === undefined ? snapshot.get(key) : (written ?? undefined);
-      },
-      range: (options) =>
-        withoutDeleted(
-          mergeLayers([generation.range(options.start, options.end, false), snapshot.range(options)], false),
-        ),
-      close: () => snapshot.close(),
-    };
   }
 
   #existsBelow(key: StateKey): boolean {

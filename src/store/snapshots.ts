@@ -1,7 +1,10 @@
+import { assert } from '../base/assert.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
+import { mergeLayers, withoutDeleted } from '../base/merge-layers.ts';
 import type { BackendSnapshot } from './backend.ts';
+import type { Generation } from './generation.ts';
 import { LAST_KEY } from './keys.ts';
 import { SnapshotEncoder } from './snapshot-format.ts';
 import type { HeldState, Position, SavedState, StoreSnapshot } from './store.ts';
@@ -76,6 +79,23 @@ export class OpenSnapshots {
     open.add(hold);
     return hold;
   }
+}
+
+/** Overlays a snapshot with the write in progress, which the backend has only partly applied. */
+export function completed(snapshot: BackendSnapshot, generation: Generation | undefined): BackendSnapshot {
+  assert(generation !== undefined, 'a write in progress stays in memory until it completes');
+  return {
+    ...snapshot,
+    isWhole: true,
+    get(key) {
+      const written = generation.get(key);
+      return written === undefined ? snapshot.get(key) : (written ?? undefined);
+    },
+    range: (options) =>
+      withoutDeleted(
+        mergeLayers([generation.range(options.start, options.end, false), snapshot.range(options)], false),
+      ),
+  };
 }
 
 interface Holder {

@@ -136,6 +136,8 @@ export interface Store extends StateStorage {
   readonly cachedBytes: number;
   /** The size of the state on disk, excluding a snapshot that is being received. */
   readonly bytesOnDisk: number;
+  /** The part of `bytesOnDisk` that holds entries. It excludes free pages and `files`. */
+  readonly entryBytesOnDisk: number;
   /**
    * The error of the last checkpoint attempt (usually a full disk), or null if it succeeded. The checkpoint is retried.
    */

@@ -109,6 +109,14 @@ export class History {
     return this.#sealedBytes + (this.#segments.at(-1)?.bytes ?? 0);
   }
 
+  /** The part of `bytes` that has not been compacted. The rest is freed as new changes arrive. */
+  get bytesInUse(): number {
+    if (!this.isOn || this.compactedTo < this.firstChange) return this.bytes;
+    const { position } = this.after(Math.min(this.compactedTo, this.#now.version));
+    const at = this.#indexOf(position);
+    return sumOf(this.#segments.slice(at)) - (position - this.#at(at).first.position);
+  }
+
   /** Starts a new, empty history at this state. */
   begin(state: Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>): void {
     this.compactedTo = state.version + 1;

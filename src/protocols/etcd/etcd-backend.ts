@@ -36,6 +36,8 @@ export interface EtcdStatus {
   readonly commitIndex: number;
   readonly lastApplied: number;
   readonly bytesOnDisk: number;
+  /** The part of `bytesOnDisk` that is not free for new data. */
+  readonly bytesInUse: number;
   /** Why the disk accepts no writes; empty if it does. */
   readonly refusal: string;
   readonly learners: readonly number[];

@@ -63,7 +63,7 @@ export class LoneMember implements EtcdCluster {
 
   async status(): Promise<EtcdStatus> {
     const { refusal, places } = this;
-    const indexes = { term: 2, commitIndex: 7, lastApplied: 7, bytesOnDisk: 4_096 };
+    const indexes = { term: 2, commitIndex: 7, lastApplied: 7, bytesOnDisk: 4_096, bytesInUse: 1_024 };
     return { id: 0, leaderId: 0, ...indexes, refusal, places, learners: [] };
   }
 

@@ -64,7 +64,7 @@ test('the status reports the leader, the log indexes and a full disk', async (t)
   assert.match(version, /^3\.5\.\d+$/);
   assert.equal(header?.member_id, 1);
   assert.deepEqual(status, {
-    ...{ dbSize: 4_096, dbSizeInUse: 4_096, leader: 1, raftIndex: 7, raftTerm: 2, raftAppliedIndex: 7 },
+    ...{ dbSize: 4_096, dbSizeInUse: 1_024, leader: 1, raftIndex: 7, raftTerm: 2, raftAppliedIndex: 7 },
     ...{ errors: [], isLearner: false },
   });
   assert.deepEqual((await client.ask(MAINTENANCE, 'Alarm', {})).alarms, []);

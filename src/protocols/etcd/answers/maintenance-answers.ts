@@ -38,12 +38,12 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
 
     Status: asyncMethod(async (_request, call) => {
       const status = await cluster.status(call);
-      const { leaderId, bytesOnDisk, refusal } = status;
+      const { leaderId, bytesOnDisk, bytesInUse, refusal } = status;
       return {
         header: header(),
         version: API_VERSION,
         dbSize: bytesOnDisk,
-        dbSizeInUse: bytesOnDisk,
+        dbSizeInUse: bytesInUse,
         leader: leaderId === null ? 0 : memberIdOf(leaderId),
         raftIndex: status.commitIndex,
         raftTerm: status.term,

@@ -74,6 +74,10 @@ class SimBackend implements StoreBackend {
     return this.#file.bytes;
   }
 
+  get entryBytesOnDisk(): number {
+    return this.#state.bytes;
+  }
+
   get(key: StateKey): Uint8Array | undefined {
     return this.#state.get(key) ?? undefined;
   }

@@ -1,0 +1,5 @@
+import type { MeasuredParts } from './metrics.ts';
+
+/** The part of the store's size on disk that holds current data and history that has not been compacted. */
+export const bytesInUse = ({ store, machine }: Pick<MeasuredParts, 'store' | 'machine'>): number =>
+  Math.min(store.bytesOnDisk, store.entryBytesOnDisk + machine.fileBytesInUse);
