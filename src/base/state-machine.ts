@@ -8,6 +8,13 @@ export interface CommandDescription {
   readonly operations?: number;
 }
 
+/** A time in which no leader served clients, as the leader after it describes it. */
+export interface Outage {
+  /** The timestamp of the last entry before the outage. */
+  readonly lastStampMs: number;
+  readonly durationMs: number;
+}
+
 /**
  * A state machine driven by the log. It must be deterministic, with no clock, randomness or I/O of its own.
  * All its state is in its storage, or is written there by `save`.
@@ -41,4 +48,9 @@ export interface StateMachine<Result = unknown> {
   nextDeadlineMs(): number | null;
   /** Returns the command, for the leader to append, that processes whatever is due at log time `nowMs`. */
   deadlineCommand(nowMs: number): Uint8Array;
+  /**
+   * Returns the command with which the leader resumes service after an outage, or null if none is needed. `isBehind` is
+   * true if commands from before the outage are not applied yet. Since release 3.
+   */
+  resumeCommand?(outage: Outage, isBehind: boolean): Uint8Array | null;
 }

@@ -60,6 +60,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     fc.record({ command: fc.constant(command), session: uint }),
     fc.record({ command: fc.constant(command), session: uint, user }),
   ]),
+  fc.record({ command: fc.constant('resume' as const), lastStampMs: uint, durationMs: uint }),
   fc.constant({ command: 'expire' as const }),
   fc.constant({ command: 'expire' as const, walks: false as const }),
   fc.record({ command: fc.constant('expire' as const), oldest: uint }),

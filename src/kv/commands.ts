@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr/pack';
 import { RELEASE } from '../base/releases.ts';
-import type { CommandDescription } from '../base/state-machine.ts';
+import type { CommandDescription, Outage } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
 import { decodeOp, encodeOp } from './op-codec.ts';
 import { tooNew } from './operations.ts';
@@ -66,6 +66,8 @@ export type Command =
   /** Prevents an idle session from expiring. */
   | { readonly command: 'keep-alive'; readonly session: number; readonly user?: number }
   | { readonly command: 'end-session'; readonly session: number; readonly user?: number }
+  /** Extends the leases that clients could not renew during an outage. From release 3. */
+  | ({ readonly command: 'resume' } & Outage)
   /** Removes whatever has expired by the entry's timestamp. */
   | {
       readonly command: 'expire';
@@ -95,6 +97,7 @@ const CODE = {
   noteBackup: 10,
   compact: 11,
   raiseVersions: 12,
+  resume: 13,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -133,6 +136,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return packr.pack([CODE.endSession, command.session, ...userFields(command)]);
     case 'expire':
       return packr.pack([CODE.expire, ...expireFields(command)]);
+    case 'resume':
+      return packr.pack([CODE.resume, command.lastStampMs, command.durationMs]);
     case 'restore-begin': {
       const { backup, attempt, version, logTimeMs } = command;
       return encodeManaging(command, CODE.restoreBegin, idBytes(backup), attempt, version, logTimeMs);
@@ -199,8 +204,9 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
     : known(command, clusterRelease);
 }
 
-/** Rejects commands that need release 2 (users, backups, history and expire fields) in an older cluster. */
+/** Rejects commands that are newer than the cluster version. Users, backups, history and expire fields need release 2. */
 function known(command: Command | null, clusterRelease: number): Command | null {
+  if (command?.command === 'resume' && clusterRelease < 3) return null;
   const isNewer =
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
   return isNewer && clusterRelease < 2 ? null : command;
@@ -218,6 +224,8 @@ function parseCommand(fields: readonly unknown[]): Command | null {
       return parseSession('end-session', fields);
     case CODE.expire:
       return parseExpire(fields.slice(1));
+    case CODE.resume:
+      return parseResume(fields);
     case CODE.restoreBegin:
     case CODE.restoreBlock:
     case CODE.restoreEnd:
@@ -241,6 +249,11 @@ function parseExpire([walks, oldest, purges, ...more]: readonly unknown[]): Comm
   if (oldest === null) return { ...command, purges };
   return isUint(oldest) ? { ...command, oldest, purges } : null;
 }
+
+const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): Command | null =>
+  isUint(lastStampMs) && isUint(durationMs) && more.length === 0
+    ? { command: 'resume', lastStampMs, durationMs }
+    : null;
 
 /** The number of fields in each management command, excluding its code and `access`. */
 const managingFields: ReadonlyMap<unknown, number> = new Map([

@@ -63,6 +63,72 @@ test('a keep-alive restarts the TTL of a lease from the timestamp of its entry',
   assert.deepEqual(client.do(199, keepAlive(lease)), notFound);
 });
 
+/** A machine at release 3, and a function that reports an outage between two log times and returns a lease's new end. */
+function withOutages() {
+  const opened = open();
+  const { machine } = opened;
+  machine.upgrade(3, 0);
+  const outage = (
+    lease: number,
+    lastStampMs: number,
+    stampMs: number,
+    durationMs = stampMs - lastStampMs,
+  ) => {
+    run(machine, { command: 'resume', lastStampMs, durationMs }, stampMs);
+    checkSaved(opened);
+    return machine.lease(lease)?.expiresAtMs;
+  };
+  return { machine, outage, client: new Client(machine) };
+}
+
+test('an outage postpones a lease by its duration, but not beyond a full TTL', () => {
+  const { client, outage } = withOutages();
+  const lease = granted(client, 0, 60_000);
+  assert.equal(outage(lease, 0, 100_000, 70_000), 130_000);
+  assert.equal(outage(lease, 100_000, 101_000, 50_000), 161_000);
+});
+
+test('an ordinary election postpones only the leases that are about to expire', () => {
+  const { client, outage } = withOutages();
+  const lease = granted(client, 0, 60_000);
+  assert.equal(outage(lease, 1_000, 2_000), 60_000);
+  assert.equal(outage(lease, 49_500, 50_500), 61_000);
+});
+
+test('a lease has one grace period per renewal, also after a restart', () => {
+  const { machine, client, outage } = withOutages();
+  const lease = granted(client, 0, 60_000);
+  assert.equal(outage(lease, 59_000, 80_000), 90_000);
+  machine.load();
+  assert.equal(outage(lease, 89_000, 89_500), 90_500);
+  assert.deepEqual(client.do(90_000, keepAlive(lease)), ok);
+  assert.equal(outage(lease, 149_000, 149_000), 159_000);
+});
+
+test('an outage revives no lease that was revoked, or that a write could have seen as expired', () => {
+  const { machine, client, outage } = withOutages();
+  const [expired, revoked, alive] = [100, 500, 101].map((ttlMs) => granted(client, 0, ttlMs)) as [
+    number,
+    number,
+    number,
+  ];
+  client.do(100, revoke(revoked));
+  assert.equal(outage(alive, 100, 5_000), 5_101);
+  for (const lease of [expired, revoked]) assert.deepEqual(client.do(5_000, keepAlive(lease)), notFound);
+  expire(machine, 5_000);
+  assert.equal(machine.leaseCount, 1);
+});
+
+test('before release 3, an outage changes nothing', () => {
+  const { machine } = open();
+  machine.upgrade(2, 0);
+  const lease = granted(new Client(machine), 0, 100);
+  assert.deepEqual(run(machine, { command: 'resume', lastStampMs: 0, durationMs: 50 }, 50), {
+    status: 'malformed',
+  });
+  assert.equal(machine.lease(lease)?.expiresAtMs, 100);
+});
+
 test('a write treats an expired lease as ended and its keys as absent', () => {
   const { machine, storage } = open();
   const client = new Client(machine);

@@ -1,4 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
+import type { Outage } from '../base/state-machine.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import {
   parseSortableNumber,
@@ -23,13 +24,22 @@ export interface Lease {
   readonly owner: number;
   /** The name chosen by the client, from 1 to 2^64 − 1. If absent, the id serves as the name. */
   readonly name?: bigint;
+  /** Set if the lease has had its grace period since it was last renewed. From release 3. */
+  readonly hadGrace?: true;
 }
+
+/** After an outage, a client has its lease's TTL to reconnect and renew it, but at most this long. */
+const GRACE_MS_MAX = 10_000;
+/** A shorter outage is an ordinary election. It skips leases that are far from expiry, because rewriting all is slow. */
+const ELECTION_MS_MAX = 2_000;
 
 const LEASE_BYTES = 16;
 /** The encoded size of a lease with an owner. */
 const OWNED_LEASE_BYTES = 24;
 /** The encoded size of a lease with a name. */
 const NAMED_LEASE_BYTES = 32;
+/** The extra last byte of a lease with `hadGrace`. */
+const HAD_GRACE = 1;
 /** The values of lease index entries. They let a scan find the few locks among many other leased keys. */
 export const member = {
   /** Written by release 1, which does not record whether a key is a lock. */
@@ -144,8 +154,25 @@ export class Leases {
   keepAlive(id: number, stampMs: number): boolean {
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.expiresAtMs <= stampMs) return false;
-    this.#replace(id, { ...lease, expiresAtMs: endOf(lease.ttlMs, stampMs) });
+    const { hadGrace: _hadGrace, ...renewed } = lease;
+    this.#replace(id, { ...renewed, expiresAtMs: endOf(lease.ttlMs, stampMs) });
     return true;
+  }
+
+  /**
+   * Extends the leases by the duration of an outage, and once per renewal to a grace period. No lease is shortened, and
+   * none that an earlier entry may have treated as ended is revived. See docs/adr/0037-leases-during-outages.md.
+   */
+  resume({ lastStampMs, durationMs }: Outage, stampMs: number): void {
+    for (const [id, lease] of this.#leases) {
+      const { ttlMs, expiresAtMs, hadGrace } = lease;
+      if (expiresAtMs <= lastStampMs) continue;
+      if (durationMs < ELECTION_MS_MAX && expiresAtMs > stampMs + GRACE_MS_MAX) continue;
+      const pausedEndMs = Math.min(expiresAtMs + durationMs, endOf(ttlMs, stampMs));
+      const graceEndMs = hadGrace ? 0 : endOf(Math.min(ttlMs, GRACE_MS_MAX), stampMs);
+      if (graceEndMs > pausedEndMs) this.#replace(id, { ...lease, expiresAtMs: graceEndMs, hadGrace: true });
+      else if (pausedEndMs > expiresAtMs) this.#replace(id, { ...lease, expiresAtMs: pausedEndMs });
+    }
   }
 
   /** Ends the lease. Returns false if it has already ended. */
@@ -246,12 +273,14 @@ export const leaseKey = (id: number): StateKey => namespaces.lease + sortableNum
 export const leaseMemberKey = (id: number, key: string): StateKey =>
   namespaces.leaseKey + sortableNumber(id) + key;
 
-export function encodeLease({ ttlMs, expiresAtMs, owner, name }: Lease): Uint8Array {
+export function encodeLease({ ttlMs, expiresAtMs, owner, name, hadGrace }: Lease): Uint8Array {
   const shortest = owner === 0 ? LEASE_BYTES : OWNED_LEASE_BYTES;
-  const bytes = new Uint8Array(name === undefined ? shortest : NAMED_LEASE_BYTES);
+  const length = name === undefined ? shortest : NAMED_LEASE_BYTES;
+  const bytes = new Uint8Array(hadGrace ? length + 1 : length);
+  if (hadGrace) bytes[length] = HAD_GRACE;
   writeUint53(bytes, 0, ttlMs);
   writeUint53(bytes, 8, expiresAtMs);
-  if (bytes.length > LEASE_BYTES) writeUint53(bytes, 16, owner);
+  if (length > LEASE_BYTES) writeUint53(bytes, 16, owner);
   if (name !== undefined) writeUint64(bytes, 24, name);
   return bytes;
 }
@@ -261,10 +290,16 @@ export const leaseEndOf = (bytes: Uint8Array): number => decodeLease(bytes)?.exp
 
 /** Returns null if the bytes are not a valid lease. */
 export function decodeLease(bytes: Uint8Array): Lease | null {
-  if (![LEASE_BYTES, OWNED_LEASE_BYTES, NAMED_LEASE_BYTES].includes(bytes.length)) return null;
-  const owner = bytes.length === LEASE_BYTES ? 0 : readUint53(bytes, 16);
-  const lease = { ttlMs: readUint53(bytes, 0), expiresAtMs: readUint53(bytes, 8), owner };
-  return bytes.length === NAMED_LEASE_BYTES ? { ...lease, name: readUint64(bytes, 24) } : lease;
+  const hadGrace = bytes.length % 8 === 1 && bytes.at(-1) === HAD_GRACE;
+  const length = hadGrace ? bytes.length - 1 : bytes.length;
+  if (![LEASE_BYTES, OWNED_LEASE_BYTES, NAMED_LEASE_BYTES].includes(length)) return null;
+  return {
+    ttlMs: readUint53(bytes, 0),
+    expiresAtMs: readUint53(bytes, 8),
+    owner: length === LEASE_BYTES ? 0 : readUint53(bytes, 16),
+    ...(length === NAMED_LEASE_BYTES && { name: readUint64(bytes, 24) }),
+    ...(hadGrace && { hadGrace }),
+  };
 }
 
 function parseLease(bytes: Uint8Array): Lease {

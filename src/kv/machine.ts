@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { Access, type AccessView } from './access/access.ts';
-import type { StateMachine } from '../base/state-machine.ts';
+import type { Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
 import type { ChangeEvent } from './change-event.ts';
 import { ChangeLog } from './legacy/change-log.ts';
@@ -392,6 +392,10 @@ export class KvStateMachine implements StateMachine<Reply> {
     return encodeCommand(this.#upkeep.command(nowMs, this.#release));
   }
 
+  resumeCommand(outage: Outage, isBehind: boolean): Uint8Array | null {
+    return isBehind || this.#leases.count > 0 ? encodeCommand({ command: 'resume', ...outage }) : null;
+  }
+
   #execute(command: Command, stampMs: number): Reply {
     if (command.command === 'batch') return this.#batch(command, stampMs);
     this.#keys.hasNewDeadlines = true;
@@ -409,6 +413,9 @@ export class KvStateMachine implements StateMachine<Reply> {
         return { status: 'ended' };
       case 'expire':
         return this.#upkeep.run(command, stampMs);
+      case 'resume':
+        this.#leases.resume(command, stampMs);
+        return { status: 'kept-alive' };
       default:
         return this.#manage(command, stampMs);
     }

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../base/clock.ts';
-import { LogTime } from './log-time.ts';
+import type { StateMachine } from '../base/state-machine.ts';
+import type { CoreNode } from '../raft/core-node.ts';
+import { Deadlines, LogTime, type DeadlineParts } from './log-time.ts';
 
 test('log time advances with the local clock and adopts each newer timestamp from the leader', () => {
   let nowMs = 5_000;
@@ -63,4 +65,70 @@ test("the rounded timestamps of a leader's own entries do not slow its log time"
     time.observe(time.nowMs(), 1);
   }
   assert.equal(time.nowMs(), 1_900);
+});
+
+/** The deadlines of a server that has just lost its leader. `appended` collects the outages that it reports. */
+function afterLoss(release = 3) {
+  const time = { nowMs: 0 };
+  const clock = { monotonicMs: () => time.nowMs } as Clock;
+  const node = {
+    role: 'follower' as CoreNode['role'],
+    term: 1,
+    hearsLeader: false,
+    lastIndex: 5,
+    lastStampMs: 0,
+  };
+  const position = { index: 5 };
+  const appended: number[] = [];
+  const log = { isFull: false };
+  const machine: Partial<StateMachine> = {
+    nextDeadlineMs: () => null,
+    resumeCommand: ({ durationMs }) => Buffer.from(String(durationMs)),
+  };
+  const parts = {
+    node,
+    machine,
+    store: { position },
+    clock,
+    identity: { needs: { release } },
+    options: { electionTimeoutMs: 500 },
+  };
+  const appendOwn = (command: Uint8Array): number | null => {
+    if (log.isFull) return null;
+    appended.push(Number(Buffer.from(command).toString()));
+    return ++node.lastIndex;
+  };
+  const deadlines = new Deadlines(parts as unknown as DeadlineParts, { appendOwn }, new LogTime(clock, 0));
+  const tickAt = (nowMs: number): void => deadlines.tick((time.nowMs = nowMs));
+  const elect = (): void =>
+    void Object.assign(node, { role: 'leader', term: node.term + 1, hearsLeader: true });
+  return { node, position, appended, log, tickAt, elect };
+}
+
+test('a leader reports the outage before its term once, as soon as the log accepts it', () => {
+  const { appended, log, tickAt, elect } = afterLoss();
+  tickAt(4_000);
+  elect();
+  log.isFull = true;
+  tickAt(5_000);
+  log.isFull = false;
+  for (const nowMs of [5_025, 5_050, 5_500]) tickAt(nowMs);
+  assert.deepEqual(appended, [5_025]);
+});
+
+test('a leader reports its own pause, but not the time that it took to apply a report', () => {
+  const { node, position, appended, tickAt, elect } = afterLoss();
+  elect();
+  tickAt(100);
+  position.index = node.lastIndex;
+  tickAt(3_000);
+  tickAt(7_000);
+  assert.deepEqual(appended, [100, 4_000]);
+});
+
+test('no outage is reported before release 3', () => {
+  const { appended, tickAt, elect } = afterLoss(2);
+  elect();
+  tickAt(5_000);
+  assert.deepEqual(appended, []);
 });

@@ -109,10 +109,17 @@ export class TimeBroadcaster {
   }
 }
 
-interface DeadlineParts {
-  readonly node: { readonly role: string };
+/** A leader that has not ticked for this many election timeouts was paused, which clients see as an outage. */
+const PAUSED_AFTER_TIMEOUTS = 2;
+
+export interface DeadlineParts {
+  readonly node: Pick<CoreNode, 'role' | 'term' | 'hearsLeader' | 'lastIndex' | 'lastStampMs'>;
   readonly machine: StateMachine;
   readonly store: Store;
+  readonly clock: Clock;
+  /** `needs` rises as soon as the log has an upgrade, which a restarted server may not have applied yet. */
+  readonly identity: { readonly needs: { readonly release: number } };
+  readonly options: { readonly electionTimeoutMs: number };
 }
 
 interface Appender {
@@ -124,6 +131,8 @@ interface Appender {
  * Appends the entries that expire keys and other state whose deadline has passed. The leader does this before
  * it accepts a write or confirms a read, so that neither sees expired state. An idle leader does it when the
  * deadline passes.
+ *
+ * After an outage, the leader first appends an entry that reports it, so that the outage expires no lease.
  */
 export class Deadlines {
   readonly #parts: DeadlineParts;
@@ -131,11 +140,52 @@ export class Deadlines {
   readonly #logTime: LogTime;
   /** The last expiry entry that was appended. It covers all deadlines up to its timestamp. */
   #appended = { index: 0, stampMs: -1 };
+  /** The last tick at which this server knew a leader, on the monotonic clock. */
+  #servedMs: number;
+  /** The last term in which this server reported an outage, or found that unnecessary. */
+  #resumedTerm = 0;
+  /** The index of the entry with that report, until it is applied. */
+  #reportIndex = Infinity;
 
   constructor(parts: DeadlineParts, router: Appender, logTime: LogTime) {
     this.#parts = parts;
     this.#router = router;
     this.#logTime = logTime;
+    this.#servedMs = parts.clock.monotonicMs();
+  }
+
+  /** Call this at each tick, before anything is appended. */
+  tick(nowMs: number): void {
+    if (this.resume(nowMs) && this.#parts.node.hearsLeader) this.#servedMs = nowMs;
+  }
+
+  /**
+   * On a leader that was just elected or paused, appends the entry that reports the outage. Returns false if the entry
+   * was rejected.
+   */
+  resume(nowMs = this.#parts.clock.monotonicMs()): boolean {
+    const { node, machine, store, identity, options } = this.#parts;
+    if (node.role !== 'leader') return true;
+    const isElected = node.term !== this.#resumedTerm;
+    if (!isElected && store.position.index >= this.#reportIndex) {
+      // Applying a report can take long. If that counted as a pause, each report would cause another.
+      this.#reportIndex = Infinity;
+      this.#servedMs = nowMs;
+    }
+    const awayMs = Math.floor(nowMs - this.#servedMs);
+    if (!isElected && awayMs < PAUSED_AFTER_TIMEOUTS * options.electionTimeoutMs) return true;
+    const { lastStampMs } = node;
+    const stampMs = this.#logTime.nowMs();
+    const outage = { lastStampMs, durationMs: Math.max(0, Math.min(awayMs, stampMs - lastStampMs)) };
+    // The term's first entry is empty.
+    const isBehind = node.lastIndex - store.position.index > 1;
+    const command = identity.needs.release < 3 ? null : machine.resumeCommand?.(outage, isBehind);
+    const index = command ? this.#router.appendOwn(command, stampMs) : Infinity;
+    if (index === null) return false;
+    this.#reportIndex = index;
+    this.#resumedTerm = node.term;
+    this.#servedMs = nowMs;
+    return true;
   }
 
   /** Call this on a leader change, which may have discarded the appended entry. */
@@ -156,7 +206,7 @@ export class Deadlines {
    */
   take(): number {
     const { node, machine, store } = this.#parts;
-    if (node.role !== 'leader') return 0;
+    if (node.role !== 'leader' || !this.resume()) return 0;
     const due = machine.nextDeadlineMs();
     const nowMs = this.#logTime.nowMs();
     if (due === null || due > nowMs) return 0;

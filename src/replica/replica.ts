@@ -348,10 +348,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const nowMs = clock.monotonicMs();
     // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
     if (this.isLeader) this.#schedule();
-    this.engine.poll?.(nowMs);
     space.tick();
     this.#timeBroadcaster.tick(nowMs);
     this.#requests.tick(nowMs);
+    // After the requests, because an outage must be reported before the engine appends anything.
+    this.engine.poll?.(nowMs);
     this.#holds.tick(nowMs);
     this.#snapshots.tick(nowMs);
     this.#release.tick(this.engine.members, this.isLeader);

@@ -1,4 +1,3 @@
-import type { Clock } from '../base/clock.ts';
 import type { Durations } from '../base/durations.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
@@ -7,11 +6,10 @@ import type { StateMachine } from '../base/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type Entry, type MemberId, type ReadState } from '../raft/types.ts';
-import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
 import type { Proposal, Slice } from './envelope.ts';
-import { Deadlines, type LogTime } from './log-time.ts';
+import { Deadlines, type DeadlineParts, type LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
 import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
 import { Reads } from './reads.ts';
@@ -47,13 +45,11 @@ export interface Measures {
   readonly reads: { readonly failed: number; readonly durations: Durations };
 }
 
-interface RequestParts<Result> {
-  readonly node: ProposalNode & Pick<CoreNode, 'readIndex' | 'commitIndex'>;
+interface RequestParts<Result> extends DeadlineParts {
+  readonly node: DeadlineParts['node'] & ProposalNode & Pick<CoreNode, 'readIndex' | 'commitIndex'>;
   readonly machine: StateMachine<Result>;
-  readonly store: Store;
   readonly transport: Transport;
   readonly wal: Pick<Wal, 'segmentBytes'>;
-  readonly clock: Clock;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
 }
@@ -219,6 +215,7 @@ export class Requests<Result> {
 
   tick(nowMs: number): void {
     const { electionTimeoutMs } = this.#parts.options;
+    this.#deadlines.tick(nowMs);
     this.#deadlines.take();
     this.#router.tick(nowMs, electionTimeoutMs);
     this.#reads.expire(nowMs);
@@ -235,6 +232,7 @@ export class Requests<Result> {
   /** Requeues all requests in flight, after a change of the leader or the term. */
   onLeaderChange(): void {
     this.#deadlines.reset();
+    this.#deadlines.resume();
     this.#router.onLeaderChange();
     this.#reads.takeBackAll();
   }

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { StateBackup } from '../kv/backup.ts';
-import { encodeCommand, type Command, type ExpireCommand } from '../kv/commands.ts';
+import { encodeCommand, type Command } from '../kv/commands.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
 import type { OpResult, Reply } from '../kv/replies.ts';
@@ -37,7 +37,7 @@ export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passw
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
-export type ClientCommand = Exclude<Command, ExpireCommand>;
+export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' }>;
 
 export type CommandOutcome = ProposeOutcome<Reply> & {
   /**

@@ -7,6 +7,7 @@ import { electionTraps } from './election-traps.ts';
 import { foundingScenarios } from './founding-scenarios.ts';
 import { faultScenarios } from './fault-scenarios.ts';
 import { keyValueScenarios } from './key-value-scenarios.ts';
+import { outageScenarios } from './outage-scenarios.ts';
 import { lockScenarios } from './lock-scenarios.ts';
 import { memberScenarios } from './member-scenarios.ts';
 import { moveScenarios } from './move-scenarios.ts';
@@ -21,6 +22,7 @@ export const scenarios: readonly Scenario[] = [
   ...persistScenarios,
   ...faultScenarios,
   ...lockScenarios,
+  ...outageScenarios,
   ...electionTraps,
   ...timeScenarios,
   ...storageTraps,

@@ -1,5 +1,3 @@
-import type { WriteOp, WriteOutcome, WriteResult } from '../../../service/kv-service.ts';
-import { SimFailure } from '../failure.ts';
 import type { SimServer } from '../sim-server.ts';
 import { LockHolders, type LockHoldersOptions } from './lock-holders.ts';
 import type { Scenario } from './scenario.ts';
@@ -38,59 +36,7 @@ export function handOver(stage: Stage, times: number, fenced: boolean): LockHold
   return locks;
 }
 
-/** Executes one operation on a server and waits for its result. */
-function execute(stage: Stage, server: SimServer, op: WriteOp): WriteResult {
-  const { service, process } = server;
-  if (service === null || process === null) throw new SimFailure(`server ${server.id} is down`);
-  let outcome: WriteOutcome | null = null;
-  const deadlineMs = process.clock.monotonicMs() + stage.world.requestTimeoutMs;
-  process.after(0, () => service.write([op], deadlineMs, (given) => (outcome = given), service.self));
-  stage.until(op.op, () => outcome !== null);
-  const given = outcome as unknown as WriteOutcome;
-  if (!given.ok) throw given.error;
-  return given.results[0] as WriteResult;
-}
-
-const LEASE_MS = 4_000;
-const KEY = 'under a lease';
-/** The allowance for elections and message latency. */
-const LATE_MS_MAX = 150;
-
-/** Leaders crash and clocks jump by hours, but a lease must last exactly as long as it was granted for. */
-function leaseOverLeaders(stage: Stage): void {
-  const { scheduler, prng } = stage;
-  const isThere = (): boolean => {
-    const { service, process } = stage.leader();
-    let seen: boolean | null = null;
-    const deadlineMs = (process?.clock.monotonicMs() ?? 0) + stage.world.requestTimeoutMs;
-    service?.read(service.self, deadlineMs, (outcome) => {
-      if (!outcome.ok) throw outcome.error;
-      seen = outcome.get(KEY) !== undefined;
-    });
-    stage.until('the read completes', () => seen !== null);
-    return seen === true;
-  };
-  const { lease } = execute(stage, stage.leader(), { op: 'lease-grant', ttlMs: LEASE_MS });
-  const grantedMs = scheduler.nowMs;
-  const value = Buffer.from('x');
-  const put = { op: 'set', key: KEY, value, flags: 0, ttlMs: 0, when: 'always', lease: lease ?? 0 } as const;
-  stage.expect(execute(stage, stage.leader(), put).status === 'ok', 'a key is attached to the lease');
-  while (scheduler.nowMs - grantedMs < LEASE_MS * 0.7) {
-    const old = stage.leader();
-    for (const { skew } of stage.servers) skew.wallOffsetMs += (prng.float() - 0.5) * 20 * 3_600_000;
-    old.crash();
-    stage.leader(stage.others(old));
-    old.start();
-    stage.expect(isThere(), 'no leader expires a lease early');
-    stage.run(prng.float() * 300);
-  }
-  stage.run(Math.max(0, LEASE_MS - 100 - (scheduler.nowMs - grantedMs)));
-  stage.expect(isThere(), 'the lease lasts as long as it was granted for');
-  stage.run(LEASE_MS + LATE_MS_MAX - (scheduler.nowMs - grantedMs));
-  stage.expect(!isThere(), 'no leader extends a lease');
-}
-
-/** Scenarios for locks, leases and their keys. */
+/** Scenarios for locks. */
 export const lockScenarios: readonly Scenario[] = [
   {
     name: 'lock-hand-over',
@@ -103,11 +49,5 @@ export const lockScenarios: readonly Scenario[] = [
       stage.leader();
       locks.check();
     },
-  },
-  {
-    name: 'lease-over-leaders',
-    about: 'a lease expires on time while leaders crash and wall clocks jump by hours',
-    options,
-    play: leaseOverLeaders,
   },
 ];
