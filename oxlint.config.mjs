@@ -95,7 +95,7 @@ const openToProtocols = {
   kv: [
     ...['ops', 'operations', 'op-codec', 'fields', 'commands', 'replies', 'records', 'range', 'change-event'],
     ...['counting', 'expiry', 'history/changes', 'transactions/transaction', 'transactions/select-keys'],
-    ...['access/access', 'access/access-change', 'access/permissions'],
+    ...['key-sizes', 'access/access', 'access/access-change', 'access/permissions'],
   ],
   service: [
     ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],

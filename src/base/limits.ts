@@ -11,9 +11,14 @@ export const limits = {
   /** The maximum key size. */
   keyBytesMax: 250,
   /**
-   * The highest configurable `keyBytesMax`. The store's pages hold keys of up to 1,978 bytes, including their prefix.
+   * The highest configurable `keyBytesMax`, and the limit of the etcd port. The store's pages hold keys of up to 1,978 bytes,
+   * including the prefix that an index adds.
    */
-  keyBytesCeiling: 1_024,
+  keyBytesCeiling: 1_900,
+  /** The same limit before release 3. */
+  keyBytesCeilingOfRelease2: 1_024,
+  /** A prefix or range bound in a role or a quota. */
+  prefixBytesMax: 1_024,
   /** The default maximum value size, and the highest configurable one. */
   valueBytesMax: 1 * MIB,
   valueBytesCeiling: 16 * MIB,

@@ -2,6 +2,7 @@ import { Packr } from 'msgpackr/pack';
 import { RELEASE } from '../base/releases.ts';
 import type { CommandDescription, Outage } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
+import { keyBytesCeilingAt, longestKeyOf } from './key-sizes.ts';
 import { decodeOp, encodeOp } from './op-codec.ts';
 import { tooNew } from './operations.ts';
 import { isKeyOp, type BatchCommand, type Op } from './ops.ts';
@@ -205,11 +206,25 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
 }
 
 /** Rejects commands that are newer than the cluster version. Users, backups, history and expire fields need release 2. */
-function known(command: Command | null, clusterRelease: number): Command | null {
+function known(decoded: Command | null, clusterRelease: number): Command | null {
+  const command = clusterRelease < 3 && decoded?.command === 'batch' ? asInRelease2(decoded) : decoded;
   if (command?.command === 'resume' && clusterRelease < 3) return null;
   const isNewer =
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
   return isNewer && clusterRelease < 2 ? null : command;
+}
+
+/** Returns the batch as release 2 decodes it: a long key invalidates its transaction, or else the whole batch. */
+function asInRelease2(batch: BatchCommand): BatchCommand | null {
+  const ceiling = keyBytesCeilingAt(2);
+  const isNewer = (op: Op): boolean => longestKeyOf(op) > ceiling;
+  if ((batch.fence?.lock.length ?? 0) > ceiling) return null;
+  if (!batch.ops.some(isNewer)) return batch;
+  if (batch.ops.filter(isNewer).some(isKeyOp)) return null;
+  return {
+    ...batch,
+    ops: batch.ops.map((op) => (isNewer(op) ? { op: 'transaction', transaction: null } : op)),
+  };
 }
 
 function parseCommand(fields: readonly unknown[]): Command | null {

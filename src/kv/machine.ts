@@ -124,6 +124,7 @@ export class KvStateMachine implements StateMachine<Reply> {
       removal: this.#removal,
       access: this.#access,
       quotas: this.#quotas,
+      release: () => this.#release,
       raiseIds: (above) => {
         this.#sessions.raise(above);
         this.#leases.raise(above);

@@ -1,10 +1,10 @@
 import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from './access/access.ts';
 import { isSavedAccess } from './access/saved-access.ts';
 import { decodeBlock, type BackupEntry } from './backup-block.ts';
 import type { ManagingCommand, RestoreCommand } from './commands.ts';
+import { keyBytesCeilingAt } from './key-sizes.ts';
 import type { KeySpace } from './key-space.ts';
 import { namespaces } from './namespaces.ts';
 import { Noted, notedIn } from './noted.ts';
@@ -64,6 +64,8 @@ interface RestoredParts {
   readonly removal: Removal;
   readonly access: Access;
   readonly quotas: Quotas;
+  /** Returns the cluster version. */
+  readonly release: () => number;
   /** Makes new session and lease ids continue above this number. */
   readonly raiseIds: (above: number) => void;
 }
@@ -205,7 +207,7 @@ export class Restore {
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);
     return (
       key.length > 1 &&
-      key.length <= 1 + limits.keyBytesCeiling &&
+      key.length <= 1 + keyBytesCeilingAt(this.#parts.release()) &&
       isWhole(record) &&
       recordVersion(record) <= this.#parts.keys.version
     );

@@ -135,7 +135,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
   test(`${name}: lookups and range bounds may be longer than the longest key`, async () => {
     const harness = makeOne();
     const store = harness.open({});
-    const longest = 'k'.padEnd(1_900, 'p');
+    const longest = 'k'.padEnd(1_977, 'p');
     const keys = [longest.slice(0, -1), longest, `${longest.slice(0, -1)}q`];
     await checkpointAt(harness, store, 1, Object.fromEntries(keys.map((key) => [key, key])));
     const asked = keys.flatMap((key) => [`${key}\0`, key.padEnd(2_000, 'a'), key.padEnd(5_000, '\xff')]);
@@ -146,7 +146,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
   test(`${name}: keys of all lengths are read back from disk in byte order`, async () => {
     const harness = makeOne();
     const store = harness.open({});
-    const keys = [1, 2, 511, 512, 1_899, 1_900].flatMap((length) =>
+    const keys = [1, 2, 511, 512, 1_976, 1_977].flatMap((length) =>
       length === 1 ? ['k'] : ['\x7f', '\x80', '\xff'].map((last) => `k${last.padStart(length - 1, 'p')}`),
     );
     await checkpointAt(harness, store, 1, Object.fromEntries(keys.map((key) => [key, key])));

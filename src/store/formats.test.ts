@@ -40,7 +40,7 @@ test('entries round-trip, and truncated entries are rejected', () => {
 });
 
 test('entries with an invalid key length are rejected', () => {
-  for (const length of [0, 1_901]) {
+  for (const length of [0, 1_978]) {
     const bytes = Buffer.alloc(6 + length + 10);
     bytes.writeUInt16LE(length, 0);
     assert.throws(() => decode(bytes), { code: 'PROTOCOL' });

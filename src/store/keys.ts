@@ -1,8 +1,8 @@
 import { assert } from '../base/assert.ts';
 import { namespaces, type StateKey } from './store.ts';
 
-/** The maximum key length, including the namespace. LMDB's 4,096-byte pages allow keys of up to 1,978 bytes. */
-export const KEY_BYTES_MAX = 1_900;
+/** The maximum key length, including the namespace. LMDB's 4,096-byte pages allow keys of up to 1,978 bytes, and a range bound takes one more. */
+export const KEY_BYTES_MAX = 1_977;
 
 /** Sorts after every key, because keys contain no character above U+00FF. */
 export const LAST_KEY: StateKey = '\u0100';
@@ -18,6 +18,6 @@ export const POSITION_KEY: StateKey = `${namespaces.store}position`;
 export function assertKey(key: StateKey): void {
   assert(
     key.length > 0 && key.length <= KEY_BYTES_MAX && key[0] !== namespaces.store,
-    "a state key has 1 to 1,900 bytes and is outside the store's own namespace",
+    "a state key has 1 to 1,977 bytes and is outside the store's own namespace",
   );
 }

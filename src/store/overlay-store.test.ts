@@ -251,7 +251,7 @@ test('writing to the store during a scan fails an assertion', () => {
 
 test('writing an invalid key fails an assertion', () => {
   const { store } = makeStore();
-  for (const key of ['', 'mine', `k${'x'.repeat(1_900)}`]) {
+  for (const key of ['', 'mine', `k${'x'.repeat(1_977)}`]) {
     assert.throws(() => store.put(key, bytes('')), AssertionError);
     assert.throws(() => store.delete(key), AssertionError);
   }

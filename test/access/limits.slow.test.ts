@@ -32,7 +32,7 @@ const documented: Readonly<Record<string, readonly number[]>> = {
   'prefixes of a role': [limits.rolePrefixesMax],
   'etcd key ranges of a role': [limits.roleRangesMax],
   'size of a role, as JSON': [limits.accessChangeBytesMax],
-  'prefix of a role or quota': [limits.keyBytesCeiling],
+  'prefix of a role or quota': [limits.prefixBytesMax],
   'name of a user or role': [limits.nameCharsMax],
   'operations of an RPC batch': [limits.rpcBatchOpsMax, limits.rpcBatchValueOpsMax],
   'keys of an RPC read': [limits.rpcReadKeysMax],
@@ -148,7 +148,7 @@ test('the key ranges per role are limited', async () => {
 });
 
 test('the sizes of a role and of a prefix are limited', async () => {
-  const max = limits.keyBytesCeiling;
+  const max = limits.prefixBytesMax;
   await db.access.setRole('wide', { read: ['p'.repeat(max)] });
   await assertRefused(typed(db.access.setRole('wide', { read: ['p'.repeat(max + 1)] })), INVALID, max);
   await assertRefused(typed(db.quotas.set('p'.repeat(max + 1), { keys: 1 })), INVALID, max);

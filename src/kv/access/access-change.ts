@@ -108,7 +108,7 @@ function* sizesOf(change: AccessChange): Generator<readonly [what: string, size:
     yield ['ranges in one role', ranges.length, limits.roleRangesMax];
     bounds.push(...ranges.flatMap(({ start, end }) => [start, end ?? '']));
   }
-  for (const bound of bounds) yield ['bytes in a prefix', bound.length, limits.keyBytesCeiling];
+  for (const bound of bounds) yield ['bytes in a prefix', bound.length, limits.prefixBytesMax];
   yield ['bytes in one role', encodeAccessChange(change).length, limits.accessChangeBytesMax];
 }
 
@@ -177,7 +177,7 @@ export const isList =
     Array.isArray(value) && value.length <= lengthMax && value.every(each);
 
 const isPrefix: Check = (value) =>
-  typeof value === 'string' && value.length <= limits.keyBytesCeiling && /^[\0-\xff]*$/.test(value);
+  typeof value === 'string' && value.length <= limits.prefixBytesMax && /^[\0-\xff]*$/.test(value);
 
 export const isOptional =
   (check: Check): Check =>

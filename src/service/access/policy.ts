@@ -1,7 +1,7 @@
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import type { KvraftError } from '../../base/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
 import type { Permissions } from '../../kv/access/permissions.ts';
+import { keyTooLong, longestKeyOf } from '../../kv/key-sizes.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
 import { isKeyOp, SHARED_OWNER, type Op, type StateOp } from '../../kv/ops.ts';
@@ -65,7 +65,7 @@ export class Policy {
   denial(principal: Principal, request: AccessRequest): KvraftError | null {
     const { machine, self } = this.#setup;
     if (request.type === 'write') {
-      const invalid = tooNew(request.ops, machine.release) ?? keyTooLong(request.ops);
+      const invalid = tooNew(request.ops, machine.release) ?? oversizedKey(request, machine.release);
       if (invalid !== null || request.terms?.isGranted === true) return invalid;
     }
     if (principal === self) return null;
@@ -159,15 +159,10 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
 }
 
 /** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
-function keyTooLong(ops: readonly Op[]): KvraftError | null {
-  for (const op of ops) {
-    if (!('key' in op) || op.key.length <= limits.keyBytesCeiling) continue;
-    return new KvraftError(
-      'TOO_LARGE',
-      `a key of ${op.key.length} bytes exceeds the limit of ${limits.keyBytesCeiling}`,
-    );
-  }
-  return null;
+function oversizedKey({ ops, terms }: WriteRequest, release: number): KvraftError | null {
+  let longest = terms?.fence?.lock.length ?? 0;
+  for (const op of ops) longest = Math.max(longest, longestKeyOf(op));
+  return keyTooLong(longest, release);
 }
 
 /** Only a user who could disable authentication again is allowed to enable it. */

@@ -45,7 +45,7 @@ const verdicts: readonly (readonly [RegExp, Verdict])[] = [
   [/permission denied/, 'denied'],
   [/too many requests/, 'rate'],
   [/database space exceeded/, 'storage'],
-  [/request is too large/, 'too-large'],
+  [/(request|key) is too large/, 'too-large'],
 ];
 
 /** A refused watch is a response, not an error of the call. */

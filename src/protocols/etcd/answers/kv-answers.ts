@@ -150,7 +150,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     ),
 
     DeleteRange: guarded((request, call) => {
-      const step = deleteOf(request);
+      const step = deleteOf(request, store);
       const key = onlyKeyOf(step.range);
       if (key !== null && !step.withPrevious) {
         return carryOut({ op: 'delete', key, version: 0 }, call, ({ status, version }) =>

@@ -1,7 +1,8 @@
 import { bufferOf } from '../../../base/buffer-of.ts';
-import { limits } from '../../../base/limits.ts';
+import { RELEASE } from '../../../base/releases.ts';
+import { keyBytesCeilingAt, keyTooLong } from '../../../kv/key-sizes.ts';
 import { oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
-import { refusal } from '../etcd-error.ts';
+import { EtcdError, refusal } from '../etcd-error.ts';
 
 interface Bounds {
   readonly key: Uint8Array;
@@ -14,23 +15,25 @@ export const textOf = (bytes: Uint8Array): string => bufferOf(bytes).toString('l
 export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 /**
- * The range of a request: one key, the keys up to `range_end`, or all keys from `key` on if `range_end` is a zero byte.
+ * The range of a request: one key, the keys up to `range_end`, or all keys from `key` on if `range_end` is a zero byte. A range
+ * that goes into the log needs the cluster version.
  */
-export function rangeOf({ key, range_end: end }: Bounds): KeyRange {
-  const start = boundOf(key);
-  if (end.length === 0) return key.length > limits.keyBytesCeiling ? { start, end: start } : oneKey(start);
-  return { start, end: end.length === 1 && end[0] === 0 ? null : boundOf(end) };
+export function rangeOf({ key, range_end: end }: Bounds, release = RELEASE): KeyRange {
+  const ceiling = keyBytesCeilingAt(release);
+  const start = boundOf(key, ceiling);
+  if (end.length === 0) return key.length > ceiling ? { start, end: start } : oneKey(start);
+  return { start, end: end.length === 1 && end[0] === 0 ? null : boundOf(end, ceiling) };
 }
 
 /** Truncates a bound. No key exceeds the length limit, so the bound's later bytes do not matter. */
-function boundOf(bytes: Uint8Array): string {
-  if (bytes.length <= limits.keyBytesCeiling) return textOf(bytes);
-  return `${textOf(bytes.subarray(0, limits.keyBytesCeiling))}\0`;
-}
+const boundOf = (bytes: Uint8Array, ceiling: number): string =>
+  bytes.length <= ceiling ? textOf(bytes) : `${textOf(bytes.subarray(0, ceiling))}\0`;
 
 /** Validates and converts the key of a put. */
-export function keyToPut(key: Uint8Array): string {
+export function keyToPut(key: Uint8Array, release: number): string {
   if (key.length === 0) throw refusal('emptyKey');
-  if (key.length > limits.keyBytesCeiling) throw refusal('requestTooLarge');
+  const tooLong = keyTooLong(key.length, release);
+  if (tooLong !== null)
+    throw new EtcdError('invalidArgument', `kvraft: key is too large: ${tooLong.message}`);
   return textOf(key);
 }

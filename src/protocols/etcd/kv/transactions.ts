@@ -25,6 +25,9 @@ import { isEarlier, nothingOf, type EarlierRanges } from './earlier-ranges.ts';
 import { keyToPut, rangeOf } from './key-ranges.ts';
 import { keyValueOf, leaseOf, type LeaseNames } from './key-values.ts';
 
+/** What the conversion of a request needs to know about the store. */
+type Store = LeaseNames & { readonly release: number };
+
 const sortedBy = {
   KEY: 'key',
   VERSION: 'changes',
@@ -36,12 +39,12 @@ const sortedBy = {
 /** Converts a revision bound to a version bound. 0 means unbounded. */
 const bound = (revision: number): number => (revision <= 0 ? 0 : versionOf(revision));
 
-export function selectionOf(request: ValueOf<typeof RangeRequest>): Selection {
+export function selectionOf(request: ValueOf<typeof RangeRequest>, release?: number): Selection {
   if (request.key.length === 0) throw refusal('emptyKey');
   // The first key of a store has revision 2, so a maximum of 1 matches nothing.
   const isNone = request.max_mod_revision === 1 || request.max_create_revision === 1;
   return {
-    range: rangeOf(request),
+    range: rangeOf(request, release),
     limit: Math.max(0, request.limit),
     sortedBy: sortedBy[request.sort_target],
     isDescending: request.sort_order === 'DESCEND',
@@ -55,12 +58,12 @@ export function selectionOf(request: ValueOf<typeof RangeRequest>): Selection {
 
 export function putOf(
   request: ValueOf<typeof PutRequest>,
-  names: LeaseNames,
+  store: Store,
 ): Extract<TransactionStep, { step: 'put' }> {
-  const key = keyToPut(request.key);
+  const key = keyToPut(request.key, store.release);
   if (request.ignore_value && request.value.length > 0) throw refusal('valueProvided');
   if (request.ignore_lease && request.lease !== 0n) throw refusal('leaseProvided');
-  const lease = leaseOf(names, request.lease);
+  const lease = leaseOf(store, request.lease);
   if (lease === 0 && request.lease !== 0n) throw refusal('leaseNotFound');
   return {
     step: 'put',
@@ -73,15 +76,16 @@ export function putOf(
 
 export function deleteOf(
   request: ValueOf<typeof DeleteRangeRequest>,
+  store: Store,
 ): Extract<TransactionStep, { step: 'delete' }> {
   if (request.key.length === 0) throw refusal('emptyKey');
-  return { step: 'delete', range: rangeOf(request), withPrevious: request.prev_kv };
+  return { step: 'delete', range: rangeOf(request, store.release), withPrevious: request.prev_kv };
 }
 
-export const transactionOf = ({ compare, success, failure }: TxnRequest, names: LeaseNames): Transaction => ({
-  conditions: compare.map((one) => comparisonOf(one, names)),
-  ifHeld: success.map((op) => stepOf(op, names)),
-  otherwise: failure.map((op) => stepOf(op, names)),
+export const transactionOf = ({ compare, success, failure }: TxnRequest, store: Store): Transaction => ({
+  conditions: compare.map((one) => comparisonOf(one, store)),
+  ifHeld: success.map((op) => stepOf(op, store)),
+  otherwise: failure.map((op) => stepOf(op, store)),
 });
 
 /** The leases that a request names. */
@@ -96,9 +100,9 @@ export function* leasesIn({ compare, success, failure }: TxnRequest): Generator<
 
 const relation = { EQUAL: 'equal', GREATER: 'greater', LESS: 'less', NOT_EQUAL: 'not-equal' } as const;
 
-function comparisonOf(compare: ValueOf<typeof Compare>, names: LeaseNames): Comparison {
+function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Comparison {
   if (compare.key.length === 0) throw refusal('emptyKey');
-  const range = rangeOf(compare);
+  const range = rangeOf(compare, store.release);
   const holds = relation[compare.result];
   switch (compare.target) {
     case 'VERSION':
@@ -114,7 +118,7 @@ function comparisonOf(compare: ValueOf<typeof Compare>, names: LeaseNames): Comp
         range,
         by: 'lease',
         relation: holds,
-        operand: compare.lease === 0n ? 0 : leaseOf(names, compare.lease) || NEVER,
+        operand: compare.lease === 0n ? 0 : leaseOf(store, compare.lease) || NEVER,
       };
   }
 }
@@ -138,15 +142,15 @@ function compareTo(
   return { relation: isTrue ? 'not-equal' : 'equal', operand: NEVER };
 }
 
-function stepOf(op: RequestOp, names: LeaseNames): TransactionStep {
+function stepOf(op: RequestOp, store: Store): TransactionStep {
   if (op.request_range !== undefined) {
-    const selection = selectionOf(op.request_range);
+    const selection = selectionOf(op.request_range, store.release);
     return { step: 'get', selection: isEarlier(op.request_range) ? nothingOf(selection) : selection };
   }
-  if (op.request_put !== undefined) return putOf(op.request_put, names);
-  if (op.request_delete_range !== undefined) return deleteOf(op.request_delete_range);
+  if (op.request_put !== undefined) return putOf(op.request_put, store);
+  if (op.request_delete_range !== undefined) return deleteOf(op.request_delete_range, store);
   if (op.request_txn !== undefined)
-    return { step: 'transaction', transaction: transactionOf(op.request_txn, names) };
+    return { step: 'transaction', transaction: transactionOf(op.request_txn, store) };
   throw refusal('keyNotFound');
 }
 

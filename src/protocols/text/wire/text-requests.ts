@@ -75,7 +75,7 @@ export const textRequestLimits: TextRequestLimits = {
 };
 
 /** The maximum length of a line apart from its key: the command, numbers, `noreply` and some blanks. */
-const lineOverheadBytes = 256;
+const lineOverheadBytes = 128;
 
 assert(
   limits.keyBytesCeiling + lineOverheadBytes <= textRequestLimits.lineBytesMax,
