@@ -141,7 +141,7 @@ class JsonConnection implements EtcdConnection {
       const { error } = json;
       if (typeof error === 'string') return replyOf(responses, `code ${json.code}: ${error}`);
       if (error !== undefined) return replyOf(responses, `code ${error.grpc_code}: ${error.message}`);
-      responses.push(fromJson(method.response, json.result ?? json));
+      responses.push(fromJson(method.response, JSON.stringify(json.result ?? json)));
     }
     return replyOf(responses, '');
   }

@@ -134,7 +134,7 @@ byAnyHttp('an invalid request is refused with a reason, in the format that clien
   const { post, ask } = await open(t);
   const faults = [
     ['/v3/lease/grant', { TTL: 'x' }, 400, 3, /int64 field TTL/],
-    ['/v3/lease/grant', { ID: 2 ** 60 }, 400, 3, /field ID/],
+    ['/v3/lease/grant', { ID: 2 ** 64 }, 400, 3, /field ID/],
     ['/v3/lease/grant', '{', 400, 3, /JSON/],
     ['/v3/lease/revoke', { ID: 9 }, 404, 5, /^etcdserver: requested lease not found$/],
     ['/v3/auth/enable', {}, 400, 9, /^etcdserver: root user does not exist$/],

@@ -1,5 +1,4 @@
 import type { KvraftError } from '../../../base/errors.ts';
-import { parseJson } from '../../../base/json.ts';
 import { limits } from '../../../base/limits.ts';
 import { BodyBuffer } from '../../../wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
@@ -108,7 +107,7 @@ export class JsonCall extends ServedCall {
   #read(text: string): unknown {
     const { request: message } = this.method;
     try {
-      const request = fromJson(message, parseJson(text));
+      const request = fromJson(message, text);
       // A request that exceeds the limit as protobuf also does so as JSON, so only long texts need encoding.
       const isLong = text.length > limits.etcdRequestBytesMax;
       if (isLong && encodeMessage(message, request as object).length > limits.etcdRequestBytesMax)

@@ -3,7 +3,8 @@
  * base64, and default values omitted.
  */
 import { describe } from '../../../base/describe.ts';
-import { isEnum, messageIn, type Draft, type Message, type MessageField } from './message.ts';
+import { parseJson } from '../../../base/json.ts';
+import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
 
 /** An invalid request. Its message is sent to the client. */
 export class JsonFault extends Error {}
@@ -44,9 +45,26 @@ function written(field: MessageField, value: unknown): unknown {
   }
 }
 
-/** Throws a `JsonFault`. Ignores unknown fields, as etcd does. Recurses as deep as the value, which `parseJson` limits. */
-export function fromJson<T>(message: Message<T>, json: unknown): T {
-  if (typeof json !== 'object' || json === null || Array.isArray(json))
+/** Parses a request. Throws a `JsonFault` or a `SyntaxError`. Ignores unknown fields, as etcd does. */
+export const fromJson = <T>(message: Message<T>, text: string): T =>
+  messageOf(message, parseJson(MAY_HAVE_LONG_INTEGER.test(text) ? wrapLongIntegers(text) : text));
+
+/** `JSON.parse` rounds integers above 2^53, which have at least 16 digits. */
+const MAY_HAVE_LONG_INTEGER = /[:,[]\s*-?\d{16}/;
+/** Matches strings too, to skip the digits in them. An unterminated string matches, so that the scan stays linear. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\[^]?[^"\\]*)*"?|[-\d][-+.\deE]*/g;
+/** The only member of the object that replaces a long integer. It is no field's name. */
+const DIGITS = '#';
+
+const wrapLongIntegers = (text: string): string =>
+  text.replace(STRING_OR_NUMBER, (token) => (/^-?[1-9]\d{15,}$/.test(token) ? `{"${DIGITS}":"${token}"}` : token));
+
+/** Returns the digits of a long integer, and any other value unchanged. */
+const unwrapped = (json: unknown): unknown => (json as Fields | null)?.[DIGITS] ?? json;
+
+/** Recurses as deep as the value, which `parseJson` limits. */
+function messageOf<T>(message: Message<T>, json: unknown): T {
+  if (typeof json !== 'object' || json === null || Array.isArray(json) || DIGITS in json)
     throw new JsonFault(`${message.name} must be an object`);
   const value: Record<string, unknown> = { ...message.empty };
   const given = json as Fields;
@@ -67,12 +85,12 @@ const camelCase = (name: string): string =>
 function readAs(field: MessageField, json: unknown): unknown {
   const { kind } = field;
   const message = messageIn(field);
-  if (message !== null) return fromJson(message, json);
+  if (message !== null) return messageOf(message, json);
   const value =
     typeof kind === 'string' ? scalarOf(kind, json) : isEnum(kind) ? choiceOf(kind.names, json) : undefined;
   if (value !== undefined) return value;
   const what = typeof kind === 'string' ? kind : 'enum';
-  throw new JsonFault(`invalid value for ${what} field ${field.name}: ${describe(json)}`);
+  throw new JsonFault(`invalid value for ${what} field ${field.name}: ${describe(unwrapped(json))}`);
 }
 
 const choiceOf = (names: readonly string[], json: unknown): string | undefined =>
@@ -91,18 +109,16 @@ function scalarOf(kind: string, json: unknown): unknown {
         ? Buffer.from(json, 'base64')
         : undefined;
     default:
-      return numberOf(kind, json);
+      return numberOf(kind, unwrapped(json));
   }
 }
 
 function numberOf(kind: string, json: unknown): number | bigint | undefined {
-  // An unquoted number that is too large has already lost precision, so reject it.
   const text = typeof json === 'string' ? json : Number.isSafeInteger(json) ? String(json) : '';
   if (!/^-?\d{1,20}$/.test(text)) return undefined;
-  if (kind === 'id') {
-    const id = BigInt(text);
-    return BigInt.asIntN(64, id) === id ? id : undefined;
-  }
-  const number = Number(text);
-  return Number.isSafeInteger(number) && (kind === 'int64' || number >= 0) ? number : undefined;
+  const exact = BigInt(text);
+  if (kind === 'uint64' || kind === 'uint32')
+    return BigInt.asUintN(64, exact) === exact ? Number(exact) : undefined;
+  if (BigInt.asIntN(64, exact) !== exact) return undefined;
+  return kind === 'id' ? exact : saturated(Number(exact));
 }

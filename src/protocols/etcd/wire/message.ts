@@ -7,7 +7,7 @@ interface Scalars {
   readonly bytes: Uint8Array;
   readonly string: string;
   readonly bool: boolean;
-  /** Decoded as a number, which is exact up to 2^53. Revisions and counts stay below that. */
+  /** A quantity, such as a revision, a limit or a TTL. It is decoded as a number: see `saturated`. */
   readonly int64: number;
   readonly uint64: number;
   readonly uint32: number;
@@ -92,6 +92,13 @@ const zeros: Scalars = {
 };
 
 const none: readonly never[] = Object.freeze([]);
+
+/**
+ * Limits a decoded int64 to the safe integers. No revision, count or TTL of a store comes near them, so a request with a larger value has
+ * the same result.
+ */
+export const saturated = (value: number): number =>
+  Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 
 export const choice = <const Name extends string>(...names: readonly Name[]): Enum<Name> => ({ names });
 

@@ -5,13 +5,12 @@
  */
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { limits } from '../../../base/limits.ts';
-import { isEnum, messageIn, type Draft, type Message, type MessageField, type Scalar } from './message.ts';
+import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField, type Scalar } from './message.ts';
 
 /** The wire types. A tag is the field number times eight, plus the wire type. */
 const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 
 const FIRST_BYTES = 256;
-const UINT64 = 2 ** 64;
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -261,10 +260,10 @@ export class MessageReader {
   #int(): number {
     const start = this.#at;
     const value = this.#uint();
-    if (value < UINT64 / 2) return value;
+    if (value <= Number.MAX_SAFE_INTEGER) return value;
     // A value of 2^63 or more is negative.
     this.#at = start;
-    return Number(this.#bigint());
+    return saturated(Number(this.#bigint()));
   }
 
   #bigint(): bigint {
