@@ -71,7 +71,11 @@ test('etcdctl adds, moves and removes members', { skip }, async (context) => {
         .split('\n')
         .map((line) => [line.split(', ')[3] ?? '', line]),
     );
-  const idAt = async (url: string): Promise<string> => ((await listed()).get(url) ?? '').split(', ')[0] ?? '';
+  /** The id of the member at this peer URL, once it serves clients on the same host. */
+  const idAt = async (url: string): Promise<string> => {
+    const [id = '', , , , clientUrl = ''] = ((await listed()).get(url) ?? '').split(', ');
+    return clientUrl.startsWith(url.replace(/\d+$/, '')) ? id : '';
+  };
   const start = (path: string): Program => {
     const env = { KVRAFT_PATH: join(cluster.folder, path) };
     const args = ['server', '2', '--join', `127.0.0.1:${LogPort}`];
@@ -82,6 +86,7 @@ test('etcdctl adds, moves and removes members', { skip }, async (context) => {
 
   const [first, second] = [`http://127.0.0.2:${LogPort}`, `http://127.0.0.3:${LogPort}`];
   await ask(port, `member add kv-2 --peer-urls=${first}`);
+  assert.match((await listed()).get(first) ?? '', /, unstarted, /);
   start('first');
   await isHealthy(port, '127.0.0.2');
   const id = await until('the new member is listed', async () => (await idAt(first)) || null);

@@ -38,6 +38,18 @@ test('members are listed, and member requests become kvraft membership changes',
   ]);
 });
 
+test('a member that has not started is listed without a name, and its address is taken', async (t) => {
+  const { client, cluster } = await open(t);
+  cluster.places.push({ id: 1, at: null, to: { host: 'kv-1', logPort: 1, clients: ['etcd:2'] }, copy: true });
+  const member = { ID: 2, name: '', peerURLs: ['http://kv-1:1'], clientURLs: [], isLearner: true };
+  assert.deepEqual((await client.ask(CLUSTER, 'MemberList', {})).members[1], member);
+  const { peerURLs } = member;
+  await assert.rejects(client.ask(CLUSTER, 'MemberAdd', { peerURLs }), /Peer URLs already exists/);
+  await assert.rejects(client.ask(CLUSTER, 'MemberUpdate', { ID: 1, peerURLs }), /Peer URLs already exists/);
+  const moved = { ID: 2, peerURLs: ['http://kv-2:1'] };
+  assert.deepEqual((await client.ask(CLUSTER, 'MemberUpdate', moved)).members[1], { ...member, ...moved });
+});
+
 test("an invalid membership change is refused with etcd's error text", async (t) => {
   const { client, cluster } = await open(t);
   const refusals = [

@@ -13,6 +13,8 @@ import type { Draft } from '../wire/message.ts';
 import { read } from './calling.ts';
 
 type Endpoints = NonNullable<ServerEntry['at']>;
+type Peer = Omit<Endpoints, 'clients'>;
+type Entry = EtcdStatus['places'][number];
 
 /** Wraps an async function as a unary method. */
 export const asyncMethod =
@@ -48,38 +50,37 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
   const url = (host: string, port: number | string): string =>
     `${cluster.scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-  /** The members to list. A server is included only once it has joined. */
-  const membersOf = ({ places, learners }: EtcdStatus) =>
-    places
-      .flatMap(({ id, at }) => (at === null ? [] : [{ id, ...at }]))
+  /** As in etcd, a member that has not started has no name and no client URL, and a member that is to move has its new peer URL. */
+  const memberOf = ({ id, at, to, copy }: Entry, learners: readonly number[]) => {
+    const peer = to ?? at;
+    const port = at?.clients.find((client) => client.startsWith('etcd:'))?.slice('etcd:'.length);
+    return {
+      ID: memberIdOf(id),
+      name: at === null ? '' : `server-${id}`,
+      peerURLs: peer === null ? [] : [url(peer.host, peer.logPort)],
+      clientURLs: at === null || port === undefined ? [] : [url(at.host, port)],
+      isLearner: copy === true || learners.includes(id),
+    };
+  };
+
+  /** `changed` replaces the entry of its server, because this server may not have applied the change yet. */
+  const membersOf = ({ places, learners }: EtcdStatus, changed?: Entry) =>
+    [...places.filter(({ id }) => id !== changed?.id), ...(changed === undefined ? [] : [changed])]
       .toSorted((a, b) => a.id - b.id)
-      .map(({ id, host, logPort, clients }) => {
-        const port = clients.find((client) => client.startsWith('etcd:'))?.slice('etcd:'.length);
-        return {
-          ID: memberIdOf(id),
-          name: `server-${id}`,
-          peerURLs: [url(host, logPort)],
-          clientURLs: port === undefined ? [] : [url(host, port)],
-          isLearner: learners.includes(id),
-        };
-      });
+      .map((entry) => memberOf(entry, learners));
 
   return {
     MemberAdd: asyncMethod(async ({ peerURLs, isLearner }, call) => {
       await cluster.authorize('member-add', call);
       const peer = parsePeerUrls(peerURLs);
       const status = await cluster.status(call);
-      const isPeer = (place?: Endpoints | null): boolean =>
-        place?.host === peer.host && place.logPort === peer.logPort;
-      const known = status.places.find(({ at, to }) => isPeer(at) || isPeer(to));
-      if (known !== undefined && known.at !== null) throw refusal('peerUrlExists');
-      // A repeated request finds the server that the first one added.
-      const server = known?.id ?? 1 + Math.max(...status.places.map(({ id }) => id));
+      checkUnused(peer, status.places);
+      const server = 1 + Math.max(...status.places.map(({ id }) => id));
       // The request names no client ports, so the new server gets those of this one.
       const place = { ...peer, clients: endpointsOf(status, status.id).clients };
       await changeMembers(cluster, { kind: 'add', server, place, copy: isLearner }, call);
-      const member = { ID: memberIdOf(server), peerURLs, isLearner };
-      return { header: header(), member, members: [...membersOf(status), member] };
+      const added: Entry = { id: server, at: null, to: place, ...(isLearner && { copy: true }) };
+      return { header: header(), member: memberOf(added, []), members: membersOf(status, added) };
     }),
 
     MemberRemove: asyncMethod(async ({ ID }, call) => {
@@ -97,8 +98,11 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       const status = await cluster.status(call);
       const server = serverIdOf(ID);
       const place = { ...peer, clients: endpointsOf(status, server).clients };
+      const others = status.places.filter(({ id }) => id !== server);
+      checkUnused(peer, others);
       await changeMembers(cluster, { kind: 'move', server, place }, call);
-      return { header: header(), members: membersOf(status) };
+      const moved = { ...(status.places.find(({ id }) => id === server) as Entry), to: place };
+      return { header: header(), members: membersOf(status, moved) };
     }),
 
     MemberList: asyncMethod(async ({ linearizable }, call) => {
@@ -132,8 +136,13 @@ function endpointsOf({ places }: EtcdStatus, server: number): Endpoints {
   return endpoints;
 }
 
+function checkUnused({ host, logPort }: Peer, entries: readonly Entry[]): void {
+  const isSame = (other?: Endpoints | null): boolean => other?.host === host && other.logPort === logPort;
+  if (entries.some(({ at, to }) => isSame(at) || isSame(to))) throw refusal('peerUrlExists');
+}
+
 /** A server has exactly one peer URL, such as http://host:2380. */
-function parsePeerUrls([url = '', ...others]: readonly string[]): Omit<Endpoints, 'clients'> {
+function parsePeerUrls([url = '', ...others]: readonly string[]): Peer {
   const [, host = '', port = ''] = /^https?:\/\/(\[[^\]]+\]|[^:/]+):(\d{1,5})\/?$/.exec(url) ?? [];
   if (others.length > 0 || port === '') throw refusal('badMemberUrls');
   return { host: host.replace(/^\[|\]$/g, ''), logPort: Number(port) };
