@@ -72,6 +72,22 @@ test('the root role can be granted without being created', async (t) => {
   assert.ok(store.machine.access.permissionsOf('ada').mayAll('manage'));
 });
 
+test('granting and revoking permissions keeps the permission to manage keys', async (t) => {
+  const store = emptyStore();
+  const client = await open(t, store);
+  await client.ask(AUTH, 'RoleAdd', { name: 'root' });
+  store.change({ action: 'set-role', role: 'team', grants: { read: [], write: [], manage: ['team/'] } });
+  const all = { key: bytesOf('\0'), range_end: bytesOf('\0') };
+  for (const [role, prefix] of Object.entries({ root: '', team: 'team/' })) {
+    await client.ask(AUTH, 'RoleGrantPermission', { name: role, perm: { permType: 'READ', ...all } });
+    assert.deepEqual(store.machine.access.roles.get(role), { read: [''], write: [], manage: [prefix] });
+    if (role === 'team')
+      assert.deepEqual((await client.ask(AUTH, 'RoleGet', { role })).perm[0], { permType: 'READ', ...all });
+    await client.ask(AUTH, 'RoleRevokePermission', { role, ...all });
+    assert.deepEqual(store.machine.access.roles.get(role), { read: [], write: [], manage: [prefix] });
+  }
+});
+
 test('users can be added, given roles and passwords, and deleted', async (t) => {
   const store = emptyStore();
   const client = await open(t, store);

@@ -231,7 +231,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       // In etcd, the root role exists without being created.
       const makeRoot = (): UserChange => {
         userOf(user);
-        return { action: 'set-role', role: ROOT, grants: ADMIN_GRANTS };
+        return setRole(ROOT, NOTHING);
       };
       change(makeRoot, within(backend, call, grant));
     },
@@ -254,8 +254,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       if (!isAccessName(name)) return call.fail(badName(name));
       change(() => {
         if (grantsOf(name) !== undefined) throw refusal('roleExists');
-        // As in etcd, the root role has all permissions.
-        return { action: 'set-role', role: name, grants: name === ROOT ? ADMIN_GRANTS : NOTHING };
+        return setRole(name, NOTHING);
       }, call);
     },
 
@@ -285,11 +284,10 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     RoleGrantPermission({ name, perm }, call) {
       if (perm === undefined) return call.fail(refusal('permissionNotGiven'));
       change(() => {
-        hasRole(name);
-        const grants = grantsOf(name) ?? NOTHING;
         const { start, end } = keysOf(perm.key, perm.range_end);
         if (end !== null && end <= start) throw refusal('invalidAuthManagement');
-        return { action: 'set-role', role: name, grants: withPermission(grants, perm) };
+        hasRole(name);
+        return setRole(name, withPermission(grantsOf(name) ?? NOTHING, perm));
       }, call);
     },
 
@@ -298,11 +296,18 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         hasRole(role);
         const grants = withoutPermission(grantsOf(role) ?? NOTHING, keysOf(key, range_end));
         if (grants === null) throw refusal('permissionNotGranted');
-        return { action: 'set-role', role, grants };
+        return setRole(role, grants);
       }, call);
     },
   };
 }
+
+/** As in etcd, the root role has all permissions, whatever is granted to it or revoked from it. */
+const setRole = (role: string, grants: Grants): UserChange => ({
+  action: 'set-role',
+  role,
+  grants: role === ROOT ? { ...grants, manage: ADMIN_GRANTS.manage } : grants,
+});
 
 const LOCKED_OUT = new EtcdError(
   'failedPrecondition',

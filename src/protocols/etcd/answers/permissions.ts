@@ -23,7 +23,7 @@ export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
 
 function permissionOf({ right, start, end }: RangeGrant): Permission {
   const rangeEnd = end === null ? OPEN_END : end === `${start}\0` ? '' : end;
-  return { permType: permTypes[right], key: bytesOf(start), range_end: bytesOf(rangeEnd) };
+  return { permType: permTypes[right], key: bytesOf(start === '' ? '\0' : start), range_end: bytesOf(rangeEnd) };
 }
 
 /** The permissions of a role, sorted by key. */
@@ -33,16 +33,20 @@ export const permissionsOf = (grants: Grants): Permission[] =>
     .map(permissionOf);
 
 /** Adds a permission to the grants, replacing any on the same range. */
-export const withPermission = (grants: Grants, { permType, key, range_end }: Permission): Grants =>
-  grantsOf([
-    ...othersThan(keysOf(key, range_end), grants),
-    { right: levels[permType], ...keysOf(key, range_end) },
-  ]);
+export function withPermission(grants: Grants, { permType, key, range_end }: Permission): Grants {
+  const keys = keysOf(key, range_end);
+  return replaced(grants, keys, [{ right: levels[permType], ...keys }]);
+}
 
 /** Removes the permission on exactly this range. Returns null if there is none. */
-export function withoutPermission(grants: Grants, keys: KeyRange): Grants | null {
-  const others = othersThan(keys, grants);
-  return others.length === rangesOf(grants).length ? null : grantsOf(others);
+export const withoutPermission = (grants: Grants, keys: KeyRange): Grants | null =>
+  rangesOf(grants).some((range) => isSame(range, keys)) ? replaced(grants, keys, []) : null;
+
+/** etcd has no permission to manage keys, so that on other prefixes has to be carried over. */
+function replaced(grants: Grants, keys: KeyRange, added: readonly RangeGrant[]): Grants {
+  const others = rangesOf({ ...grants, manage: [] }).filter((range) => !isSame(range, keys));
+  const manage = grants.manage.filter((prefix) => !isSame(rangeOf(prefix), keys));
+  return { ...grantsOf([...others, ...added]), manage };
 }
 
 const rangesOf = ({ read, write, manage, ranges = [] }: Grants): RangeGrant[] => [
@@ -51,8 +55,7 @@ const rangesOf = ({ read, write, manage, ranges = [] }: Grants): RangeGrant[] =>
   ...ranges,
 ];
 
-const othersThan = ({ start, end }: KeyRange, grants: Grants): RangeGrant[] =>
-  rangesOf(grants).filter((range) => range.start !== start || range.end !== end);
+const isSame = (a: KeyRange, b: KeyRange): boolean => a.start === b.start && a.end === b.end;
 
 /** Stores ranges as prefixes where possible, because kvraft's other interfaces show and edit prefixes. */
 function grantsOf(all: readonly RangeGrant[]): Grants {
