@@ -76,7 +76,9 @@ test('one of several candidates is elected, proclaims a value and resigns', asyn
   assert.deepEqual([String(kv?.value), kv?.create_revision], ['c', leader.rev]);
   await observer.until((responses) => String(responses.at(-1)?.kv?.value) === 'c');
   await client.ask(ELECTION, 'Resign', { leader });
-  assert.equal(String((await next).leader?.key), 'n/66');
+  const elected = await next;
+  assert.equal(String(elected.leader?.key), 'n/66');
+  assert.equal(elected.header?.revision, elected.leader?.rev, 'the header has the revision of the entry');
   const seen = await observer.until((responses) => String(responses.at(-1)?.kv?.value) === 'b');
   assert.deepEqual(
     seen.map(({ kv }) => String(kv?.value)),
@@ -86,4 +88,14 @@ test('one of several candidates is elected, proclaims a value and resigns', asyn
   await assert.rejects(proclaim, /2: election: not leader/);
   await assert.rejects(client.ask(ELECTION, 'Proclaim', {}), /2: "leader" field must be provided/);
   assert.equal((await client.ask(KV, 'Range', { key: bytesOf('n/66') })).count, 1);
+});
+
+test('a leader keeps its value when it locks the same name, and a lease when it proclaims without one', async (t) => {
+  const { client } = await open(t);
+  const { leader } = await client.ask(ELECTION, 'Campaign', { name, lease: 101n, value: bytesOf('a') });
+  await client.ask(LOCK, 'Lock', { name, lease: 101n });
+  assert.equal(String((await client.ask(ELECTION, 'Leader', { name })).kv?.value), 'a');
+  await client.ask(ELECTION, 'Proclaim', { leader: { ...leader, lease: 0n }, value: bytesOf('b') });
+  const { kv } = await client.ask(ELECTION, 'Leader', { name });
+  assert.equal((await client.ask(LEASE, 'LeaseTimeToLive', { ID: kv?.lease })).grantedTTL, 60);
 });

@@ -26,7 +26,8 @@ export interface Candidate {
   readonly name: string;
   /** If 0, the candidate gets a new one-minute lease. */
   readonly lease: bigint;
-  readonly value: Uint8Array;
+  /** Null for a lock, which leaves the value of an existing key alone. */
+  readonly value: Uint8Array | null;
 }
 
 /** The key that represents a candidate under the name. */
@@ -39,6 +40,11 @@ export interface CandidateKey {
 
 /** A call that can wait indefinitely for other holders. */
 type Waiting = Asked & Pick<Call<never>, 'onAbandoned'>;
+
+type Entered = (candidateKey: CandidateKey, revision: number | undefined) => void;
+type TxnDone = (response: Draft<TxnResponse>) => void;
+/** Receives the first key of a range, if there is one, and the revision at which it was read. */
+type RangeDone = (first: Kv | undefined, revision: number | undefined) => void;
 
 const OWN_LEASE_MS = 60_000;
 
@@ -63,36 +69,29 @@ export class Candidacy {
   }
 
   /**
-   * Calls back when the candidate is first in line. If the call is abandoned before that, the candidate is withdrawn.
+   * Calls back when the candidate is first in line, also with the revision at which it entered. If the call is abandoned before that,
+   * the candidate is withdrawn.
    */
-  enter(candidate: Candidate, call: Waiting, done: (candidateKey: CandidateKey) => void): void {
-    if (candidate.lease !== 0n) return this.#enter(candidate, call, done);
-    const op = { op: 'lease-grant', ttlMs: OWN_LEASE_MS } as const;
-    write(this.#backend, op, call, (result) => {
-      if (result.lease === undefined) call.fail(failure(op, result));
-      else this.#enter({ ...candidate, lease: BigInt(result.lease) }, call, done);
+  enter(candidate: Candidate, call: Waiting, done: Entered): void {
+    this.#withLease(candidate.lease, call, (lease) => this.#enter({ ...candidate, lease }, call, done));
+  }
+
+  /** Changes the value of a candidate's key. The transaction fails if the key was deleted or recreated. */
+  proclaim({ key, lease, revision }: CandidateKey, value: Uint8Array, call: Asked, done: TxnDone): void {
+    this.#withLease(lease, call, (lease) => {
+      const put = filled(PutRequest, { key: bytesOf(key), value, lease });
+      this.#ifSame(key, revision, { request_put: put }, call, done);
     });
   }
 
-  /** Changes the value of a candidate's key. Calls back with false if the key was deleted or recreated. */
-  proclaim(
-    { key, lease, revision }: CandidateKey,
-    value: Uint8Array,
-    call: Asked,
-    done: (isDone: boolean) => void,
-  ): void {
-    const put = filled(PutRequest, { key: bytesOf(key), value, lease });
-    this.#ifSame(key, revision, { request_put: put }, call, done);
-  }
-
   /** Withdraws a candidate, if it still exists, and calls back. */
-  resign({ key, revision }: Omit<CandidateKey, 'lease'>, call: Asked, done: () => void): void {
+  resign({ key, revision }: Omit<CandidateKey, 'lease'>, call: Asked, done: TxnDone): void {
     const removal = filled(DeleteRangeRequest, { key: bytesOf(key) });
     this.#ifSame(key, revision, { request_delete_range: removal }, call, done);
   }
 
   /** Calls back with the oldest key under the name, if any. With `isLocal`, the read is served from the local state. */
-  first(name: string, isLocal: boolean, call: Asked, done: (first: Kv | undefined) => void): void {
+  first(name: string, isLocal: boolean, call: Asked, done: RangeDone): void {
     const order = { sort_target: 'CREATE', sort_order: 'ASCEND', limit: 1 } as const;
     this.#range({ ...below(name), ...order, serializable: isLocal }, call, done);
   }
@@ -105,22 +104,33 @@ export class Candidacy {
     return () => undefined;
   }
 
-  #enter({ name, lease, value }: Candidate, call: Waiting, done: (candidateKey: CandidateKey) => void): void {
+  /** Grants a lease in place of 0, so that no key outlives its client indefinitely. */
+  #withLease(lease: bigint, call: Asked, done: (lease: bigint) => void): void {
+    if (lease !== 0n) return done(lease);
+    const op = { op: 'lease-grant', ttlMs: OWN_LEASE_MS } as const;
+    write(this.#backend, op, call, (result) => {
+      if (result.lease === undefined) call.fail(failure(op, result));
+      else done(BigInt(result.lease));
+    });
+  }
+
+  #enter({ name, lease, value }: Candidate, call: Waiting, done: Entered): void {
     const key = `${name}/${lease.toString(16)}`;
     const own = { key: bytesOf(key) };
     const request = {
       compare: [filled(Compare, { ...own, target: 'CREATE', result: 'EQUAL' })],
-      success: [{ request_put: filled(PutRequest, { ...own, value, lease }) }],
+      success: [{ request_put: filled(PutRequest, { ...own, lease, ...(value !== null && { value }) }) }],
       failure: [{ request_range: filled(RangeRequest, own) }],
     };
     const take = ({ succeeded, responses = [], header }: Draft<TxnResponse>): void => {
-      if (succeeded === true)
-        return this.#wait(name, { key, lease, revision: header?.revision ?? 0 }, call, done);
+      const wait = (candidateKey: CandidateKey): void =>
+        this.#wait(name, candidateKey, call, () => done(candidateKey, header?.revision));
+      if (succeeded === true) return wait({ key, lease, revision: header?.revision ?? 0 });
       // The candidate's key exists from an earlier call.
       const [known] = responses[0]?.response_range?.kvs ?? [];
       const candidateKey = { key, lease, revision: known?.create_revision ?? 0 };
-      if (textOf(known?.value ?? value) === textOf(value)) this.#wait(name, candidateKey, call, done);
-      else this.proclaim(candidateKey, value, call, () => this.#wait(name, candidateKey, call, done));
+      if (value === null || textOf(known?.value ?? value) === textOf(value)) wait(candidateKey);
+      else this.proclaim(candidateKey, value, call, () => wait(candidateKey));
     };
     this.#kv.Txn(request, within<TxnResponse>(this.#backend, call, take));
   }
@@ -129,7 +139,7 @@ export class Candidacy {
     name: string,
     candidateKey: CandidateKey,
     call: Waiting,
-    done: (candidateKey: CandidateKey) => void,
+    done: () => void,
   ): void {
     let isOver = false;
     let stopWaiting = (): void => undefined;
@@ -162,23 +172,22 @@ export class Candidacy {
       if (isOver) return;
       isOver = true;
       call.onAbandoned = () => undefined;
-      if (own?.create_revision === candidateKey.revision) done(candidateKey);
+      if (own?.create_revision === candidateKey.revision) done();
       else call.fail(new EtcdError('unknown', 'mutex: session is expired'));
     };
     look();
   }
 
-  /** Calls back with the first key, if there is one. */
-  #range(options: RangeOptions, call: Asked, done: (first: Kv | undefined) => void): void {
+  #range(options: RangeOptions, call: Asked, done: RangeDone): void {
     const request = filled(RangeRequest, options);
     this.#kv.Range(
       request,
-      within(this.#backend, call, ({ kvs = [] }) => done(kvs[0])),
+      within(this.#backend, call, ({ kvs = [], header }) => done(kvs[0], header?.revision)),
     );
   }
 
   /** Executes `op` if the key is still the one created at `revision`. */
-  #ifSame(key: string, revision: number, op: RequestOp, call: Asked, done: (isDone: boolean) => void): void {
+  #ifSame(key: string, revision: number, op: RequestOp, call: Asked, done: TxnDone): void {
     const isSame = { target: 'CREATE', result: 'EQUAL', create_revision: revision } as const;
     const request = {
       compare: [filled(Compare, { ...isSame, key: bytesOf(key) })],
@@ -187,7 +196,7 @@ export class Candidacy {
     };
     this.#kv.Txn(
       request,
-      within(this.#backend, call, ({ succeeded = false }) => done(succeeded)),
+      within<TxnResponse>(this.#backend, call, done),
     );
   }
 }

@@ -20,30 +20,30 @@ export function electionAnswers(
 ): Answers<'v3electionpb.Election'> {
   return {
     Campaign({ name, lease, value }, call) {
-      candidacy.enter({ name: textOf(name), lease, value }, call, ({ key, lease, revision }) => {
+      candidacy.enter({ name: textOf(name), lease, value }, call, ({ key, lease, revision }, enteredAt) => {
         const leader = { name, key: Buffer.from(key, 'latin1'), rev: revision, lease };
-        call.answer({ header: header(), leader });
+        call.answer({ header: header(enteredAt), leader });
       });
     },
 
     Proclaim({ leader, value }, call) {
       if (leader === undefined) return call.fail(noLeaderKey());
-      candidacy.proclaim(candidateKeyOf(leader), value, call, (isDone) => {
-        if (isDone) call.answer({ header: header() });
+      candidacy.proclaim(candidateKeyOf(leader), value, call, (response) => {
+        if (response.succeeded === true) call.answer({ header: response.header });
         else call.fail(new EtcdError('unknown', 'election: not leader'));
       });
     },
 
     Leader({ name }, call) {
-      candidacy.first(textOf(name), false, call, (kv) => {
+      candidacy.first(textOf(name), false, call, (kv, revision) => {
         if (kv === undefined) call.fail(new EtcdError('unknown', 'election: no leader'));
-        else call.answer({ header: header(), kv });
+        else call.answer({ header: header(revision), kv });
       });
     },
 
     Resign({ leader }, call) {
       if (leader === undefined) return call.fail(noLeaderKey());
-      candidacy.resign(candidateKeyOf(leader), call, () => call.answer({ header: header() }));
+      candidacy.resign(candidateKeyOf(leader), call, (response) => call.answer({ header: response.header }));
     },
 
     /** Streams the current leader and its value. Intermediate changes between two responses are skipped. */
@@ -65,10 +65,10 @@ export function electionAnswers(
         const observed = name;
         const { version } = service.store;
         stopWaiting();
-        candidacy.first(observed, true, call, (kv) => {
+        candidacy.first(observed, true, call, (kv, revision) => {
           if (isOver) return;
           const isNew = kv !== undefined && kv.mod_revision !== last.mod_revision;
-          if (isNew) stream.send({ header: header(), kv });
+          if (isNew) stream.send({ header: header(revision), kv });
           last = kv ?? {};
           stopWaiting();
           stopWaiting = candidacy.onceChanged(rangeOf(`${observed}/`), version, call, look);

@@ -5,8 +5,6 @@ import { DeleteRangeRequest } from '../wire/messages/kv.ts';
 import { filled, within } from './calling.ts';
 import type { Candidacy } from './candidacy.ts';
 
-const NOTHING = new Uint8Array(0);
-
 export function lockAnswers(
   backend: EtcdBackend,
   kv: Required<Answers<'etcdserverpb.KV'>>,
@@ -15,7 +13,7 @@ export function lockAnswers(
   const { header } = backend;
   return {
     Lock({ name, lease }, call) {
-      candidacy.enter({ name: textOf(name), lease, value: NOTHING }, call, ({ key }) =>
+      candidacy.enter({ name: textOf(name), lease, value: null }, call, ({ key }) =>
         call.answer({ header: header(), key: Buffer.from(key, 'latin1') }),
       );
     },
@@ -24,7 +22,7 @@ export function lockAnswers(
       const removal = filled(DeleteRangeRequest, { key });
       kv.DeleteRange(
         removal,
-        within(backend, call, () => call.answer({ header: header() })),
+        within(backend, call, (response) => call.answer({ header: response.header })),
       );
     },
   };
