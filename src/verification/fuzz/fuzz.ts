@@ -7,6 +7,10 @@ export interface FuzzProtocol {
   readonly about: string;
   /** Generates one input, runs it, and throws if a check fails. All randomness must come from `prng`. */
   run(prng: Prng, seed: number): void | Promise<void>;
+  /** True if `run` detects hangs itself, and may take minutes to report a failure. */
+  readonly hasTimeouts?: boolean;
+  /** Describes what the inputs so far have covered. */
+  summary?(): string;
   /** Releases whatever `run` keeps between inputs. */
   close?(): Promise<void>;
 }

@@ -3,11 +3,12 @@ import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { DifferentialTester } from './differential/tester.ts';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';
 import { protocols as inProcess } from './protocols.ts';
 import { ServerFuzzer } from './server/server-fuzzer.ts';
 
-const protocols: readonly FuzzProtocol[] = [...inProcess, new ServerFuzzer()];
+const protocols: readonly FuzzProtocol[] = [...inProcess, new ServerFuzzer(), new DifferentialTester()];
 
 const hangMsMax = 20_000;
 const heapGrowthBytesMax = 64 * 1_024 * 1_024;
@@ -17,7 +18,7 @@ const warmUpInputs = 20_000;
 const usage = `npm run fuzz -- --protocol <name> [--inputs 100000] [--seed 1]
 
 Runs random inputs until one fails a check, and prints how to reproduce it. Protocols:
-${protocols.map(({ name, about }) => `  ${name.padEnd(16)}${about}`).join('\n')}`;
+${protocols.map(({ name, about }) => `  ${name.padEnd(20)}${about}`).join('\n')}`;
 
 /**
  * Starts a watchdog thread that kills the process when one input takes too long, since the main thread is then stuck.
@@ -43,7 +44,7 @@ const heapBytes = (): number => {
 
 async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promise<boolean> {
   const current = new Float64Array(new SharedArrayBuffer(8));
-  const watchdog = watch(current, protocol.name);
+  const watchdog = protocol.hasTimeouts === true ? null : watch(current, protocol.name);
   const startedMs = nodeClock.monotonicMs();
   let warmHeapBytes = Infinity;
   const failure = await fuzz(protocol, {
@@ -56,7 +57,8 @@ async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promis
         writeSync(2, `${protocol.name}: ${at - seed} inputs\n`);
     },
   });
-  await watchdog.terminate();
+  await watchdog?.terminate();
+  if (protocol.summary !== undefined) console.log(protocol.summary());
   const seconds = (nodeClock.monotonicMs() - startedMs) / 1_000;
   const grownBytes = heapBytes() - warmHeapBytes;
   if (failure !== null) {

@@ -135,12 +135,7 @@ export class Candidacy {
     this.#kv.Txn(request, within<TxnResponse>(this.#backend, call, take));
   }
 
-  #wait(
-    name: string,
-    candidateKey: CandidateKey,
-    call: Waiting,
-    done: () => void,
-  ): void {
+  #wait(name: string, candidateKey: CandidateKey, call: Waiting, done: () => void): void {
     let isOver = false;
     let stopWaiting = (): void => undefined;
     const { principal, deadlineMs } = call;
@@ -194,9 +189,6 @@ export class Candidacy {
       success: [op],
       failure: [],
     };
-    this.#kv.Txn(
-      request,
-      within<TxnResponse>(this.#backend, call, done),
-    );
+    this.#kv.Txn(request, within<TxnResponse>(this.#backend, call, done));
   }
 }

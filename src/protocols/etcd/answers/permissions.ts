@@ -23,7 +23,11 @@ export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
 
 function permissionOf({ right, start, end }: RangeGrant): Permission {
   const rangeEnd = end === null ? OPEN_END : end === `${start}\0` ? '' : end;
-  return { permType: permTypes[right], key: bytesOf(start === '' ? '\0' : start), range_end: bytesOf(rangeEnd) };
+  return {
+    permType: permTypes[right],
+    key: bytesOf(start === '' ? '\0' : start),
+    range_end: bytesOf(rangeEnd),
+  };
 }
 
 /** The permissions of a role, sorted by key. */

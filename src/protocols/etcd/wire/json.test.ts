@@ -23,7 +23,9 @@ const int64 = fc.oneof(
 );
 
 test('ids are exact as JSON numbers and strings, whatever text surrounds them', () => {
-  const name = fc.array(fc.constantFrom('"', '\\', ':', ',', '9007199254740993', ' ')).map((parts) => parts.join(''));
+  const name = fc
+    .array(fc.constantFrom('"', '\\', ':', ',', '9007199254740993', ' '))
+    .map((parts) => parts.join(''));
   fc.assert(
     fc.property(int64, name, fc.constantFrom('', '"'), (id, name, quote) => {
       const number = `${quote}${id}${quote}`;
@@ -58,6 +60,10 @@ test('an integer outside its type is rejected', () => {
     '"inner":9007199254740993',
   ])
     assert.throws(() => fromJson(Sample, `{${member}}`), JsonFault, member);
-  for (const text of ['{"id":09007199254740993}', '{"a":1,9007199254740993:1}', `[9007199254740993,"${'\\"'.repeat(1e6)}`])
+  for (const text of [
+    '{"id":09007199254740993}',
+    '{"a":1,9007199254740993:1}',
+    `[9007199254740993,"${'\\"'.repeat(1e6)}`,
+  ])
     assert.throws(() => fromJson(Sample, text), SyntaxError);
 });

@@ -57,7 +57,9 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\[^]?[^"\\]*)*"?|[-\d][-+.\deE]*/g;
 const DIGITS = '#';
 
 const wrapLongIntegers = (text: string): string =>
-  text.replace(STRING_OR_NUMBER, (token) => (/^-?[1-9]\d{15,}$/.test(token) ? `{"${DIGITS}":"${token}"}` : token));
+  text.replace(STRING_OR_NUMBER, (token) =>
+    /^-?[1-9]\d{15,}$/.test(token) ? `{"${DIGITS}":"${token}"}` : token,
+  );
 
 /** Returns the digits of a long integer, and any other value unchanged. */
 const unwrapped = (json: unknown): unknown => (json as Fields | null)?.[DIGITS] ?? json;

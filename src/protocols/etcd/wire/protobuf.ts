@@ -5,7 +5,15 @@
  */
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { limits } from '../../../base/limits.ts';
-import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField, type Scalar } from './message.ts';
+import {
+  isEnum,
+  messageIn,
+  saturated,
+  type Draft,
+  type Message,
+  type MessageField,
+  type Scalar,
+} from './message.ts';
 
 /** The wire types. A tag is the field number times eight, plus the wire type. */
 const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;

@@ -31,6 +31,13 @@ export async function openSink(): Promise<Server> {
 
 export const portOf = (sink: Server): number => (sink.address() as AddressInfo).port;
 
+export async function ephemeralPorts(count: number): Promise<number[]> {
+  const sinks = await Promise.all(Array.from({ length: count }, openSink));
+  const ports = sinks.map(portOf);
+  await Promise.all(sinks.map((sink) => new Promise((resolve) => sink.close(resolve))));
+  return ports;
+}
+
 export interface ExchangeOptions {
   /** Whether the response is complete. Without it, the client half-closes, and reads until the server closes. */
   readonly isComplete?: (chunk: Buffer) => boolean;

@@ -4,7 +4,7 @@ import { repeat } from '../choices.ts';
 import type { FuzzProtocol } from '../fuzz.ts';
 import { commandTargets } from './command-targets.ts';
 import { etcdTargets } from './etcd-targets.ts';
-import { FuzzedServer, openSink, portOf, sleep, type FindPorts } from './fuzzed-server.ts';
+import { ephemeralPorts, FuzzedServer, sleep, type FindPorts } from './fuzzed-server.ts';
 import { httpTargets } from './http-targets.ts';
 import { logPortTargets } from './log-port-targets.ts';
 import { rpcTargets } from './rpc-targets.ts';
@@ -17,13 +17,6 @@ const RESIDENT_BYTES_MAX = 768 * 1_024 * 1_024;
 /** The latency allows for a busy machine. Processor time does not depend on the load, so its bound is tighter. */
 const WRITE_MS_MAX = 10_000;
 const CPU_SECONDS_MAX = 3;
-
-async function ephemeralPorts(count: number): Promise<number[]> {
-  const sinks = await Promise.all(repeat(count, openSink));
-  const ports = sinks.map(portOf);
-  await Promise.all(sinks.map((sink) => new Promise((resolve) => sink.close(resolve))));
-  return ports;
-}
 
 const excerpt = (text: string): string => JSON.stringify(text.slice(0, 500));
 

@@ -1,0 +1,216 @@
+/** Runs one sequence on both servers. This is where the steps that are more than one request and one response are arranged. */
+import { sleep } from '../server/fuzzed-server.ts';
+import { child, children, int, isFields, revisionIn, text, type Fields, type Value } from './codec.ts';
+import { errorOf } from './endpoint.ts';
+import { both, ETCD, KVRAFT, type Side } from './servers.ts';
+import { ALL_KEYS, Diverged, leaseOfKey, RESPONSE_MS_MAX, type Request, type Session } from './session.ts';
+import { Ref, type Sequence, type Step } from './steps.ts';
+import { Waiters } from './waiters.ts';
+import { Watches } from './watches.ts';
+
+/** A shorter lease could expire in the middle of a sequence. */
+const SAFE_TTL_S = 600n;
+const EXPIRING_LEASE = 0x7000_00ffn;
+const POLL_MS = 100;
+/** The first version that the tester was checked against with all callers. Earlier ones lack many permission checks. */
+const PATCH_WITH_ALL_CHECKS = 30;
+
+/** The methods after which kvraft checks the permissions of open calls again. */
+const CHANGES_ACCESS =
+  /^(AuthEnable|AuthDisable|UserDelete|UserChangePassword|UserRevoke|RoleDelete|RoleGrant|RoleRevoke)/;
+
+export class SequenceRun {
+  /** False if the servers cannot be used for another sequence. */
+  isReusable = true;
+  readonly #session: Session;
+  readonly #watches: Watches;
+  readonly #waiters: Waiters;
+  /** What references resolve to. Leases and leaders are sorted newest first. */
+  readonly #known: Record<'lease' | 'leader' | 'member', Value[]> = { lease: [], leader: [], member: [] };
+
+  constructor(session: Session) {
+    this.#session = session;
+    this.#watches = new Watches(session);
+    this.#waiters = new Waiters(session, (request, result) => this.#won(request, result));
+  }
+
+  /** The differences end up in the session's findings. */
+  async run({ isFresh, steps }: Sequence): Promise<void> {
+    const session = this.#session;
+    try {
+      await session.begin(isFresh);
+      this.#known.member.push(session.ownId);
+      for (const step of steps) {
+        await session.logIn();
+        if (await this.#step(step)) session.statistics.requests += step.steps?.length ?? 1;
+        if (!this.isReusable) return;
+        await this.#waiters.afterStep();
+      }
+      await session.logIn();
+      await this.#waiters.drain();
+      await this.#watches.settle();
+      await session.exchange({ method: 'Range', request: ALL_KEYS });
+    } catch (error) {
+      if (!(error instanceof Diverged)) throw error;
+    } finally {
+      // A waiter that is withdrawn late would disturb the next sequence.
+      this.isReusable &&= this.#waiters.isIdle;
+      this.#waiters.close();
+      this.#watches.close();
+    }
+    this.isReusable &&= await session.cleanUp();
+  }
+
+  /** Returns false if the step was skipped. */
+  async #step(step: Step): Promise<boolean> {
+    const session = this.#session;
+    const { method } = step;
+    // The observer of etcd reports whichever key a transaction writes first, which need not be the leader.
+    if (['Txn', 'Concurrently', 'Expire'].includes(method)) this.#waiters.stopObserving();
+    if (method === 'Concurrently' || method === 'Compact' || CHANGES_ACCESS.test(method))
+      await this.#waiters.drain();
+    if (method === 'Compact' || CHANGES_ACCESS.test(method)) await this.#watches.settle();
+    if (CHANGES_ACCESS.test(method)) this.#watches.close();
+    const request = this.#resolved(step);
+    if (session.servers.etcdPatch < PATCH_WITH_ALL_CHECKS && needsRecentEtcd(request)) return false;
+    await session.logIn(request.user);
+    switch (method) {
+      case 'Lock':
+      case 'Campaign':
+        // A denied call would leave behind the lease that the server has granted for it.
+        return this.#waiters.enter('lease' in request.request ? request : { ...request, user: undefined });
+      case 'RoleGrantPermission':
+        if (await this.#wouldDuplicate(request.request)) return false;
+        await session.exchange(request);
+        break;
+      case 'Watch':
+        await this.#watches.send(request);
+        break;
+      case 'Observe':
+        this.#waiters.observe({ ...request, user: undefined });
+        break;
+      case 'Concurrently':
+        await this.#concurrently((step.steps ?? []).map((each) => this.#resolved(each)));
+        break;
+      case 'Expire':
+        await this.#expire();
+        break;
+      case 'Snapshot': {
+        const results = await session.askBoth(request);
+        session.check(
+          request,
+          both((side) => ({ ...results[side], blob: undefined })),
+        );
+        break;
+      }
+      default:
+        await this.#followUp(request, await session.exchange(request));
+    }
+    return true;
+  }
+
+  async #followUp({ method, request }: Request, result: Fields): Promise<void> {
+    const session = this.#session;
+    if (errorOf(result) !== undefined) return;
+    if (method === 'LeaseGrant') {
+      const ID = int(result, 'ID');
+      if (int(result, 'TTL') < SAFE_TTL_S) await this.#revoke(ID);
+      else if (int(request, 'ID') === 0n) this.#known.lease.unshift(ID);
+    } else if (method === 'MemberAdd') {
+      this.#known.member.splice(1, 0, int(child(result, 'member'), 'ID'));
+      this.isReusable = request['isLearner'] === true;
+      await session.exchange({ method: 'MemberList', request: {} });
+    }
+  }
+
+  /** etcd replaces a permission on the same range only if it is the first with its key, and otherwise keeps both. */
+  async #wouldDuplicate(request: Fields): Promise<boolean> {
+    const { key, range_end: end = '' } = child(request, 'perm');
+    const role = await this.#session.ask(ETCD, { method: 'RoleGet', request: { role: request['name'] } });
+    const sameKey = children(role, 'perm').filter((perm) => perm['key'] === key);
+    return sameKey.slice(1).some((perm) => text(perm, 'range_end') === end);
+  }
+
+  async #won({ request }: Request, result: Fields): Promise<void> {
+    if (errorOf(result) !== undefined) return;
+    const leader = result['leader'] as Fields | undefined;
+    // Without a lease, the server has granted one for a minute.
+    if (int(request, 'lease') === 0n) await this.#revoke(leaseOfKey(text(leader ?? result, 'key')));
+    else if (leader !== undefined) this.#known.leader.unshift(leader);
+  }
+
+  /** The results are not compared, because the lease may have expired already. */
+  async #revoke(ID: bigint): Promise<void> {
+    await this.#session.askBoth({ method: 'LeaseRevoke', request: { ID } });
+    await this.#session.exchange({ method: 'Range', request: { key: 'a' } });
+  }
+
+  /** kvraft gets the requests at once. Its revisions claim an order, in which etcd then gets them one by one. */
+  async #concurrently(requests: readonly Request[]): Promise<void> {
+    const session = this.#session;
+    const results = await Promise.all(requests.map((request) => session.ask(KVRAFT, request)));
+    const ordered = requests
+      .map((request, i) => ({ request, result: results[i] as Fields }))
+      .toSorted((a, b) => Number(positionOf(a.request, a.result) - positionOf(b.request, b.result)));
+    for (const { request, result } of ordered)
+      session.check(request, [await session.ask(ETCD, request), result]);
+  }
+
+  /** Attaches keys to the shortest lease, and waits until both servers have deleted them. */
+  async #expire(): Promise<void> {
+    const session = this.#session;
+    const ID = EXPIRING_LEASE;
+    const puts = ['a', 'b', 'c'].map((key) => ({ request_put: { key, lease: ID } }));
+    await session.exchange({ method: 'LeaseGrant', request: { ID, TTL: 1n } });
+    const attach = { method: 'Txn', request: { success: puts } };
+    const results = await session.askBoth(attach);
+    // On a busy machine, the lease may have expired already.
+    if (results.some((result) => errorOf(result) !== undefined)) throw new Diverged();
+    session.check(attach, results);
+    const untilGone = async (side: Side): Promise<void> => {
+      for (let waitedMs = 0; waitedMs < RESPONSE_MS_MAX; waitedMs += POLL_MS) {
+        if (!('kvs' in (await session.ask(side, { method: 'Range', request: { key: 'c' } })))) return;
+        await sleep(POLL_MS);
+      }
+    };
+    await Promise.all(both(untilGone));
+    await session.exchange({ method: 'Range', request: ALL_KEYS });
+    for (const method of ['LeaseTimeToLive', 'LeaseKeepAlive', 'LeaseRevoke'])
+      await session.exchange({ method, request: { ID } });
+  }
+
+  #resolved(step: Step): Request {
+    const user = this.#session.isAuthEnabled ? step.user : undefined;
+    return { ...step, user, request: this.#resolve(step.request) as Fields };
+  }
+
+  #resolve(value: unknown): Value | undefined {
+    if (value instanceof Ref) return this.#lookUp(value);
+    if (Array.isArray(value)) return value.map((item) => this.#resolve(item) as Value);
+    if (!isFields(value)) return value as Value;
+    const fields: Record<string, Value> = {};
+    for (const name in value) {
+      const resolved = this.#resolve(value[name]);
+      if (resolved !== undefined) fields[name] = resolved;
+    }
+    return fields;
+  }
+
+  #lookUp({ kind, n }: Ref): Value | undefined {
+    const { now, compacted, servers } = this.#session;
+    if (kind === 'url') return servers.memberUrl(n);
+    if (kind === 'now' || kind === 'compacted') return (kind === 'now' ? now : compacted) + BigInt(n);
+    return this.#known[kind][n];
+  }
+}
+
+/** A request that changed nothing ran after the write that has its revision. */
+function positionOf({ method }: Request, result: Fields): bigint {
+  const hasWritten = method === 'Put' || 'deleted' in result || result['succeeded'] === true;
+  return 2n * revisionIn(result) + (hasWritten ? 0n : 1n);
+}
+
+/** Older versions of etcd do not check permissions everywhere, and accept a negative start revision. */
+const needsRecentEtcd = ({ method, request, user }: Request): boolean =>
+  (user !== undefined && !/^(Range|Put|DeleteRange|Watch|Auth|User|Role)/.test(method)) ||
+  int(child(request, 'create_request'), 'start_revision') < 0n;
