@@ -1,5 +1,11 @@
+import { promisify } from 'node:util';
 import type { MeasuredParts } from './metrics.ts';
 
 /** The part of the store's size on disk that holds current data and history that has not been compacted. */
 export const bytesInUse = ({ store, machine }: Pick<MeasuredParts, 'store' | 'machine'>): number =>
   Math.min(store.bytesOnDisk, store.entryBytesOnDisk + machine.fileBytesInUse);
+
+/** Returns unused disk space to the file system while the server keeps serving. */
+export async function defragment({ store }: Pick<MeasuredParts, 'store'>): Promise<void> {
+  await promisify(store.whenDurable.bind(store))();
+}

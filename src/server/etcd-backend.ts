@@ -4,7 +4,7 @@ import {
   type EtcdBackend,
   type EtcdCluster,
 } from '../protocols/etcd/etcd-backend.ts';
-import { bytesInUse } from './disk-usage.ts';
+import { bytesInUse, defragment } from './disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 
@@ -39,6 +39,7 @@ const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): 
   },
   authorize: (action, caller) => admin.request('authorize', { action }, caller),
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),
+  defragment: () => defragment(measured()),
   program: programVersion,
   clusterId: () => replicator.status().clusterId,
 });

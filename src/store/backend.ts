@@ -103,5 +103,8 @@ export function diskError(error: unknown, what: string): KvraftError {
   });
 }
 
+export const stateClosed = (): KvraftError =>
+  new KvraftError('STOPPED', 'the state was closed or replaced by a snapshot', { retryable: true });
+
 export const isOutOfSpace = (error: Error): boolean =>
   error instanceof KvraftError && error.code === 'NO_SPACE';

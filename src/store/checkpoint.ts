@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { entryRecordBytes, writeEntry } from './batch-format.ts';
-import { isOutOfSpace, type BackendWrite, type StoreBackend } from './backend.ts';
+import { isOutOfSpace, stateClosed, type BackendWrite, type Done, type StoreBackend } from './backend.ts';
 import type { Entry } from './byte-map.ts';
 import type { Generation } from './generation.ts';
 import type { Position } from './store.ts';
@@ -152,6 +152,32 @@ export class Checkpoint {
     this.#timer = this.#options.clock.setTimer(RETRY_AFTER_MS, () => {
       if (this.#state === 'waiting for space') this.#begin();
     });
+  }
+}
+
+/** The callers of `whenDurable`. Each waits for the first generation that is frozen after its call. */
+export class CheckpointWaiters {
+  #next: Done[] = [];
+  #frozen: Done[] = [];
+
+  get wantsCheckpoint(): boolean {
+    return this.#next.length > 0;
+  }
+
+  add(done: Done): void {
+    this.#next.push(done);
+  }
+
+  freeze(): void {
+    this.#frozen = this.#next.splice(0);
+  }
+
+  durable(): void {
+    for (const done of this.#frozen.splice(0)) done(null);
+  }
+
+  cancel(): void {
+    for (const done of [...this.#frozen.splice(0), ...this.#next.splice(0)]) done(stateClosed());
   }
 }
 

@@ -204,6 +204,30 @@ function testSnapshots(name: string, makeOne: () => Harness): void {
     assert.deepEqual(contents(copy), expected);
   });
 
+  test(`${name}: whenDurable waits for the writes before it, even during a checkpoint or at the same index`, async () => {
+    const harness = makeOne();
+    const store = harness.open({});
+    await installed(harness, store, at(4), snapshotOf(at(4), { ka: 'installed' }));
+    const results: unknown[] = [];
+    store.whenDurable((error) => results.push(error));
+    let freezes = 0;
+    store.beforeFreeze = () => ++freezes > 0;
+    await harness.until(() => freezes === 1);
+    store.put('ka', bytes('later'));
+    store.whenDurable((error) => results.push(error));
+    await harness.until(() => results.length === 2);
+    assert.deepEqual(results.slice(), [null, null]);
+    await harness.crash();
+    const reopened = harness.open({});
+    assert.equal(text(reopened.get('ka')), 'later');
+    assert.equal(reopened.installedIndex, 4, 'the log may not have been reset yet');
+    // The log never becomes durable up to this index, so the checkpoint waits until the state is replaced.
+    reopened.advance(at(5));
+    reopened.whenDurable((error) => results.push(error));
+    await installed(harness, reopened, at(9), snapshotOf(at(9), {}));
+    assert.match(String(results[2]), /replaced/);
+  });
+
   test(`${name}: a snapshot expires when it is closed, left idle, or its state is replaced`, async () => {
     const harness = makeOne();
     const store = harness.open({ snapshotIdleMsMax: 20 });

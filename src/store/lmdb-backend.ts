@@ -20,9 +20,9 @@ import { errorOf, failureOf } from './lmdb-failures.ts';
 import { dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
-import { OverlayStore, type StoreOptions } from './overlay-store.ts';
-import { encodePosition, ZERO_POSITION, type PositionRecord } from './position-record.ts';
-import type { Position, RangeOptions, StateKey, Store } from './store.ts';
+import { OverlayStore } from './overlay-store.ts';
+import { encodePosition, nextRecord, ZERO_POSITION, type PositionRecord } from './position-record.ts';
+import type { Position, RangeOptions, StateKey, Store, StoreOptions } from './store.ts';
 import { filesIn, withFiles, type VfsFiles } from './vfs-files.ts';
 
 /** Opens or creates the state in a directory. Throws `STORE_DAMAGED`. Only one process may have it open at a time. */
@@ -153,7 +153,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   #commit(directory: string, position: Position, done: Done): void {
-    const record = { position, installedIndex: 0, hasJournal: false };
+    const record = nextRecord(this.#record, position);
     const request = { type: 'write', directory, position: encodePosition(record) } as const;
     this.#writeId = this.#writer.request(request, 'cannot write the state', (error) => {
       this.#writeId = null;

@@ -1,9 +1,15 @@
 import { assert } from '../base/assert.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Prng } from '../base/prng.ts';
-import { UNREAD, type BackendInstall, type BackendSnapshot, type StoreBackend } from './backend.ts';
+import {
+  UNREAD,
+  type BackendInstall,
+  type BackendSnapshot,
+  type Done,
+  type StoreBackend,
+} from './backend.ts';
 import { EntryFiles, type StateFiles } from '../base/state-files.ts';
-import { Checkpoint, checkpointCost } from './checkpoint.ts';
+import { Checkpoint, checkpointCost, CheckpointWaiters } from './checkpoint.ts';
 import { Gaps } from './gaps.ts';
 import { keyOf, valueOf, type Entry, type Layered } from './byte-map.ts';
 import { Generation } from './generation.ts';
@@ -20,6 +26,7 @@ import type {
   StateKey,
   Store,
   StoreInstall,
+  StoreOptions,
   StoreSnapshot,
 } from './store.ts';
 import { ScanDelay } from './scan-delay.ts';
@@ -56,25 +63,6 @@ const QUIET_MS = 1_000;
  */
 const CHECKPOINT_SHARE_MIN = 0.6;
 
-export interface StoreOptions {
-  readonly clock: Clock;
-  readonly prng: Prng;
-  /**
-   * The size at which the active generation is frozen and written to disk, at the latest. The overlay holds
-   * about twice as much during a checkpoint.
-   */
-  readonly checkpointBytes?: number;
-  /**
-   * The longest that applied writes wait for a checkpoint; an idle store checkpoints sooner. Infinity means
-   * only when `checkpoint` is called, for in-memory state that is rewritten in full each time.
-   */
-  readonly checkpointIntervalMs?: number;
-  /** The size of the read cache. Defaults to `checkpointBytes`. */
-  readonly cacheBytes?: number;
-  /** How long a snapshot stays open without being read. */
-  readonly snapshotIdleMsMax?: number;
-}
-
 /**
  * The state under a write overlay. Writes go to the active generation in memory. When it is large enough, it
  * is frozen and a checkpoint writes it to disk while a new generation takes the writes. A read checks the
@@ -97,6 +85,7 @@ export class OverlayStore implements Store {
   readonly #checkpointBytes: number;
   readonly #checkpointIntervalMs: number;
   readonly #snapshots: OpenSnapshots;
+  readonly #waiters = new CheckpointWaiters();
   readonly #gaps = new Gaps();
   readonly #entryFiles = new EntryFiles(this);
   #position: Position;
@@ -275,6 +264,14 @@ export class OverlayStore implements Store {
     this.#freezeSoon();
   }
 
+  whenDurable(done: Done): void {
+    this.#waiters.add(done);
+    this.#clock.defer(() => {
+      if (this.#failed || this.#isBackendClosed) this.#waiters.cancel();
+      else if (this.#waiters.wantsCheckpoint) this.#freezeSoon();
+    });
+  }
+
   openSnapshot(): StoreSnapshot {
     return this.#snapshots.open(this.#openInBackend);
   }
@@ -393,6 +390,7 @@ export class OverlayStore implements Store {
     this.#frozenPosition = this.#position;
     this.#checkpointShare = drawCheckpointShare(this.#prng);
     this.#checkpoint = checkpoint;
+    this.#waiters.freeze();
     checkpoint.setLogDurable(this.#logDurableIndex);
   }
 
@@ -425,12 +423,14 @@ export class OverlayStore implements Store {
     this.#checkpointError = null;
     this.#durable = this.#frozenPosition;
     this.#scanDelay.durable(this.#durable.index);
+    this.#waiters.durable();
     this.onCheckpoint();
     if (this.#closing !== null) {
       this.#closeBackend();
       return;
     }
-    if (this.#scanDelay.wantsCheckpoint) this.checkpoint();
+    if (this.#waiters.wantsCheckpoint) this.#freezeSoon();
+    else if (this.#scanDelay.wantsCheckpoint) this.checkpoint();
     else this.#freezeWhenFull();
     if (!this.#active.isEmpty) this.#checkpointInTime();
   }
@@ -440,6 +440,7 @@ export class OverlayStore implements Store {
     if (this.#failed) return;
     this.#failed = true;
     this.#checkpoint?.cancel();
+    this.#waiters.cancel();
     this.onFatal(error);
     if (this.#closing !== null) this.#closeBackend();
   }
@@ -448,6 +449,7 @@ export class OverlayStore implements Store {
   #switchTo(install: BackendInstall, position: Position): void {
     this.#checkpoint?.cancel();
     this.#checkpoint = null;
+    this.#waiters.cancel();
     this.#endFreezing();
     this.#checkpointError = null;
     this.#snapshots.closeAll();
@@ -474,6 +476,7 @@ export class OverlayStore implements Store {
     if (this.#isBackendClosed) return;
     this.#isBackendClosed = true;
     this.#checkpoint?.cancel();
+    this.#waiters.cancel();
     this.#backend.close(this.#closing);
   }
 }

@@ -21,6 +21,13 @@ export interface PositionRecord {
 
 export const ZERO_POSITION: Position = { index: 0, term: 0, stampMs: 0 };
 
+/** Returns the record that a checkpoint at `position` writes over `before`. */
+export const nextRecord = (before: PositionRecord, position: Position): PositionRecord => ({
+  position,
+  installedIndex: position.index === before.installedIndex ? position.index : 0,
+  hasJournal: false,
+});
+
 /**
  * Layout (little-endian): format (u32); index, term, timestamp, installed index (f64 each); CRC-32 of the
  * preceding bytes.

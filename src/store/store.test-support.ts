@@ -3,9 +3,16 @@ import type { Clock } from '../base/clock.ts';
 import { Scheduler } from '../verification/sim/scheduler.ts';
 import { recordBytes, writeRecord } from './batch-format.ts';
 import type { Layered } from './byte-map.ts';
-import type { StoreOptions } from './overlay-store.ts';
 import { SnapshotEncoder } from './snapshot-format.ts';
-import type { Position, RangeOptions, StateKey, Store, StoreInstall, StoreSnapshot } from './store.ts';
+import type {
+  Position,
+  RangeOptions,
+  StateKey,
+  Store,
+  StoreInstall,
+  StoreOptions,
+  StoreSnapshot,
+} from './store.ts';
 
 export const realClock: Clock = {
   monotonicMs: () => performance.now(),

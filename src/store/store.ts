@@ -1,3 +1,5 @@
+import type { Clock } from '../base/clock.ts';
+import type { Prng } from '../base/prng.ts';
 import type { StateFiles } from '../base/state-files.ts';
 
 /**
@@ -68,6 +70,11 @@ export interface StateStorage {
   prepareScan?(namespace: StateKey): void;
   /** True once the work started by `prepareScan` is done. This differs between servers. */
   readonly isPrepared?: boolean;
+  /**
+   * Requests a checkpoint, and calls back once everything written so far is durable. The callback gets an error if the
+   * state is closed or replaced first. A storage without checkpoints lacks this method.
+   */
+  whenDurable?(done: (error: Error | null) => void): void;
   /** Append-only files, for data that is too large to write with each checkpoint. */
   readonly files: StateFiles;
 }
@@ -119,6 +126,25 @@ export interface StoreInstall {
   abort(): void;
 }
 
+export interface StoreOptions {
+  readonly clock: Clock;
+  readonly prng: Prng;
+  /**
+   * The size at which the active generation is frozen and written to disk, at the latest. The overlay holds
+   * about twice as much during a checkpoint.
+   */
+  readonly checkpointBytes?: number;
+  /**
+   * The longest that applied writes wait for a checkpoint; an idle store checkpoints sooner. Infinity means
+   * only when `checkpoint` is called, for in-memory state that is rewritten in full each time.
+   */
+  readonly checkpointIntervalMs?: number;
+  /** The size of the read cache. Defaults to `checkpointBytes`. */
+  readonly cacheBytes?: number;
+  /** How long a snapshot stays open without being read. */
+  readonly snapshotIdleMsMax?: number;
+}
+
 /** State under a write overlay: applied at once in memory, written to disk by checkpoints in the background. */
 export interface Store extends StateStorage {
   /** The position of the state in memory. */
@@ -126,7 +152,7 @@ export interface Store extends StateStorage {
   /** The position that a restart would recover. */
   readonly durablePosition: Position;
   /**
-   * The index of the snapshot that the durable state came from, or 0 once a checkpoint has followed it. It
+   * The index of the snapshot that the durable state came from, or 0 once a later index is durable. It
    * distinguishes a crash between installing a snapshot and resetting the log from a log that lost entries.
    */
   readonly installedIndex: number;
@@ -163,6 +189,7 @@ export interface Store extends StateStorage {
    * nothing while a checkpoint is in progress.
    */
   checkpoint(): void;
+  whenDurable(done: (error: Error | null) => void): void;
   /** Opens a snapshot of the state at `durablePosition`. */
   openSnapshot(): StoreSnapshot;
   /**

@@ -54,6 +54,8 @@ export interface EtcdCluster {
   /** Requires an administrator, and records `action` in the audit log. */
   authorize(action: string, caller: AdminCaller): Promise<void>;
   change(change: MemberChange, caller: AdminCaller): Promise<unknown>;
+  /** Frees this server's unused disk space. The caller must authorize the request first. */
+  defragment(): Promise<void>;
   /** The version of kvraft. */
   readonly program: string;
   clusterId(): string;

@@ -74,6 +74,8 @@ export class LoneMember implements EtcdCluster {
     this.changes.push(change);
   }
 
+  async defragment(): Promise<void> {}
+
   clusterId(): string {
     return 'b';
   }

@@ -56,9 +56,9 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
       };
     }),
 
-    /** Free space is reused automatically. */
     Defragment: asyncMethod(async (_request, call) => {
       await cluster.authorize('defragment', call);
+      await cluster.defragment();
       return { header: header() };
     }),
 

@@ -12,12 +12,12 @@ import {
 import { entryRecordBytes, readRecords, writeEntry } from '../../../store/batch-format.ts';
 import { Generation } from '../../../store/generation.ts';
 import { LAST_KEY } from '../../../store/keys.ts';
-import { OverlayStore, type StoreOptions } from '../../../store/overlay-store.ts';
-import { ZERO_POSITION, type PositionRecord } from '../../../store/position-record.ts';
+import { OverlayStore } from '../../../store/overlay-store.ts';
+import { nextRecord, ZERO_POSITION, type PositionRecord } from '../../../store/position-record.ts';
 import { SimFile } from './file.ts';
 import { SimDirectory } from './directory.ts';
 import { encodeFrames, recoverFile } from './log.ts';
-import type { Position, RangeOptions, StateKey, Store } from '../../../store/store.ts';
+import type { Position, RangeOptions, StateKey, Store, StoreOptions } from '../../../store/store.ts';
 
 const REWRITE_BYTES_MIN = 64 * 1024;
 
@@ -147,7 +147,7 @@ class SimBackend implements StoreBackend {
   }
 
   #commit(batch: readonly Uint8Array[], position: Position, done: Done): void {
-    const record = { position, installedIndex: 0, hasJournal: false };
+    const record = nextRecord(this.#record, position);
     const written = (error: unknown): void => {
       if (error !== null) return done(diskError(error, 'cannot write the state'));
       for (const part of batch) applyRecords(this.#state, part);
