@@ -2,53 +2,21 @@ import { API_VERSION } from '../protocols/etcd/answers/maintenance-answers.ts';
 import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
 import type { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
+import { etcdHealthPages } from './etcd-health.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
 import { bytesInUse } from './disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import type { MeasuredParts } from './metrics.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
-/** The timeout of a health check. Probes usually give up after one second. */
-const HEALTH_MS_MAX = 900;
-
 /**
  * The HTTP endpoints that etcd serves besides its API, for load balancers, dashboards and clients that check
  * the version.
  */
 export function etcdPages(context: ListenerContext, counts: GrpcCounts): ReadonlyMap<string, GatewayPage> {
-  const { replicator, clock, status, metrics, measured, config } = context;
-
-  /** Calls `done` with the reason why the server is unhealthy, or with an empty string if it is healthy. */
-  function examine(isLocal: boolean, exclusions: readonly string[], done: (reason: string) => void): void {
-    if (!exclusions.includes('NOSPACE') && status().refusal !== '') return done('ALARM NOSPACE');
-    if (isLocal) return done('');
-    if (status().leaderId === null) return done('RAFT NO LEADER');
-    replicator.readBarrier(clock.monotonicMs() + HEALTH_MS_MAX, (outcome) =>
-      done(outcome.ok ? '' : `QGET ERROR:${status().waiting || outcome.error.message}`),
-    );
-  }
-
-  const checked: GatewayPage = {
-    needsName: false,
-    answer: (reply, query) =>
-      examine(false, query.getAll('exclude'), (reason) =>
-        answerText(reply, reason === '' ? 200 : 503, reason === '' ? 'ok\n' : `${reason}\n`),
-      ),
-  };
+  const { metrics, measured, config } = context;
   return new Map<string, GatewayPage>([
-    [
-      '/health',
-      {
-        needsName: false,
-        answer: (reply, query) =>
-          examine(query.get('serializable') === 'true', query.getAll('exclude'), (reason) =>
-            answerJson(reply, reason === '' ? 200 : 503, { health: String(reason === ''), reason }),
-          ),
-      },
-    ],
-    // Any response proves liveness, because a server exits on a fatal error.
-    ['/livez', { needsName: false, answer: (reply) => answerText(reply, 200, 'ok\n') }],
-    ['/readyz', checked],
+    ...etcdHealthPages(context),
     [
       '/version',
       {
