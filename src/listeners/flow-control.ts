@@ -127,14 +127,17 @@ export class FlowControl extends HeldBytes {
     return hasCapacity && this.admission.hasCapacityFor(replyBytes);
   }
 
-  /** Reports the bytes of the incomplete request, of pending requests, and of replies not yet written to the stream. */
-  count(startedBytes: number, requestBytes: number, heldBytes: number): void {
+  /**
+   * Reports the bytes of the incomplete request, of pending requests, and of replies not yet written to the stream.
+   * `idleBytes` count only toward the server's limit, and never pause this connection by themselves.
+   */
+  count(startedBytes: number, requestBytes: number, heldBytes: number, idleBytes = 0): void {
     if (this.#hasFailed) return;
     const unsentBytes = this.#isGone ? 0 : this.#stream.unsentBytes + heldBytes;
     if (startedBytes + unsentBytes === 0) this.waitsForClientSinceMs = null;
     else this.waitsForClientSinceMs ??= this.#clock.monotonicMs();
     this.#requestBytes = requestBytes;
-    this.hold(startedBytes + requestBytes + unsentBytes, unsentBytes);
+    this.hold(startedBytes + requestBytes + idleBytes + unsentBytes, unsentBytes);
   }
 
   /**

@@ -1,4 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
 import type { Clock } from '../base/clock.ts';
 import { messageOf, refusedBySystem } from '../base/errors.ts';
@@ -26,6 +27,13 @@ const keepAliveDelayMs = 60_000;
 
 /** The number of connections that the kernel queues until they are accepted. */
 const backlog = 1_024;
+
+/** HTTP/2 forbids TLS renegotiation (RFC 9113, section 9.2.1). Node.js reports an attempt as an error. */
+function refuseRenegotiation(socket: TLSSocket): void {
+  if (socket.alpnProtocol !== 'h2') return;
+  socket.disableRenegotiation();
+  socket.once('error', () => socket.destroy());
+}
 
 /** A port whose sockets this thread holds. */
 export class SocketPort implements ClientPort {
@@ -65,6 +73,7 @@ export class SocketPort implements ClientPort {
     this.#server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => {
       // A client that disconnects abruptly is not a server error. `close` follows.
       socket.on('error', () => undefined);
+      if (tls !== null) refuseRenegotiation(socket as TLSSocket);
       if (accept(new SocketStream(socket, clock, this.#http1))) acceptedConnection();
     });
     try {

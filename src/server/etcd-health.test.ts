@@ -12,14 +12,19 @@ function get(url: string, changes: object = {}): string {
   };
   const [path = '', query] = url.split('?');
   let response = '';
-  const reply: Pick<HttpReply, 'send'> = { send: (status, _fields, body) => (response = `${status} ${body}`) };
-  new Map(etcdHealthPages(context as never)).get(path)?.answer(reply as HttpReply, new URLSearchParams(query), null);
+  const reply: Pick<HttpReply, 'send'> = {
+    send: (status, _fields, body) => (response = `${status} ${body}`),
+  };
+  new Map(etcdHealthPages(context as never))
+    .get(path)
+    ?.answer(reply as HttpReply, new URLSearchParams(query), null);
   return response;
 }
 
 test('each fault fails exactly the checks that concern it', () => {
   const paths = etcdHealthPages({} as never).map(([path]) => path);
-  const failing = (changes: object): string[] => paths.filter((path) => !get(path, changes).startsWith('200 '));
+  const failing = (changes: object): string[] =>
+    paths.filter((path) => !get(path, changes).startsWith('200 '));
   assert.deepEqual(failing({}), []);
   assert.deepEqual(failing({ leaderId: null }), ['/health', '/readyz', '/readyz/linearizable_read']);
   assert.deepEqual(failing({ refusal: 'full' }), ['/health', '/readyz']);

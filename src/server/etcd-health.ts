@@ -31,7 +31,8 @@ export function etcdHealthPages({
   const health: GatewayPage = {
     needsName: false,
     answer(reply, query) {
-      const checks = query.get('serializable') === 'true' ? { NOSPACE: hasSpace } : { NOSPACE: hasSpace, reads };
+      const checks =
+        query.get('serializable') === 'true' ? { NOSPACE: hasSpace } : { NOSPACE: hasSpace, reads };
       runChecks(checks, query, (results) => {
         const reason = results.find(([, each]) => each !== '')?.[1] ?? '';
         answerJson(reply, reason === '' ? 200 : 503, { health: String(reason === ''), reason });
@@ -58,14 +59,20 @@ const pageOf = (checks: Checks): GatewayPage => ({
   needsName: false,
   answer: (reply, query) =>
     runChecks(checks, query, (results) => {
-      const lines = results.map(([name, reason]) => (reason === '' ? `[+]${name} ok\n` : `[-]${name} failed: ${reason}\n`));
+      const lines = results.map(([name, reason]) =>
+        reason === '' ? `[+]${name} ok\n` : `[-]${name} failed: ${reason}\n`,
+      );
       if (results.some(([, reason]) => reason !== '')) answerText(reply, 503, lines.join(''));
       else answerText(reply, 200, `${query.has('verbose') ? lines.join('') : ''}ok\n`);
     }),
 });
 
 /** Runs the checks in order, except those named by `?exclude=`. */
-function runChecks(checks: Checks, query: URLSearchParams, done: (results: [name: string, reason: string][]) => void): void {
+function runChecks(
+  checks: Checks,
+  query: URLSearchParams,
+  done: (results: [name: string, reason: string][]) => void,
+): void {
   const due = Object.entries(checks).filter(([name]) => !query.getAll('exclude').includes(name));
   const results: [string, string][] = [];
   const next = (): void => {

@@ -100,7 +100,13 @@ function grpc(service: keyof typeof services, name: string, request: object): Bu
   body[0] = 0;
   body.writeUInt32BE(body.length - 5, 1);
   const writer = new FrameWriter();
-  const fields = { ':method': 'POST', ':path': `/${service}/${name}`, 'content-type': 'application/grpc' };
+  const fields = {
+    ':method': 'POST',
+    ':scheme': 'http',
+    ':path': `/${service}/${name}`,
+    'content-type': 'application/grpc',
+  };
+  writer.frame(frameType.settings, 0, 0);
   writer.frame(frameType.headers, frameFlag.endHeaders, 1, encodeFields(fields));
   writer.frame(frameType.data, streams ? 0 : frameFlag.endStream, 1, body);
   return Buffer.concat([PREFACE, ...writer.take()]);

@@ -1,4 +1,4 @@
-import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { unguarded, type Guard } from '../../base/guard.ts';
 
 /** The request line and headers. */
@@ -6,6 +6,15 @@ export interface HttpHead {
   readonly method: string;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
+  /** True if the client asks for a WebSocket on a port that offers them. See `WebSocketRequest`. */
+  readonly isWebSocket?: boolean;
+}
+
+/** Reduces a target in absolute form to its path. Its authority replaces the Host header (RFC 9112, section 3.2.2). */
+export function headOf({ method = '', url = '', headers }: IncomingMessage): HttpHead {
+  const absolute = url.startsWith('/') ? null : /^https?:\/\/([^/?@]+)(?=$|[/?])\/?(.*)$/i.exec(url);
+  if (absolute === null) return { method, url, headers };
+  return { method, url: `/${absolute[2]}`, headers: { ...headers, host: absolute[1] } };
 }
 
 /** Receives the body of a request. */
@@ -18,9 +27,11 @@ export interface BodyReceiver {
 /** A streaming response waits for the client once `unsentBytes` reaches this size. */
 export const FULL_BYTES: number = 64 * 1_024;
 
-/** The length of a request's body, or `Infinity` if it is chunked. */
-export const bodyBytesOf = ({ headers }: HttpHead): number =>
-  headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : Infinity;
+/** The length of a request's body, or `Infinity` if it is chunked or a WebSocket. */
+export const bodyBytesOf = ({ headers, isWebSocket }: HttpHead): number =>
+  headers['transfer-encoding'] === undefined && isWebSocket !== true
+    ? Number(headers['content-length'] ?? 0)
+    : Infinity;
 
 /**
  * An HTTP/1.1 request and its response, whichever thread holds the socket. A connection delivers its next

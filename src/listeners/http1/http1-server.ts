@@ -4,6 +4,7 @@ import { KvraftError, messageOf } from '../../base/errors.ts';
 import { errorBody } from './error-body.ts';
 import type { Http1Request } from './http1-request.ts';
 import { SocketRequest } from './socket-request.ts';
+import { WebSocketRequest } from './websocket-request.ts';
 
 /** The HTTP/1.1 settings of a port. */
 export interface Http1Options {
@@ -11,6 +12,8 @@ export interface Http1Options {
   readonly otherPrefix?: string;
   /** How long a client can take to send a request. Defaults to one minute. */
   readonly receiveMsMax?: number | undefined;
+  /** Enables WebSocket upgrades, with this limit on the size of a message. */
+  readonly webSocketBytesMax?: number;
 }
 
 /** The keep-alive timeout. It exceeds the idle timeout of load balancers, which is usually one minute. */
@@ -43,19 +46,25 @@ export class Http1Server {
   readonly #server: Server;
   readonly #connections = new Map<Socket, Connection>();
 
-  private constructor(server: Server, otherPrefix: string) {
+  private constructor(server: Server, { otherPrefix = '', webSocketBytesMax }: Http1Options) {
     this.otherPrefix = Buffer.from(otherPrefix, 'latin1');
     this.#server = server;
     server.on('request', (request, response) => this.#take(request, response));
     server.on('clientError', (error, socket) => this.#refuse(error, socket as Socket));
+    if (webSocketBytesMax !== undefined)
+      server.on('upgrade', (request, _socket, input) => this.#upgrade(request, input, webSocketBytesMax));
     // This event starts the timer with which Node.js detects incomplete requests.
     server.emit('listening');
   }
 
   /** Loads `node:http` on demand, because it takes a megabyte of memory. */
-  static async open({ otherPrefix = '', receiveMsMax = 60_000 }: Http1Options): Promise<Http1Server> {
-    const { createServer } = await import('node:http');
-    const server = createServer({
+  static async open(options: Http1Options): Promise<Http1Server> {
+    const { receiveMsMax = 60_000, webSocketBytesMax } = options;
+    const http = await import('node:http');
+    const server = http.createServer({
+      ...(webSocketBytesMax !== undefined && {
+        IncomingMessage: upgradingOnlyToWebSocket(http.IncomingMessage),
+      }),
       keepAliveTimeout: keepMsMax,
       headersTimeout: receiveMsMax,
       requestTimeout: receiveMsMax,
@@ -64,7 +73,7 @@ export class Http1Server {
     // Without this long-standing but undocumented option, Node.js closes its side when the client
     // half-closes, before another thread can respond.
     Object.assign(server, { httpAllowHalfOpen: true });
-    return new Http1Server(server, otherPrefix);
+    return new Http1Server(server, options);
   }
 
   /** Starts reading requests from the socket. */
@@ -104,6 +113,18 @@ export class Http1Server {
     if (requests.push(new SocketRequest(incoming, response)) === 1) begin();
   }
 
+  /** Node.js has detached the socket from its parser. `input` is what followed the request head. */
+  #upgrade(incoming: IncomingMessage, input: Buffer, messageBytesMax: number): void {
+    const { socket } = incoming;
+    const connection = this.#connections.get(socket);
+    if (connection === undefined || connection.requests.length > 0 || !socket.writable)
+      return void socket.destroy();
+    if (input.length > 0) socket.unshift(input);
+    const request = new WebSocketRequest(incoming, messageBytesMax);
+    socket.prependOnceListener('close', () => request.closed());
+    connection.requested(request);
+  }
+
   /** Closes a connection whose input is malformed or timed out, after responding to its earlier requests. */
   #refuse(error: NodeJS.ErrnoException, socket: Socket): void {
     const connection = this.#connections.get(socket);
@@ -119,6 +140,27 @@ export class Http1Server {
     }
     socket.destroySoon();
   }
+}
+
+/**
+ * Once a server listens for upgrades, Node.js treats every `Upgrade` header as one. curl and Java offer `h2c` with
+ * ordinary requests, which must still be served. Node.js 20 has no option for this, but it decides by this property.
+ */
+function upgradingOnlyToWebSocket(Base: typeof IncomingMessage): typeof IncomingMessage {
+  return class extends Base {
+    declare offersUpgrade: boolean;
+
+    get upgrade(): boolean {
+      return (
+        this.offersUpgrade &&
+        (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket')
+      );
+    }
+
+    set upgrade(offersUpgrade: boolean) {
+      this.offersUpgrade = offersUpgrade;
+    }
+  };
 }
 
 function endInput(connection: Connection): void {

@@ -1,6 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { RingQueue } from '../../base/ring-queue.ts';
-import { bodyBytesOf, Http1Request, type BodyReceiver } from './http1-request.ts';
+import { bodyBytesOf, headOf, Http1Request, type BodyReceiver } from './http1-request.ts';
 
 /**
  * Roughly the most data passed to Node.js at a time. Node.js reports a flush only for everything that it has
@@ -29,8 +29,7 @@ export class SocketRequest extends Http1Request {
   #isLingering = false;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
-    const { method = '', url = '', headers } = request;
-    super({ method, url, headers });
+    super(headOf(request));
     this.#request = request;
     this.#response = response;
   }

@@ -2,6 +2,7 @@ import { authAnswers } from './answers/auth-answers.ts';
 import { Candidacy } from './answers/candidacy.ts';
 import { clusterAnswers } from './answers/cluster-answers.ts';
 import { electionAnswers } from './answers/election-answers.ts';
+import { healthAnswers } from './answers/health-answers.ts';
 import { kvAnswers } from './answers/kv-answers.ts';
 import { leaseAnswers } from './answers/lease-answers.ts';
 import { lockAnswers } from './answers/lock-answers.ts';
@@ -23,5 +24,6 @@ export function etcdAnswers(backend: EtcdBackend): AllAnswers {
     'etcdserverpb.Auth': authAnswers(backend),
     'v3lockpb.Lock': lockAnswers(backend, kv, candidacy),
     'v3electionpb.Election': electionAnswers(backend, candidacy),
+    'grpc.health.v1.Health': healthAnswers,
   };
 }

@@ -8,6 +8,7 @@ import { PREFACE } from './wire/http2-frames.ts';
 import { EtcdPrincipals } from './etcd-principals.ts';
 import { Gateway, type GatewayPage } from './gateway/gateway.ts';
 import { Http1Connection } from './gateway/http1-connection.ts';
+import { BODY_BYTES_MAX } from './gateway/json-call.ts';
 import { GrpcConnection, type GrpcConnectionSetup } from './grpc/grpc-connection.ts';
 import type { GrpcCounts } from './grpc/grpc-counts.ts';
 import { grpcMethods } from './grpc/grpc-method.ts';
@@ -25,7 +26,7 @@ export interface EtcdListenerOptions extends Omit<ListenerOptions, 'clock'> {
 /** The first bytes of the HTTP/2 preface, which differ from every HTTP/1.1 method. */
 const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 
-/** Serves etcd's API on one port: gRPC over HTTP/2, and JSON over any HTTP version. */
+/** Serves etcd's API on one port: gRPC over HTTP/2, and JSON over any HTTP version or a WebSocket. */
 export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, admission, pages, hosts } = options;
   const { clock, service, requestTimeoutMs } = backend;
@@ -46,7 +47,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
     ...options,
     clock,
     alpn: ['h2', 'http/1.1', 'http/1.0'],
-    http1: { otherPrefix: HTTP2_BEGINNING },
+    http1: { otherPrefix: HTTP2_BEGINNING, webSocketBytesMax: BODY_BYTES_MAX },
     connect: (stream) =>
       new FirstByteConnection(
         stream,

@@ -16,7 +16,7 @@ const OVERHEAD_BYTES = 512;
  */
 const STREAM_BYTES_MAX = 8 * limits.connectionInFlightBytesMax;
 
-const notOneRequest = (): EtcdError =>
+export const notOneRequest = (): EtcdError =>
   new EtcdError('internal', 'grpc: a unary call requires exactly one request');
 
 /** The connection interface that a call uses. */
@@ -30,14 +30,17 @@ export interface CallHost {
   started(call: ServedCall): void;
   /** Called when a call has completed or was cancelled. */
   finished(call: ServedCall): void;
-  /** True if a large response can be built now. */
-  readonly hasCapacity: boolean;
-  /** Calls back when there is capacity. */
+  /** True if a large unary response, or more output of a streaming call, can be built now. */
+  hasCapacity(isStreaming: boolean): boolean;
+  /** Calls back when there is capacity for a unary response. */
   whenCapacity(callback: () => void): void;
-  /** Reports a change in the memory held by requests. */
-  holds(bytes: number): void;
-  /** Reports a change in the size of incomplete requests. */
-  awaits(bytes: number): void;
+  /**
+   * Reports a change in the memory held by requests. `idleBytes` is the part that the server cannot release by
+   * working: open streams, and calls that wait for another client. It is no reason to stop reading.
+   */
+  holds(bytes: number, idleBytes: number): void;
+  /** Reports a change in the size of incomplete requests. Returns false if they now exceed the connection's limit. */
+  awaits(bytes: number): boolean;
 }
 
 /** One call, from its first byte to its response. Subclasses implement the encoding. */
@@ -56,6 +59,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   /** Requests of a stream that its receiver still owes a response for. */
   #unanswered = 0;
   #heldBytes = 0;
+  #idleBytes = 0;
   #awaitedBytes = 0;
   /** Set if the client requires a leader. */
   #leader: LeaderView | null = null;
@@ -75,8 +79,11 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   }
 
   get hasCapacity(): boolean {
-    return this.#host.hasCapacity;
+    return !this.isBlocked && this.#host.hasCapacity(this.isStream);
   }
+
+  /** True if earlier output of this call waits for the client to open the stream's window. */
+  protected abstract get isBlocked(): boolean;
 
   /** True for a streaming call, which can last indefinitely. */
   get isStream(): boolean {
@@ -119,6 +126,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
 
   ended(): void {
     this.#hasEnded = true;
+    if (!this.isStream) this.#hold(0);
     this.#proceed();
   }
 
@@ -131,12 +139,12 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   }
 
   drained(): void {
-    this.#receiver?.onCapacity();
+    this.onCapacity();
   }
 
   /** Called when the connection has capacity again. */
   onCapacity(): void {
-    this.#receiver?.onCapacity();
+    if (this.#receiver !== null && this.hasCapacity) this.#receiver.onCapacity();
   }
 
   /** Fails the call for a reason outside its handler, and notifies the handler. */
@@ -149,7 +157,6 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   /** Accepts a complete request that uses `bytes` of memory. */
   protected take(request: unknown, bytes: number): void {
     if (this.isOver) return;
-    if (!this.isStream && this.#waiting.length > 0) return this.fail(notOneRequest());
     if (this.#heldBytes > STREAM_BYTES_MAX) return this.breakOff(refusal('tooManyRequests'));
     this.#hold(this.isStream ? bytes + OVERHEAD_BYTES : bytes);
     this.#waiting.push(request);
@@ -166,8 +173,9 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   /** Sets the size of the incomplete request. */
   protected await(bytes: number): void {
     if (bytes === this.#awaitedBytes) return;
-    this.#host.awaits(bytes - this.#awaitedBytes);
+    const change = bytes - this.#awaitedBytes;
     this.#awaitedBytes = bytes;
+    if (!this.#host.awaits(change) && change > 0) this.breakOff(refusal('tooManyRequests'));
   }
 
   #proceed(): void {
@@ -195,7 +203,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
 
   whenCapacity(callback: () => void): void {
     if (this.isOver) return;
-    if (this.#host.hasCapacity) callback();
+    if (this.#host.hasCapacity(false)) callback();
     else this.#host.whenCapacity(() => this.whenCapacity(callback));
   }
 
@@ -233,6 +241,10 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
 
   #hold(bytes: number): void {
     this.#heldBytes += bytes;
-    this.#host.holds(bytes);
+    const { streams, waits } = this.method;
+    const idleBytesMax = waits ? Infinity : streams || !this.#hasEnded ? OVERHEAD_BYTES : 0;
+    const idleBytes = Math.min(this.#heldBytes, idleBytesMax);
+    this.#host.holds(bytes, idleBytes - this.#idleBytes);
+    this.#idleBytes = idleBytes;
   }
 }

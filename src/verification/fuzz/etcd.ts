@@ -34,6 +34,7 @@ const methods = grpcMethods({
 /** Generates a sequence of requests, interleaved with random legal and illegal frames. */
 function makeInput(prng: Prng): string {
   const writer = new FrameWriter();
+  writer.frame(frameType.settings, 0, 0);
   for (const stream of repeat(1 + prng.below(4), (i) => 2 * i + 1)) {
     const request = { key: Buffer.from('k'), value: Buffer.alloc(prng.below(200), 'v') };
     const isJson = prng.chance(0.3);

@@ -23,12 +23,20 @@ import {
 } from './entry.ts';
 import { HttpConnection } from './http.ts';
 
-type MethodName = { [Service in keyof Services]: keyof Services[Service] }[keyof Services];
+const HEALTH = 'grpc.health.v1.Health';
+
+/** The methods of the health service get a prefix, because etcd has a `Watch` too. */
+type MethodName = {
+  [
+    Service in keyof Services
+  ]: `${Service extends typeof HEALTH ? 'Health.' : ''}${keyof Services[Service] & string}`;
+}[keyof Services];
 
 const methods = new Map(
   Object.entries(services).flatMap(([service, all]) =>
     Object.entries<Method>(all).map(
-      ([name, method]) => [name, { ...method, path: `/${service}/${name}` }] as const,
+      ([name, method]) =>
+        [service === HEALTH ? `Health.${name}` : name, { ...method, path: `/${service}/${name}` }] as const,
     ),
   ),
 );
@@ -261,6 +269,8 @@ const rows: Readonly<Record<MethodName, Row> & Record<`${MethodName}, ${string}`
   Leader: ['read', READS, election],
   Observe: ['read', READS, election],
   Resign: ['write', ['key', 'lease'], leader],
+  'Health.Check': ['nothing', [], none],
+  'Health.Watch': ['nothing', [], none],
 };
 
 function protocol<Connection extends EtcdConnection>(
@@ -303,7 +313,12 @@ const page = (needs: Rank, path: string): Entry<JsonConnection> =>
 export const pages = {
   'GET /health': page('nothing', '/health'),
   'GET /livez': page('nothing', '/livez'),
+  'GET /livez/serializable_read': page('nothing', '/livez/serializable_read'),
   'GET /readyz': page('nothing', '/readyz'),
+  'GET /readyz/data_corruption': page('nothing', '/readyz/data_corruption'),
+  'GET /readyz/serializable_read': page('nothing', '/readyz/serializable_read'),
+  'GET /readyz/linearizable_read': page('nothing', '/readyz/linearizable_read'),
+  'GET /readyz/non_learner': page('nothing', '/readyz/non_learner'),
   'GET /version': page('nothing', '/version'),
   'GET /metrics': page('login', '/metrics'),
 };

@@ -40,9 +40,14 @@ export class Gateway {
   }
 
   /** Starts a request, and returns the receiver for its body. */
-  open({ method, url, headers }: HttpHead, reply: HttpReply, host: CallHost): StreamReceiver {
+  open(
+    { method, url, headers, isWebSocket = false }: HttpHead,
+    reply: HttpReply,
+    host: CallHost,
+  ): StreamReceiver {
     const { clock, requestTimeoutMs, pages, hosts } = this.#options;
-    const { host: name = '', authorization } = headers;
+    const { host: name = '' } = headers;
+    const authorization = headers.authorization ?? (isWebSocket ? subprotocolToken(headers) : undefined);
     // Only browsers send Origin. A page that uses DNS rebinding still sends its own host name.
     if (
       isFromOtherSite({ method, headers, host: name }) ||
@@ -68,7 +73,8 @@ export class Gateway {
     }
     const found = this.#methods.get(path);
     if (found === undefined) answerFault(reply, 404, 5, 'Not Found');
-    else if (method !== 'POST') answerFault(reply, 501, 12, 'Method Not Allowed');
+    else if (isWebSocket ? !found.streams : method !== 'POST')
+      answerFault(reply, 501, 12, 'Method Not Allowed');
     else {
       const call = new JsonCall(found, reply, host, deadlineMs);
       // A header with this prefix is gRPC metadata.
@@ -79,6 +85,10 @@ export class Gateway {
     return discardBody;
   }
 }
+
+/** Browsers cannot add headers to a WebSocket handshake, so they offer the subprotocols `Bearer` and the token. */
+const subprotocolToken = (headers: HttpHead['headers']): string | undefined =>
+  /^Bearer, *(\S+)$/.exec(headers['sec-websocket-protocol'] ?? '')?.[1];
 
 const refusalOf = (principal: Principal | Error): Error | null =>
   principal instanceof Error ? principal : principal.isAuthenticated ? null : authenticationRequired();

@@ -5,6 +5,8 @@ export type HttpFields = Readonly<Record<string, string>>;
 export interface HttpReply {
   /** True once part of the response was sent. */
   readonly hasBegun: boolean;
+  /** True if output waits for the client to open the window of this HTTP/2 stream. */
+  readonly isBlocked: boolean;
   /** Sends a complete response. */
   send(status: number, fields: HttpFields, body: string): void;
   /** Sends part of a streaming JSON response. */

@@ -53,6 +53,7 @@ export class Http1Connection implements ClientConnection {
 /** An HTTP/1.1 request and its response. */
 class Http1Exchange implements HttpReply, CallHost {
   hasBegun = false;
+  readonly isBlocked = false;
   readonly #request: Http1Request;
   readonly #principals: EtcdPrincipals;
   #call: ServedCall | null = null;
@@ -98,7 +99,7 @@ class Http1Exchange implements HttpReply, CallHost {
 
   // The `CallHost` interface. The call has the connection to itself.
 
-  get hasCapacity(): boolean {
+  hasCapacity(): boolean {
     const hasCapacity = this.#request.unsentBytes < FULL_BYTES;
     this.#lackedCapacity ||= !hasCapacity;
     return hasCapacity;
@@ -134,8 +135,9 @@ class Http1Exchange implements HttpReply, CallHost {
     this.#regulate();
   }
 
-  awaits(): void {
+  awaits(): boolean {
     // No accounting is needed, because the body size is limited.
+    return true;
   }
 
   /** Stops reading from a client that does not read its responses. */
@@ -152,7 +154,7 @@ class Http1Exchange implements HttpReply, CallHost {
 
   #sent(call: ServedCall): void {
     this.#regulate();
-    if (!this.#lackedCapacity || !this.hasCapacity) return;
+    if (!this.#lackedCapacity || !this.hasCapacity()) return;
     this.#lackedCapacity = false;
     for (const callback of this.#waitForCapacity.splice(0)) callback();
     call.onCapacity();

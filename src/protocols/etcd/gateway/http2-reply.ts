@@ -7,12 +7,19 @@ const GOING_ON = encodeFields({ ':status': '200', ...JSON_FIELDS });
 export class Http2Reply implements HttpReply {
   readonly #stream: Http2Stream;
   readonly #method: string;
-  hasBegun = false;
 
   /** `method` is the HTTP method of the request. */
   constructor(stream: Http2Stream, method: string) {
     this.#stream = stream;
     this.#method = method;
+  }
+
+  get hasBegun(): boolean {
+    return this.#stream.hasResponded;
+  }
+
+  get isBlocked(): boolean {
+    return this.#stream.blockedBytes > 0;
   }
 
   send(status: number, fields: HttpFields, text: string): void {
@@ -21,7 +28,6 @@ export class Http2Reply implements HttpReply {
       ...{ ':status': String(status), ...fields },
       'content-length': String(body.length),
     });
-    this.hasBegun = true;
     if (this.#method === 'HEAD' || body.length === 0) return this.#stream.endWith(head);
     this.#stream.headers(head);
     this.#stream.data(body, NO_TRAILERS);
@@ -39,6 +45,5 @@ export class Http2Reply implements HttpReply {
 
   #begin(): void {
     if (!this.hasBegun) this.#stream.headers(GOING_ON);
-    this.hasBegun = true;
   }
 }

@@ -10,7 +10,7 @@ import { encodeMessage } from '../wire/protobuf.ts';
 import { answerJson, type HttpReply } from './http-reply.ts';
 
 /** etcd's request size limit in base64, plus a margin for the surrounding JSON. */
-const BODY_BYTES_MAX = 2.5 * 1024 * 1024;
+export const BODY_BYTES_MAX: number = 2.5 * 1024 * 1024;
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
@@ -46,6 +46,10 @@ export class JsonCall extends ServedCall {
     this.#reply = reply;
     this.#values = method.streams ? new JsonValues() : null;
     this.#body = this.#values?.rest ?? new BodyBuffer();
+  }
+
+  protected get isBlocked(): boolean {
+    return this.#reply.isBlocked;
   }
 
   received(bytes: Buffer): void {

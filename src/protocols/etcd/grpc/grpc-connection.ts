@@ -8,36 +8,20 @@ import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts
 import type { Gate } from '../../../service/access/gate.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 import type { LeaderView } from '../../../service/kv-service.ts';
-import { grpcCode, refusal, EtcdError } from '../etcd-error.ts';
+import { refusal, EtcdError } from '../etcd-error.ts';
 import { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import { Http2Reply } from '../gateway/http2-reply.ts';
 import { Http2Session, type Http2Host } from '../http2/http2-session.ts';
 import { discardBody, type Http2Stream, type StreamReceiver } from '../http2/http2-stream.ts';
-import { ServedCall, type CallHost } from '../served-call.ts';
-import {
-  parseTimeout,
-  encodeStatusText,
-  GrpcMessageReader,
-  PREFIX_BYTES,
-  writePrefix,
-} from '../wire/grpc-messages.ts';
-import { encodeFields } from '../wire/hpack.ts';
+import type { RequestFields } from '../http2/request-fields.ts';
+import { TokenBucket } from '../http2/token-bucket.ts';
+import type { ServedCall } from '../served-call.ts';
+import { parseTimeout } from '../wire/grpc-messages.ts';
 import { PREFACE } from '../wire/http2-frames.ts';
-import type { Draft } from '../wire/message.ts';
-import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
+import { GrpcCall, trailersOnly, type GrpcCallHost } from './grpc-call.ts';
 import type { GrpcCounts } from './grpc-counts.ts';
 import type { GrpcMethod } from './grpc-method.ts';
-
-/** Requests up to this size are read in full, so that one above etcd's limit gets etcd's error. */
-const READ_BYTES_MAX = limits.etcdRequestBytesMax + 512 * 1024;
-
-/** Approximate heap size of a decoded message or list item. */
-const ITEM_BYTES = 128;
-
-const HEAD_FIELDS = { ':status': '200', 'content-type': 'application/grpc' } as const;
-const HEAD = encodeFields(HEAD_FIELDS);
-const DONE = encodeFields({ 'grpc-status': '0' });
 
 /** The settings that all gRPC connections of a server share. */
 export interface GrpcConnectionSetup {
@@ -56,19 +40,35 @@ const flowLimits: FlowLimits = {
   inFlightBytesMax: limits.connectionInFlightBytesMax,
   unsentBytesMax: 1024 * 1024,
 };
-/** The limit on the total size of a connection's incomplete requests. */
+/** The limit on the total size of a connection's incomplete requests and idle calls. */
 const AWAITED_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * The burst, and the rate per second, of the bytes that a connection can have decompressed. A kilobyte of gzip can
+ * expand to a megabyte. Each message counts as at least `MESSAGE_COST_BYTES`, for the cost of starting zlib.
+ */
+const DECOMPRESSED_BYTES = [64 * 1024 * 1024, 64 * 1024 * 1024] as const;
+const MESSAGE_COST_BYTES = 1024;
 
-const UNKNOWN = encodeFields({
-  ...{ ':status': '200', 'content-type': 'application/grpc' },
-  ...{ 'grpc-status': String(grpcCode.unimplemented), 'grpc-message': 'unknown service or method' },
-});
+const GRPC_CONTENT_TYPE = /^application\/grpc(?:$|[+;])/;
+
+// The responses to calls that are not started. The HTTP statuses are those of grpc-go.
+const UNKNOWN_METHOD = trailersOnly(new EtcdError('unimplemented', 'unknown service or method'));
+const NOT_POST = trailersOnly(new EtcdError('internal', 'grpc: the HTTP method must be POST'), 405);
+const INVALID_TIMEOUT = trailersOnly(new EtcdError('internal', 'grpc: malformed grpc-timeout'), 400);
+const UNKNOWN_ENCODING = trailersOnly(
+  new EtcdError('unimplemented', 'grpc: unsupported grpc-encoding; the server supports gzip'),
+);
+
+function refuse(stream: Http2Stream, response: Buffer): StreamReceiver {
+  stream.endWith(response);
+  return discardBody;
+}
 
 /**
  * An HTTP/2 connection that carries gRPC or JSON calls. It does not use sockets directly. Its owner registers
  * it with `Admission`.
  */
-export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
+export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost {
   readonly #setup: GrpcConnectionSetup;
   readonly #stream: ConnectionStream;
   readonly #flow: FlowControl;
@@ -78,12 +78,15 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   #preambleBytes = 0;
   /** False once no further requests are accepted. The connection then closes after the last response. */
   #isOpen = true;
+  /** The memory of all calls, and the idle part of it. See `CallHost.holds`. */
   #requestBytes = 0;
+  #idleBytes = 0;
+  #decompression: TokenBucket | null = null;
   #awaitedBytes = 0;
   #sendIsDue = false;
   #waitForCapacity: (() => void)[] = [];
-  /** True if `hasCapacity` returned false, so calls must be notified when capacity returns. */
-  #lackedCapacity = false;
+  /** True if a streaming call found no capacity, so it must be notified when capacity returns. */
+  #streamLackedCapacity = false;
 
   constructor(setup: GrpcConnectionSetup, stream: ConnectionStream) {
     this.#setup = setup;
@@ -149,23 +152,25 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
 
   // The `Http2Host` interface.
 
-  open(stream: Http2Stream, fields: ReadonlyMap<string, string>): StreamReceiver {
-    const { clock, requestTimeoutMs, methods, gateway } = this.#setup;
+  open(stream: Http2Stream, fields: RequestFields): StreamReceiver {
+    const { requestTimeoutMs, methods, gateway } = this.#setup;
     const url = fields.get(':path') ?? '';
-    if (!(fields.get('content-type') ?? '').startsWith('application/grpc')) {
+    const type = fields.get('content-type') ?? '';
+    if (type !== 'application/grpc' && !GRPC_CONTENT_TYPE.test(type)) {
       const method = fields.get(':method') ?? '';
       const host = fields.get(':authority') ?? fields.get('host');
       const headers = { ...Object.fromEntries(fields), ...(host !== undefined && { host }) };
       return gateway.open({ method, url, headers }, new Http2Reply(stream, method), this);
     }
-    const timeoutMs = Math.min(parseTimeout(fields.get('grpc-timeout')) ?? Infinity, requestTimeoutMs);
+    if (fields.get(':method') !== 'POST') return refuse(stream, NOT_POST);
+    const timeoutMs = parseTimeout(fields.get('grpc-timeout'));
+    if (timeoutMs === null) return refuse(stream, INVALID_TIMEOUT);
     const method = methods.get(url);
-    if (method === undefined) {
-      stream.endWith(UNKNOWN);
-      return discardBody;
-    }
-    const call = new GrpcCall(method, stream, this, clock.monotonicMs() + timeoutMs);
-    if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
+    if (method === undefined) return refuse(stream, UNKNOWN_METHOD);
+    const encoding = fields.get('grpc-encoding') ?? 'identity';
+    if (encoding !== 'identity' && encoding !== 'gzip') return refuse(stream, UNKNOWN_ENCODING);
+    const deadlineMs = stream.openedMs + Math.min(timeoutMs, requestTimeoutMs);
+    const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
     this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (principal) =>
       call.begin(principal),
     );
@@ -178,11 +183,12 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#setup.clock.defer(this.#sendWaiting);
   }
 
-  // The `CallHost` interface.
+  // The `GrpcCallHost` interface.
 
-  get hasCapacity(): boolean {
-    const hasCapacity = this.#flow.hasCapacity(this.#session.output.length + this.#session.blockedBytes);
-    this.#lackedCapacity ||= !hasCapacity;
+  hasCapacity(isStreaming: boolean): boolean {
+    const session = this.#session;
+    const hasCapacity = session.hasCapacity(isStreaming) && this.#flow.hasCapacity(session.output.length);
+    this.#streamLackedCapacity ||= isStreaming && !hasCapacity;
     return hasCapacity;
   }
 
@@ -191,7 +197,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     deadlineMs: number,
     done: (principal: Principal | EtcdError | KvraftError) => void,
   ): void {
-    if (this.#session.blockedBytes > 0 && this.#requestBytes > flowLimits.inFlightBytesMax)
+    if (this.#needsWindow && this.#requestBytes - this.#idleBytes > flowLimits.inFlightBytesMax)
       done(refusal('tooManyRequests'));
     else this.#principals.identify(token, deadlineMs, done);
   }
@@ -205,15 +211,28 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   }
 
   whenCapacity(callback: () => void): void {
-    this.#waitForCapacity.push(callback);
+    // A paused connection may have to be read again, for its window updates.
+    if (this.#waitForCapacity.push(callback) === 1) this.hasOutput();
   }
 
-  holds(bytes: number): void {
+  holds(bytes: number, idleBytes: number): void {
     this.#requestBytes += bytes;
+    this.#idleBytes += idleBytes;
   }
 
-  awaits(bytes: number): void {
+  awaits(bytes: number): boolean {
     this.#awaitedBytes += bytes;
+    return this.#awaitedBytes + this.#idleBytes <= AWAITED_BYTES_MAX;
+  }
+
+  decompresses(bytes: number): boolean {
+    this.#decompression ??= new TokenBucket(this.#setup.clock, ...DECOMPRESSED_BYTES);
+    return this.#decompression.take(Math.max(bytes, MESSAGE_COST_BYTES));
+  }
+
+  /** True if requests wait for capacity that only a window update may free. */
+  get #needsWindow(): boolean {
+    return this.#waitForCapacity.length > 0 && this.#session.blockedBytes > 0;
   }
 
   /** Consumes the connection preface. Returns the rest of the chunk, or null if the client does not speak HTTP/2. */
@@ -242,108 +261,32 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
       this.#setup.counts.sentBytes += output.length;
       for (const part of output.take()) this.#stream.write(part);
     }
-    if (this.#awaitedBytes > AWAITED_BYTES_MAX) this.#stream.destroy();
-    if (this.#lackedCapacity && this.hasCapacity) this.#notifyCapacity();
+    this.#notifyCapacity();
     this.#count();
     if (!this.#isOpen && this.#session.openStreams === 0 && !this.#sendIsDue) this.#flow.end();
   }
 
   #notifyCapacity(): void {
-    this.#lackedCapacity = false;
-    const waiting = this.#waitForCapacity;
-    this.#waitForCapacity = [];
-    for (const callback of waiting) callback();
+    if (this.#waitForCapacity.length > 0 && this.hasCapacity(false))
+      for (const callback of this.#waitForCapacity.splice(0)) callback();
+    if (!this.#streamLackedCapacity || !this.hasCapacity(true)) return;
+    this.#streamLackedCapacity = false;
     for (const call of this.#calls) call.onCapacity();
   }
 
   /**
-   * Updates flow control. A client with blocked responses must still be read, because its window updates
-   * arrive on this connection. No further responses are built for it in the meantime.
+   * Updates flow control. Reading pauses only for requests that complete without further input, because window
+   * updates and cancellations arrive on this connection too. If it cannot pause, `identify` refuses new calls.
    */
   #count(): void {
     const { blockedBytes, output } = this.#session;
-    const isBlocked = blockedBytes > 0;
-    const requestBytes = isBlocked
-      ? Math.min(this.#requestBytes, flowLimits.inFlightBytesMax)
-      : this.#requestBytes;
-    this.#flow.count(this.#awaitedBytes + blockedBytes, requestBytes, output.length);
-    this.#flow.regulate(true, isBlocked || this.#awaitedBytes > 0);
-  }
-}
-
-/** One gRPC request, from its first byte to its status. */
-class GrpcCall extends ServedCall {
-  readonly #http: Http2Stream;
-  readonly #reader = new GrpcMessageReader(READ_BYTES_MAX);
-  #hasHead = false;
-
-  constructor(method: GrpcMethod, http: Http2Stream, host: CallHost, deadlineMs: number) {
-    super(method, host, deadlineMs);
-    this.#http = http;
-  }
-
-  received(bytes: Buffer): void {
-    if (this.isOver) return;
-    const messages = this.#reader.read(bytes);
-    this.await(this.#reader.announcedBytes);
-    for (const message of messages) {
-      if (message.length > limits.etcdRequestBytesMax) return this.breakOff(refusal('requestTooLarge'));
-      const reader = new MessageReader(message, limits.protobufItemsMax);
-      const request = reader.read(this.method.request);
-      if (reader.excess !== null) return this.breakOff(new EtcdError('invalidArgument', reader.excess));
-      if (request === null)
-        return this.breakOff(new EtcdError('internal', 'grpc: cannot decode the request'));
-      this.take(request, message.length + reader.items * ITEM_BYTES);
-      if (this.isOver) return;
-    }
-    if (this.#reader.fault === 'compressed')
-      this.breakOff(new EtcdError('unimplemented', 'grpc: compressed requests are not supported'));
-    if (this.#reader.fault === 'too-large')
-      this.breakOff(
-        new EtcdError('resourceExhausted', `grpc: the request exceeds the limit of ${READ_BYTES_MAX} bytes`),
-      );
-  }
-
-  answer(response: Draft<unknown>): void {
-    if (this.isOver) return;
-    this.#sendHead();
-    const framed = this.#encode(response);
-    this.finish(grpcCode.ok);
-    this.#http.data(framed, DONE);
-  }
-
-  send(response: Draft<unknown>): void {
-    if (this.isOver) return;
-    this.#sendHead();
-    this.#http.data(this.#encode(response));
-    this.responded();
-  }
-
-  end(): void {
-    if (this.isOver) return;
-    this.#sendHead();
-    this.finish(grpcCode.ok);
-    this.#http.end(DONE);
-  }
-
-  fail(error: EtcdError | KvraftError): void {
-    if (this.isOver) return;
-    const { code, message } = this.errorOf(error);
-    const status = { 'grpc-status': String(code), 'grpc-message': encodeStatusText(message) };
-    this.finish(code);
-    if (this.#hasHead) this.#http.end(encodeFields(status));
-    else this.#http.endWith(encodeFields({ ...HEAD_FIELDS, ...status }));
-  }
-
-  #encode(response: Draft<unknown>): Buffer {
-    const framed = encodeMessage(this.method.response, response, PREFIX_BYTES);
-    writePrefix(framed);
-    return framed;
-  }
-
-  #sendHead(): void {
-    if (this.#hasHead) return;
-    this.#hasHead = true;
-    this.#http.headers(HEAD);
+    const activeBytes = this.#needsWindow ? 0 : this.#requestBytes - this.#idleBytes;
+    this.#flow.count(
+      this.#awaitedBytes + blockedBytes,
+      activeBytes,
+      output.length,
+      this.#requestBytes - activeBytes,
+    );
+    this.#flow.regulate(true, blockedBytes > 0 || this.#awaitedBytes > 0);
   }
 }

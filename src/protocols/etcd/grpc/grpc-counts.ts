@@ -12,7 +12,11 @@ export interface MethodCounts {
 }
 
 /** The streaming methods that take a single request. */
-const askedOnce: ReadonlySet<string> = new Set(['Snapshot', 'Observe']);
+const askedOnce: ReadonlySet<string> = new Set([
+  'etcdserverpb.Maintenance/Snapshot',
+  'v3electionpb.Election/Observe',
+  'grpc.health.v1.Health/Watch',
+]);
 
 /** The gRPC calls and traffic since this server started. */
 export class GrpcCounts {
@@ -25,7 +29,7 @@ export class GrpcCounts {
   }
 
   add(service: string, method: string, streams: boolean): MethodCounts {
-    const type = !streams ? 'unary' : askedOnce.has(method) ? 'server_stream' : 'bidi_stream';
+    const type = !streams ? 'unary' : askedOnce.has(`${service}/${method}`) ? 'server_stream' : 'bidi_stream';
     const ended = new Float64Array(grpcCode.unauthenticated + 1);
     const counts = { service, method, type, started: 0, ended } as const;
     this.#methods.push(counts);

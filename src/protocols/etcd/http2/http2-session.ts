@@ -1,8 +1,10 @@
 import type { Clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { HpackDecoder, HpackError, TABLE_IS_EMPTY } from '../wire/hpack.ts';
+import type { HeaderField } from '../wire/hpack-tables.ts';
 import {
   contentOf,
+  encodeSetting,
   errorCode,
   FRAME_BYTES_MAX,
   frameFlag,
@@ -11,10 +13,13 @@ import {
   FrameWriter,
   Http2Error,
   setting,
+  uint32,
   type Frame,
 } from '../wire/http2-frames.ts';
-import { FrameBudget } from './frame-budget.ts';
+import { BlockedData } from './blocked-data.ts';
+import { FloodLimits } from './flood-limits.ts';
 import { Http2Stream, NO_TRAILERS, type StreamHost, type StreamReceiver } from './http2-stream.ts';
+import { isPseudoField, isValidField, requestFieldsOf, type RequestFields } from './request-fields.ts';
 
 /** The initial flow-control window of each stream and of the connection. */
 const FIRST_WINDOW = 65_535;
@@ -24,16 +29,8 @@ const STREAM_WINDOW = 4 * 1024 * 1024;
 const CONNECTION_WINDOW = 16 * 1024 * 1024;
 const HEADER_BYTES_MAX = 32 * 1024;
 const STREAMS_MAX = 10_000;
-/**
- * The limit on streams that a client resets, or makes the server reset, before they are answered: the burst,
- * and the rate per second.
- */
-const RESETS = [1_000, 100] as const;
-/**
- * The same limit for frames that advance no request: pings, settings, empty data, refused streams, and frames
- * on closed streams.
- */
-const IDLE_FRAMES = [10_000, 1_000] as const;
+/** The largest SETTINGS_MAX_FRAME_SIZE that a client can announce. */
+const FRAME_SIZE_SETTING_MAX = 2 ** 24 - 1;
 /** The limit on entries in one SETTINGS frame, as in nghttp2 by default. */
 const SETTINGS_MAX = 32;
 const SETTING_BYTES = 6;
@@ -45,7 +42,7 @@ const BLOCKED_MESSAGES_MAX = 100_000;
 
 export interface Http2Host {
   /** Called when a client starts a request with these headers. */
-  open(stream: Http2Stream, fields: ReadonlyMap<string, string>): StreamReceiver;
+  open(stream: Http2Stream, fields: RequestFields): StreamReceiver;
   /** Called when `output` has data to send. */
   hasOutput(): void;
 }
@@ -60,19 +57,26 @@ export class Http2Session implements StreamHost {
   readonly #fields = new HpackDecoder();
   readonly output = new FrameWriter();
   readonly #streams = new Map<number, Http2Stream>();
-  readonly #resets: FrameBudget;
-  readonly #idleFrames: FrameBudget;
+  readonly #blocked = new BlockedData();
+  readonly #floods: FloodLimits;
+  readonly #clock: Clock;
+  /** When the current chunk of input arrived. */
+  #nowMs = 0;
+  #hasSettings = false;
   #lastStream = 0;
+  /** The last stream that was not refused. */
+  #lastAccepted = 0;
+  /** The last header block and its validated fields. Many clients repeat it with every request. */
+  #lastList: readonly HeaderField[] = [];
+  #lastFields: RequestFields | null = null;
+  /** An upper bound on the `credit` of all streams. */
+  #creditMax = 0;
   /** The connection's send window, and the initial send window of each stream. */
   #window = FIRST_WINDOW;
   #streamWindow = FIRST_WINDOW;
   /** True if the client has set its header table size, so the next header block must start with a size update. */
   #owesTableSize = false;
   #receivedBytes = 0;
-  #blockedBytes = 0;
-  #blockedMessages = 0;
-  /** Frames that may arrive on closed streams for free: a window update for each DATA frame sent, and the rest of a request that failed early. */
-  #lateFramesAllowed = 0;
   /**
    * True if a window that affects all streams has grown. The streams are visited once per chunk of input, not
    * once per frame.
@@ -91,13 +95,16 @@ export class Http2Session implements StreamHost {
 
   constructor(host: Http2Host, clock: Clock) {
     this.#host = host;
-    this.#resets = new FrameBudget(clock, ...RESETS);
-    this.#idleFrames = new FrameBudget(clock, ...IDLE_FRAMES);
-    const settings = Buffer.alloc(18);
-    writeSetting(settings, 0, 3, STREAMS_MAX);
-    writeSetting(settings, 6, setting.initialWindow, STREAM_WINDOW);
-    writeSetting(settings, 12, setting.headerBytesMax, HEADER_BYTES_MAX);
-    this.output.frame(frameType.settings, 0, 0, settings);
+    this.#clock = clock;
+    this.#floods = new FloodLimits(clock, STREAMS_MAX);
+    this.output.frame(
+      frameType.settings,
+      0,
+      0,
+      encodeSetting(setting.streamsMax, STREAMS_MAX),
+      encodeSetting(setting.initialWindow, STREAM_WINDOW),
+      encodeSetting(setting.headerBytesMax, HEADER_BYTES_MAX),
+    );
     this.output.frame(frameType.windowUpdate, 0, 0, uint32(CONNECTION_WINDOW - FIRST_WINDOW));
   }
 
@@ -108,7 +115,12 @@ export class Http2Session implements StreamHost {
 
   /** The response bytes that wait for a window update. */
   get blockedBytes(): number {
-    return this.#blockedBytes;
+    return this.#blocked.bytes;
+  }
+
+  /** True if the windows of the client leave capacity for another unary response, or for more streamed output. */
+  hasCapacity(isStreaming: boolean): boolean {
+    return this.#blocked.hasCapacity(isStreaming, this.#window > 0);
   }
 
   /** True after a connection error. Further input is ignored. */
@@ -119,11 +131,12 @@ export class Http2Session implements StreamHost {
   /** Processes a chunk of input. Any immediate responses are in `output` when it returns. */
   received(chunk: Buffer): void {
     if (this.#hasFailed) return;
+    this.#nowMs = this.#clock.monotonicMs();
     this.#reader.push(chunk);
     try {
       for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next()) this.#onFrame(frame);
       if (this.#hasMoreWindow) this.#proceed();
-      if (this.#blockedMessages > BLOCKED_MESSAGES_MAX)
+      if (this.#blocked.messages > BLOCKED_MESSAGES_MAX)
         throw new Http2Error(errorCode.calmDown, 'too many responses are unread');
     } catch (error) {
       if (!(error instanceof Http2Error) && !(error instanceof HpackError)) throw error;
@@ -147,6 +160,7 @@ export class Http2Session implements StreamHost {
   // The `StreamHost` interface.
 
   sendHeaders({ id }: Http2Stream, fields: Buffer, isEnd: boolean): void {
+    if (isEnd) this.#floods.allowReaction();
     const flags = frameFlag.endHeaders | (isEnd ? frameFlag.endStream : 0);
     if (fields === NO_TRAILERS) {
       this.output.frame(frameType.data, frameFlag.endStream, id);
@@ -169,7 +183,7 @@ export class Http2Session implements StreamHost {
       );
       if (bytes <= 0) break;
       this.output.frame(frameType.data, 0, stream.id, data.subarray(sent, sent + bytes));
-      this.#lateFramesAllowed++;
+      this.#floods.allowReaction();
       stream.credit -= bytes;
       this.#window -= bytes;
       sent += bytes;
@@ -189,24 +203,24 @@ export class Http2Session implements StreamHost {
   finished({ id, hasEnded }: Http2Stream): void {
     this.#streams.delete(id);
     // The rest of the request is not needed.
-    if (!hasEnded && !this.#hasFailed) {
-      this.#lateFramesAllowed += 2;
+    if (!hasEnded && !this.#hasFailed)
       this.output.frame(frameType.resetStream, 0, id, uint32(errorCode.none));
-    }
   }
 
-  blocked(bytes: number, messages: number): void {
-    this.#blockedMessages += messages;
-    this.#blockedBytes += bytes;
+  blocked(stream: Http2Stream, bytes: number, messages: number): void {
+    this.#blocked.change(stream, bytes, messages);
   }
 
   // Frames from the client.
 
   #onFrame(frame: Frame): void {
-    const { type, stream, payload } = frame;
-    if (this.#begun !== null && (type !== frameType.continuation || stream !== this.#begun.stream)) {
+    const { type, flags, stream, payload } = frame;
+    if (!this.#hasSettings && (type !== frameType.settings || (flags & frameFlag.ack) !== 0))
+      throw new Http2Error(errorCode.protocol, 'the first frame must be SETTINGS');
+    if (this.#begun !== null && (type !== frameType.continuation || stream !== this.#begun.stream))
       throw new Http2Error(errorCode.protocol, 'expected a CONTINUATION frame');
-    }
+    if (stream !== 0 && (type === frameType.settings || type === frameType.ping || type === frameType.goAway))
+      throw new Http2Error(errorCode.protocol, `a frame of type ${type} must be on stream 0`);
     switch (type) {
       case frameType.data:
         return this.#onData(frame);
@@ -215,42 +229,54 @@ export class Http2Session implements StreamHost {
       case frameType.continuation:
         return this.#onContinuation(frame);
       case frameType.resetStream:
+        expectLength(frame, 4, 'RST_STREAM');
         return this.#onReset(this.#known(stream));
       case frameType.settings:
         return this.#onSettings(frame);
       case frameType.ping:
-        this.#countIdleFrame();
-        if (payload.length !== 8) throw new Http2Error(errorCode.frameSize, 'a PING frame must have 8 bytes');
-        if ((frame.flags & frameFlag.ack) === 0) this.output.frame(frameType.ping, frameFlag.ack, 0, payload);
-        return;
+        expectLength(frame, 8, 'PING');
+        if ((flags & frameFlag.ack) === 0) this.output.frame(frameType.ping, frameFlag.ack, 0, payload);
+        break;
       case frameType.windowUpdate:
         return this.#onWindow(frame);
       case frameType.pushPromise:
         throw new Http2Error(errorCode.protocol, 'a client must not send PUSH_PROMISE');
+      case frameType.priority: {
+        if (stream === 0)
+          throw new Http2Error(errorCode.protocol, 'a PRIORITY frame must not be on stream 0');
+        const open = this.#streams.get(stream);
+        // Only an open stream can be reset.
+        if (open === undefined) expectLength(frame, 5, 'PRIORITY');
+        else if (payload.length !== 5) this.#streamError(open, errorCode.frameSize);
+        break;
+      }
+      case frameType.goAway:
+        if (payload.length < 8)
+          throw new Http2Error(errorCode.frameSize, 'a GOAWAY frame must have at least 8 bytes');
+        break;
       default:
-        // PRIORITY, GOAWAY and unknown frame types are ignored.
-        this.#countIdleFrame();
+      // Unknown frame types are ignored.
     }
-  }
-
-  #countIdleFrame(): void {
-    if (!this.#idleFrames.take()) throw new Http2Error(errorCode.calmDown, 'too many frames without effect');
-  }
-
-  #countReset(): void {
-    if (!this.#resets.take()) throw new Http2Error(errorCode.calmDown, 'too many streams were reset');
+    this.#floods.countIdleFrame();
   }
 
   #onReset(stream: Http2Stream | null): void {
-    if (stream === null) return this.#countIdleFrame();
-    this.#countReset();
+    if (stream === null) return this.#floods.countIdleFrame();
+    if (!stream.hasResponded) this.#floods.countReset(this.#nowMs - stream.openedMs);
     stream.hasEnded = true;
     stream.abandon();
   }
 
-  /** Returns the stream, or null if it is closed. Throws if it was never opened. */
+  /** Resets a stream on which the client has broken a rule. That counts as a rapid reset, at any age. */
+  #streamError(stream: Http2Stream, code: number): void {
+    this.#floods.countReset(0);
+    stream.reset(code);
+  }
+
+  /** Returns the stream, or null if it is closed. Throws if it is idle. */
   #known(id: number): Http2Stream | null {
-    if (id === 0 || id > this.#lastStream) throw new Http2Error(errorCode.protocol, `unknown stream ${id}`);
+    if (id % 2 === 0 || id > this.#lastStream)
+      throw new Http2Error(errorCode.protocol, `unknown stream ${id}`);
     return this.#streams.get(id) ?? null;
   }
 
@@ -264,8 +290,10 @@ export class Http2Session implements StreamHost {
       this.#receivedBytes = 0;
     }
     // Large frames cost little per byte, and megabytes of them may be in flight when a request fails.
-    if (stream === null) return length < FRAME_BYTES_MAX / 2 ? this.#onLateFrame() : undefined;
-    if (stream.hasEnded) throw new Http2Error(errorCode.streamClosed, 'data after the end of a stream');
+    if (stream === null) return length < FRAME_BYTES_MAX / 2 ? this.#floods.countIdleFrame() : undefined;
+    if (stream.hasEnded) return this.#streamError(stream, errorCode.streamClosed);
+    if (stream.dueBytes !== null && (stream.dueBytes -= content.length) < 0)
+      return this.#streamError(stream, errorCode.protocol);
     const isEnd = (frame.flags & frameFlag.endStream) !== 0;
     stream.receivedBytes += length;
     if (!isEnd && stream.receivedBytes >= STREAM_WINDOW / 2) {
@@ -273,17 +301,12 @@ export class Http2Session implements StreamHost {
       stream.receivedBytes = 0;
     }
     if (content.length > 0) stream.receiver?.received(content);
-    else if (!isEnd) this.#countIdleFrame();
+    else if (!isEnd) this.#floods.countIdleFrame();
     if (isEnd) this.#end(stream);
   }
 
-  /** A frame on a closed stream. */
-  #onLateFrame(): void {
-    if (this.#lateFramesAllowed > 0) this.#lateFramesAllowed--;
-    else this.#countIdleFrame();
-  }
-
   #end(stream: Http2Stream): void {
+    if (stream.dueBytes !== null && stream.dueBytes > 0) return this.#streamError(stream, errorCode.protocol);
     stream.hasEnded = true;
     stream.receiver?.ended();
   }
@@ -291,6 +314,7 @@ export class Http2Session implements StreamHost {
   #onHeaders(frame: Frame): void {
     const isEnd = (frame.flags & frameFlag.endStream) !== 0;
     const block = contentOf(frame);
+    if (frame.stream % 2 === 0) throw new Http2Error(errorCode.protocol, 'a client must use odd stream ids');
     if ((frame.flags & frameFlag.endHeaders) !== 0) return this.#onFields(frame.stream, isEnd, block);
     this.#begun = { stream: frame.stream, isEnd, blocks: [block], bytes: block.length };
   }
@@ -309,32 +333,45 @@ export class Http2Session implements StreamHost {
   }
 
   #onFields(id: number, isEnd: boolean, block: Buffer): void {
-    const fields = this.#fields.decode(block, HEADER_BYTES_MAX);
-    if (id <= this.#lastStream) {
-      // These are trailers, whose fields are ignored.
-      const stream = this.#known(id);
-      if (stream?.hasEnded === true)
-        throw new Http2Error(errorCode.streamClosed, 'headers after the end of a stream');
-      return stream !== null && isEnd ? this.#end(stream) : this.#countIdleFrame();
-    }
-    if (id % 2 === 0) throw new Http2Error(errorCode.protocol, 'a client must use odd stream ids');
+    const list = this.#fields.decode(block, HEADER_BYTES_MAX);
+    if (id <= this.#lastStream) return this.#onTrailers(this.#known(id), isEnd, list);
     this.#lastStream = id;
-    const stream = new Http2Stream(id, this);
-    if (this.#isClosing || this.#streams.size >= STREAMS_MAX) {
-      this.#countIdleFrame();
-      this.reset(stream, errorCode.refusedStream);
-      return;
+    if (list !== this.#lastList) this.#lastFields = requestFieldsOf(list);
+    this.#lastList = list;
+    const fields = this.#lastFields;
+    const stream = new Http2Stream(id, this, this.#nowMs);
+    if (fields === null || this.#isClosing || this.#streams.size >= STREAMS_MAX) {
+      this.#floods.countIdleFrame();
+      return this.reset(stream, fields === null ? errorCode.protocol : errorCode.refusedStream);
     }
+    this.#lastAccepted = id;
+    const length = fields.get('content-length');
+    if (length !== undefined) stream.dueBytes = Number(length);
     this.#streams.set(id, stream);
+    // A request that is already complete must not be reset when its response ends.
+    stream.hasEnded = isEnd;
+    if (isEnd && (stream.dueBytes ?? 0) > 0) return this.#streamError(stream, errorCode.protocol);
     const receiver = this.#host.open(stream, fields);
     if (stream.isOver) return;
     stream.receiver = receiver;
     if (isEnd) this.#end(stream);
   }
 
-  #onSettings({ flags, payload }: Frame): void {
-    this.#countIdleFrame();
-    if ((flags & frameFlag.ack) !== 0) return;
+  /** The fields of valid trailers are ignored. */
+  #onTrailers(stream: Http2Stream | null, isEnd: boolean, list: readonly HeaderField[]): void {
+    if (stream === null) {
+      // Trailers may have crossed a reset, but only a new request has pseudo-header fields.
+      if (list.some(isPseudoField)) throw new Http2Error(errorCode.protocol, 'stream ids must increase');
+      this.#floods.countIdleFrame();
+    } else if (stream.hasEnded) this.#streamError(stream, errorCode.streamClosed);
+    else if (!isEnd || !list.every(isValidField)) this.#streamError(stream, errorCode.protocol);
+    else this.#end(stream);
+  }
+
+  #onSettings(frame: Frame): void {
+    const { flags, payload } = frame;
+    this.#floods.countIdleFrame();
+    if ((flags & frameFlag.ack) !== 0) return expectLength(frame, 0, 'SETTINGS acknowledgment');
     if (payload.length % SETTING_BYTES !== 0)
       throw new Http2Error(errorCode.frameSize, `each setting must have ${SETTING_BYTES} bytes`);
     if (payload.length > SETTINGS_MAX * SETTING_BYTES)
@@ -343,44 +380,60 @@ export class Http2Session implements StreamHost {
         `too many settings in one frame: the limit is ${SETTINGS_MAX}`,
       );
     for (let at = 0; at < payload.length; at += SETTING_BYTES) {
-      const name = payload.readUInt16BE(at);
-      if (name === setting.tableBytesMax) this.#owesTableSize = true;
-      if (name === setting.initialWindow) this.#changeWindow(payload.readUInt32BE(at + 2));
+      const id = payload.readUInt16BE(at);
+      const value = payload.readUInt32BE(at + 2);
+      if (id === setting.tableBytesMax) this.#owesTableSize = true;
+      else if (id === setting.initialWindow) this.#changeWindow(value);
+      else if (
+        (id === setting.enablePush && value > 1) ||
+        (id === setting.frameBytesMax && (value < FRAME_BYTES_MAX || value > FRAME_SIZE_SETTING_MAX))
+      )
+        throw new Http2Error(errorCode.protocol, `invalid value for setting ${id}: ${value}`);
     }
+    this.#hasSettings = true;
     this.output.frame(frameType.settings, frameFlag.ack, 0);
   }
 
   #changeWindow(window: number): void {
-    if (window > WINDOW_MAX) throw new Http2Error(errorCode.flowControl, 'the window is too large');
+    if (window + this.#creditMax > WINDOW_MAX) {
+      this.#creditMax = 0;
+      for (const { credit } of this.#streams.values()) this.#creditMax = Math.max(this.#creditMax, credit);
+      if (window + this.#creditMax > WINDOW_MAX)
+        throw new Http2Error(errorCode.flowControl, 'the window is too large');
+    }
     this.#hasMoreWindow ||= window > this.#streamWindow;
     this.#streamWindow = window;
   }
 
-  #onWindow({ stream: id, payload }: Frame): void {
-    if (payload.length !== 4)
-      throw new Http2Error(errorCode.frameSize, 'a WINDOW_UPDATE frame must have 4 bytes');
-    const more = payload.readUInt32BE(0) & WINDOW_MAX;
-    if (more === 0) return this.#countIdleFrame();
-    if (id === 0) {
+  #onWindow(frame: Frame): void {
+    expectLength(frame, 4, 'WINDOW_UPDATE');
+    const more = frame.payload.readUInt32BE(0) & WINDOW_MAX;
+    if (frame.stream === 0) {
+      if (more === 0) throw new Http2Error(errorCode.protocol, 'a window increment must not be 0');
       this.#window += more;
       if (this.#window > WINDOW_MAX) throw new Http2Error(errorCode.flowControl, 'the window is too large');
       this.#hasMoreWindow = true;
       return;
     }
-    const stream = this.#known(id);
-    if (stream === null) return this.#onLateFrame();
+    const stream = this.#known(frame.stream);
+    if (stream === null) return this.#floods.countIdleFrame();
+    if (more === 0) return this.#streamError(stream, errorCode.protocol);
     stream.credit += more;
-    if (this.#streamWindow + stream.credit <= WINDOW_MAX) return stream.proceed();
-    this.#countReset();
-    stream.reset(errorCode.flowControl);
+    if (this.#streamWindow + stream.credit > WINDOW_MAX)
+      return this.#streamError(stream, errorCode.flowControl);
+    this.#creditMax = Math.max(this.#creditMax, stream.credit);
+    // Otherwise the stream waits for its turn, so that it cannot starve the others of the connection's window.
+    if (!this.#hasMoreWindow) stream.proceed();
   }
 
   #proceed(): void {
     this.#hasMoreWindow = false;
-    if (this.#blockedBytes === 0) return;
-    for (const stream of this.#streams.values()) {
-      if (this.#window <= 0) return;
-      if (stream.blockedBytes > 0) stream.proceed();
+    const { streams } = this.#blocked;
+    // A stream that stays blocked reappears at the end of the set.
+    let left = streams.size;
+    for (const stream of streams) {
+      if (this.#window <= 0 || left-- === 0) return;
+      stream.proceed();
     }
   }
 
@@ -391,18 +444,12 @@ export class Http2Session implements StreamHost {
   }
 
   #sendGoAway(code: number, message: string): void {
-    this.output.frame(frameType.goAway, 0, 0, uint32(this.#lastStream), uint32(code), Buffer.from(message));
+    this.output.frame(frameType.goAway, 0, 0, uint32(this.#lastAccepted), uint32(code), Buffer.from(message));
     this.#host.hasOutput();
   }
 }
 
-function uint32(value: number): Buffer {
-  const bytes = Buffer.allocUnsafe(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
-}
-
-function writeSetting(bytes: Buffer, at: number, name: number, value: number): void {
-  bytes.writeUInt16BE(name, at);
-  bytes.writeUInt32BE(value, at + 2);
+function expectLength({ payload }: Frame, bytes: number, name: string): void {
+  if (payload.length !== bytes)
+    throw new Http2Error(errorCode.frameSize, `a ${name} frame must have ${bytes} bytes`);
 }

@@ -32,12 +32,14 @@ export interface StreamHost {
   /** Called when the stream has finished sending. */
   finished(stream: Http2Stream): void;
   /** Reports a change in the bytes and messages that wait for a window update. */
-  blocked(bytes: number, messages: number): void;
+  blocked(stream: Http2Stream, bytes: number, messages: number): void;
 }
 
 /** One HTTP/2 request and its response. */
 export class Http2Stream {
   readonly id: number;
+  /** When the request arrived, on the monotonic clock. */
+  readonly openedMs: number;
   readonly #host: StreamHost;
   receiver: StreamReceiver | null = null;
   /** The send window of this stream minus the initial window, which the client can change for all streams at once. */
@@ -46,6 +48,12 @@ export class Http2Stream {
   receivedBytes = 0;
   /** True once the client has finished sending. */
   hasEnded = false;
+  /** The bytes that the request's `content-length` still promises, or null if it has none. */
+  dueBytes: number | null = null;
+  /** True once the response headers were sent. */
+  hasResponded = false;
+  /** True if the whole body of the response was passed to `data` at once. */
+  isUnary = false;
   /** Data that waits for a window update. */
   #blocked: RingQueue<Buffer> | null = null;
   #blockedBytes = 0;
@@ -53,8 +61,9 @@ export class Http2Stream {
   #trailers: Buffer | null = null;
   #isOver = false;
 
-  constructor(id: number, host: StreamHost) {
+  constructor(id: number, host: StreamHost, openedMs: number) {
     this.id = id;
+    this.openedMs = openedMs;
     this.#host = host;
   }
 
@@ -68,7 +77,9 @@ export class Http2Stream {
   }
 
   headers(fields: Buffer): void {
-    if (!this.#isOver) this.#host.sendHeaders(this, fields, false);
+    if (this.#isOver) return;
+    this.hasResponded = true;
+    this.#host.sendHeaders(this, fields, false);
   }
 
   /** Sends a response that consists only of headers. */
@@ -82,6 +93,7 @@ export class Http2Stream {
   data(data: Buffer, trailers: Buffer | null = null): void {
     if (this.#isOver) return;
     this.#trailers = trailers;
+    this.isUnary = trailers !== null && this.#blockedBytes === 0;
     const sent = this.#blockedBytes === 0 ? this.#host.sendData(this, data, trailers) : 0;
     if (sent < data.length) {
       this.#blocked ??= new RingQueue();
@@ -142,6 +154,6 @@ export class Http2Stream {
   #block(bytes: number, messages: number): void {
     if (bytes === 0) return;
     this.#blockedBytes += bytes;
-    this.#host.blocked(bytes, messages);
+    this.#host.blocked(this, bytes, messages);
   }
 }

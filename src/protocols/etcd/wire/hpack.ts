@@ -14,23 +14,29 @@ export class HpackDecoder {
   #rememberedBytes = 0;
   #bytesMax = TABLE_BYTES_MAX;
   /** The last block, if it left the table unchanged. Most clients send identical bytes with every request. */
-  #last: { readonly block: Buffer; readonly fields: ReadonlyMap<string, string> } | null = null;
+  #last: { readonly block: Buffer; readonly fields: readonly HeaderField[] } | null = null;
   /** True if the current block has modified the table. */
   #hasChanged = false;
 
-  /** Throws `HpackError` if the block is malformed or its fields exceed `bytesMax`. */
-  decode(block: Buffer, bytesMax: number): ReadonlyMap<string, string> {
+  /**
+   * Throws `HpackError` if the block is malformed or its fields exceed `bytesMax`. A repeated block can return the
+   * same array again.
+   */
+  decode(block: Buffer, bytesMax: number): readonly HeaderField[] {
     if (this.#last?.block.equals(block) === true) return this.#last.fields;
-    const fields = new Map<string, string>();
+    const fields: HeaderField[] = [];
     this.#hasChanged = false;
     const input = new Input(block);
     let bytes = 0;
     while (!input.isAtEnd) {
       const field = this.#next(input);
-      if (field === null) continue;
+      if (field === null) {
+        if (fields.length > 0) throw new HpackError('a table size update must precede all header fields');
+        continue;
+      }
       bytes += sizeOf(field);
       if (bytes > bytesMax) throw new HpackError('the header fields are too large');
-      fields.set(field.name, field.value);
+      fields.push(field);
     }
     this.#last = this.#hasChanged ? null : { block: Buffer.from(block), fields };
     return fields;

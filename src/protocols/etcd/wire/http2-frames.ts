@@ -27,7 +27,14 @@ export const frameFlag = {
   priority: 0x20,
 } as const;
 
-export const setting = { tableBytesMax: 1, initialWindow: 4, frameBytesMax: 5, headerBytesMax: 6 } as const;
+export const setting = {
+  tableBytesMax: 1,
+  enablePush: 2,
+  streamsMax: 3,
+  initialWindow: 4,
+  frameBytesMax: 5,
+  headerBytesMax: 6,
+} as const;
 
 export const errorCode = {
   none: 0,
@@ -108,9 +115,22 @@ export function contentOf({ type, flags, payload }: Frame): Buffer {
   if (!isPadded && !hasPriority) return payload;
   const start = (isPadded ? 1 : 0) + (hasPriority ? 5 : 0);
   const end = payload.length - (isPadded ? (payload[0] ?? 0) : 0);
+  if (payload.length < start)
+    throw new Http2Error(errorCode.frameSize, 'the frame is too short for its flags');
   if (end < start) throw new Http2Error(errorCode.protocol, 'the padding is longer than the frame');
   return payload.subarray(start, end);
 }
+
+/** Encodes a 32-bit field of a frame. */
+export function uint32(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(4);
+  bytes.writeUInt32BE(value);
+  return bytes;
+}
+
+/** Encodes one entry of a SETTINGS frame. */
+export const encodeSetting = (id: number, value: number): Buffer =>
+  Buffer.concat([Buffer.of(id >> 8, id), uint32(value)]);
 
 const FIRST_BYTES = 512;
 /** Larger payloads are sent without copying. */

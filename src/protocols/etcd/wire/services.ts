@@ -3,6 +3,7 @@ import type { Message } from './message.ts';
 import * as auth from './messages/auth.ts';
 import * as cluster from './messages/cluster.ts';
 import * as coordination from './messages/coordination.ts';
+import * as health from './messages/health.ts';
 import * as kv from './messages/kv.ts';
 import * as lease from './messages/lease.ts';
 import * as maintenance from './messages/maintenance.ts';
@@ -177,6 +178,10 @@ export const services = {
     Leader: unary(coordination.LeaderRequest, coordination.LeaderResponse, '/v3/election/leader'),
     Observe: streaming(coordination.LeaderRequest, coordination.LeaderResponse, '/v3/election/observe'),
     Resign: unary(coordination.ResignRequest, coordination.ResignResponse, '/v3/election/resign'),
+  },
+  'grpc.health.v1.Health': {
+    Check: unary(health.HealthCheckRequest, health.HealthCheckResponse),
+    Watch: streaming(health.HealthCheckRequest, health.HealthCheckResponse),
   },
 } as const;
 

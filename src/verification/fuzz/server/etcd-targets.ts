@@ -9,6 +9,7 @@ import {
   FrameWriter,
   PREFACE,
   setting,
+  uint32,
 } from '../../../protocols/etcd/wire/http2-frames.ts';
 import { isEnum, messageIn, type Message, type MessageField } from '../../../protocols/etcd/wire/message.ts';
 import { services, type Method } from '../../../protocols/etcd/wire/services.ts';
@@ -102,12 +103,6 @@ function fieldBytes(field: MessageField, value: unknown): Buffer {
   if (typeof value === 'number') return Buffer.concat([tag(1), Buffer.alloc(8, 0xff)]);
   const content = toProtobuf(messageIn(field), value);
   return Buffer.concat([tag(2), varint(BigInt(content.length)), content]);
-}
-
-function uint32(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
 }
 
 /** One connection with one call. Some have a burst of arbitrary frames after the header fields. */
