@@ -9,14 +9,14 @@ import { counted } from '../counted.ts';
 import { addClusterOptions } from '../options.ts';
 import { askSecret } from '../secret-input.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
-import { endpointsOf } from './endpoints.ts';
-import { EtcdClient, type EtcdConnection } from './etcd-client.ts';
-import { EtcdCopy } from './etcd-copy.ts';
-import { ImportNotes, type Note } from './import-notes.ts';
+import { endpointsOf } from './etcd/endpoints.ts';
+import { EtcdClient, type EtcdConnection } from './etcd/etcd-client.ts';
+import { EtcdCopy } from './etcd/etcd-copy.ts';
+import { ImportNotes, type Note } from './etcd/import-notes.ts';
 import type { KeyNames } from './key-names.ts';
-import { isSameEtcd } from './landmarks.ts';
-import { RENEW_MS } from './lease-copies.ts';
-import type { OtherKeys } from './other-keys.ts';
+import { isSameEtcd } from './etcd/landmarks.ts';
+import { RENEW_MS } from './etcd/lease-copies.ts';
+import type { OtherKeys } from './etcd/other-keys.ts';
 
 interface ImportOptions {
   readonly to?: string;

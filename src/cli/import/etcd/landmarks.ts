@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../base/errors.ts';
-import { bytesOf, textOf } from '../../protocols/etcd/kv/key-ranges.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
 import type { EtcdClient } from './etcd-client.ts';
 
 /** A key, as a latin1 string, and the revision at which etcd created it. */

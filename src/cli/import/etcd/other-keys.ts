@@ -1,10 +1,10 @@
-import { bufferOf } from '../../base/buffer-of.ts';
-import { textOf } from '../../protocols/etcd/kv/key-ranges.ts';
-import type { KeyValue } from '../../protocols/etcd/wire/messages/header.ts';
-import type { ValueOf } from '../../protocols/etcd/wire/message.ts';
-import { isHidden } from '../../wire/own-keys.ts';
+import { bufferOf } from '../../../base/buffer-of.ts';
+import { textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
+import type { KeyValue } from '../../../protocols/etcd/wire/messages/header.ts';
+import type { ValueOf } from '../../../protocols/etcd/wire/message.ts';
+import { isHidden } from '../../../wire/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
-import { KeyNames } from './key-names.ts';
+import { KeyNames } from '../key-names.ts';
 
 type Kv = ValueOf<typeof KeyValue>;
 

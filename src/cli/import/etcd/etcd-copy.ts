@@ -2,18 +2,18 @@
  * Copies data from etcd to kvraft. Both sides use the etcd protocol, so leases keep their IDs and clients can
  * continue to use them.
  */
-import { bufferOf } from '../../base/buffer-of.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { prefixEnd } from '../../kv/range.ts';
-import { grpcCode } from '../../protocols/etcd/etcd-error.ts';
-import { bytesOf, textOf } from '../../protocols/etcd/kv/key-ranges.ts';
-import type { ValueOf } from '../../protocols/etcd/wire/message.ts';
-import type { KeyValue } from '../../protocols/etcd/wire/messages/header.ts';
-import type { TxnRequest } from '../../protocols/etcd/wire/messages/kv.ts';
-import type { Draft } from '../../protocols/etcd/wire/message.ts';
+import { bufferOf } from '../../../base/buffer-of.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { prefixEnd } from '../../../kv/range.ts';
+import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
+import type { ValueOf } from '../../../protocols/etcd/wire/message.ts';
+import type { KeyValue } from '../../../protocols/etcd/wire/messages/header.ts';
+import type { TxnRequest } from '../../../protocols/etcd/wire/messages/kv.ts';
+import type { Draft } from '../../../protocols/etcd/wire/message.ts';
 import { EtcdRefusal, type EtcdClient } from './etcd-client.ts';
 import type { Note } from './import-notes.ts';
-import { KeyNames } from './key-names.ts';
+import { KeyNames } from '../key-names.ts';
 import { Landmarks } from './landmarks.ts';
 import { LeaseCopies } from './lease-copies.ts';
 import { OtherKeys } from './other-keys.ts';

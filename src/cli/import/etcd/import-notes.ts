@@ -1,8 +1,8 @@
-import { bufferOf } from '../../base/buffer-of.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { prefixEnd } from '../../kv/range.ts';
-import { bytesOf, textOf } from '../../protocols/etcd/kv/key-ranges.ts';
-import { LOAD_PREFIX } from '../../wire/own-keys.ts';
+import { bufferOf } from '../../../base/buffer-of.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { prefixEnd } from '../../../kv/range.ts';
+import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
+import { LOAD_PREFIX } from '../../../wire/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import type { Landmark } from './landmarks.ts';
 

@@ -4,13 +4,13 @@ import {
   type ClientHttp2Stream,
   type SecureClientSessionOptions,
 } from 'node:http2';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { grpcCode } from '../../protocols/etcd/etcd-error.ts';
-import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../../protocols/etcd/wire/grpc-messages.ts';
-import type { Draft } from '../../protocols/etcd/wire/message.ts';
-import { decodeMessage, encodeMessage } from '../../protocols/etcd/wire/protobuf.ts';
-import { tlsFault } from '../../tls/tls-faults.ts';
-import { services, type Services, type Unary } from '../../protocols/etcd/wire/services.ts';
+import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../../../protocols/etcd/wire/grpc-messages.ts';
+import type { Draft } from '../../../protocols/etcd/wire/message.ts';
+import { decodeMessage, encodeMessage } from '../../../protocols/etcd/wire/protobuf.ts';
+import { tlsFault } from '../../../tls/tls-faults.ts';
+import { services, type Services, type Unary } from '../../../protocols/etcd/wire/services.ts';
 
 export interface EtcdConnection {
   /** One or more URLs, such as `http://host:2379`. */

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../../base/errors.ts';
 
 const ETCD_PORT = 2379;
 
