@@ -15,7 +15,7 @@ export class EtcdProcess {
   readonly #folder: string;
   readonly #child: ChildProcess;
 
-  private constructor(folder: string, [port = 0, peerPort = 0]: readonly number[]) {
+  private constructor(folder: string, [port = 0, peerPort = 0]: readonly number[], flags: readonly string[]) {
     this.port = port;
     this.#peerPort = peerPort;
     this.#folder = folder;
@@ -31,11 +31,16 @@ export class EtcdProcess {
       'log-level': 'error',
     };
     const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
-    this.#child = spawn(programFile('etcd'), args, { stdio: 'ignore' });
+    this.#child = spawn(programFile('etcd'), [...args, ...flags], { stdio: 'ignore' });
   }
 
-  static async start(ports?: readonly number[]): Promise<EtcdProcess> {
-    const etcd = new EtcdProcess(mkdtempSync(join(tmpdir(), 'kvraft-etcd-')), ports ?? (await freePorts(2)));
+  /** `flags` are added to etcd's command line, and override the defaults. */
+  static async start(ports?: readonly number[], flags: readonly string[] = []): Promise<EtcdProcess> {
+    const etcd = new EtcdProcess(
+      mkdtempSync(join(tmpdir(), 'kvraft-etcd-')),
+      ports ?? (await freePorts(2)),
+      flags,
+    );
     await isHealthy(etcd.port);
     return etcd;
   }

@@ -1,8 +1,10 @@
-import type { Command } from 'commander';
+import type { Command, Option } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { counted } from '../counted.ts';
+import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';
+import { etcdExportOptions } from '../import/etcd/options.ts';
 import { consistency, staleOption } from './arguments.ts';
 import { ExportFile, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
@@ -17,12 +19,21 @@ interface ExportOptions {
   readonly stale?: true;
 }
 
+/**
+ * `export etcd <endpoints>` is not a subcommand, because `export etcd` and `export help` write to files with those names.
+ * The number of arguments distinguishes the two forms.
+ */
 export function registerExport(program: Command, session: ClientSession): void {
-  session
+  const forEtcd = etcdExportOptions();
+  const exporting = session
     .addOptions(program.command('export'))
     .summary('write keys as JSON')
-    .description('export a consistent snapshot of all keys as JSON lines')
+    .usage('[options] [file]\n       kvraft export [options] etcd <endpoints>')
+    .description(
+      'export a consistent snapshot of all keys as JSON lines, or copy it to etcd with leases, users and roles',
+    )
     .argument('[file]', 'output file; - or none for standard output')
+    .argument('[endpoints]', 'after etcd: its endpoints, such as host:2379,host:2379')
     .option('--prefix <prefix>', 'export only keys with this prefix')
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
@@ -32,29 +43,62 @@ export function registerExport(program: Command, session: ClientSession): void {
       '\nA server keeps a snapshot for at most 60 s. A resumed export reads a new' +
         '\nsnapshot, so the two parts of the file come from different points in time.',
     )
-    .action((name: string | undefined, options: ExportOptions, command: Command) => {
-      const file = name === '-' ? undefined : name;
-      if (options.resume && file === undefined) {
-        throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
-      }
-      return session.run(command, async (client, signal) => {
-        const target =
-          file === undefined ? stream(session) : await ExportFile.open(file, options.resume === true);
-        const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
-        try {
-          const count = await exportAll(client, target, options, signal, progress);
-          await target.finish();
-          progress.end();
-          if (!options.quiet)
-            console.error(`exported ${counted(count, 'key')}${file === undefined ? '' : ` to ${file}`}`);
-        } catch (error) {
-          await target.leave();
-          throw target.partial === null ? error : resumable(error, target.partial);
-        } finally {
-          progress.end();
+    .action(
+      (
+        name: string | undefined,
+        endpoints: string | undefined,
+        options: ExportOptions & EtcdExportOptions,
+        command: Command,
+      ) => {
+        if (endpoints !== undefined) return exportToEtcd(name, endpoints, options);
+        refuseOptions(command, forEtcd);
+        const file = name === '-' ? undefined : name;
+        if (options.resume && file === undefined) {
+          throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
         }
-      });
-    });
+        return session.run(command, async (client, signal) => {
+          const target =
+            file === undefined ? stream(session) : await ExportFile.open(file, options.resume === true);
+          const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
+          try {
+            const count = await exportAll(client, target, options, signal, progress);
+            await target.finish();
+            progress.end();
+            if (!options.quiet) console.error(`exported ${counted(count, 'key')}${destination(file)}`);
+          } catch (error) {
+            await target.leave();
+            throw target.partial === null ? error : resumable(error, target.partial);
+          } finally {
+            progress.end();
+          }
+        });
+      },
+    );
+  exporting.optionsGroup('Options for etcd:');
+  for (const option of forEtcd) exporting.addOption(option);
+}
+
+async function exportToEtcd(
+  store: string | undefined,
+  endpoints: string,
+  options: ExportOptions & EtcdExportOptions,
+): Promise<void> {
+  if (store !== 'etcd')
+    throw new KvraftError('INVALID_ARGUMENT', 'too many arguments: expected one file, or etcd <endpoints>');
+  if (options.resume ?? options.stale)
+    throw new KvraftError('INVALID_ARGUMENT', '--resume and --stale apply only to an export to a file');
+  await (await import('../import/etcd/export-etcd.ts')).exportEtcd(endpoints, options);
+}
+
+function refuseOptions(command: Command, forEtcd: readonly Option[]): void {
+  const given = forEtcd.find((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
+  if (given !== undefined)
+    throw new KvraftError('INVALID_ARGUMENT', `${given.long} requires kvraft export etcd <endpoints>`);
+}
+
+function destination(file: string | undefined): string {
+  if (file === 'etcd') return ' to a file named etcd; to copy them to an etcd cluster, add its endpoints';
+  return file === undefined ? '' : ` to ${file}`;
 }
 
 async function exportAll(

@@ -1,9 +1,11 @@
+import { setMaxListeners } from 'node:events';
 import {
   connect,
   type ClientHttp2Session,
   type ClientHttp2Stream,
   type SecureClientSessionOptions,
 } from 'node:http2';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
 import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../../../protocols/etcd/wire/grpc-messages.ts';
@@ -18,6 +20,8 @@ export interface EtcdConnection {
   readonly tls: SecureClientSessionOptions;
   /** The credentials, or null to connect anonymously. */
   readonly login: { readonly token: string } | { readonly name: string; readonly password: string } | null;
+  /** How long a server can stay silent before a request fails over to the next. */
+  readonly timeoutMs: number;
 }
 
 type Names = { [S in keyof Services]: keyof Services[S] & string };
@@ -26,10 +30,11 @@ type ResponseOf<M> = M extends Row<infer _, infer Response> ? Response : never;
 type Row<Request, Response> = Pick<Unary<Request, Response>, 'request' | 'response'>;
 
 const ANSWER_BYTES_MAX = 2 ** 31 - 1;
-/** The maximum number of attempts per request, which rotate through the endpoints, and the delay between them. */
-const ATTEMPTS = 30;
+/** A request fails once every endpoint has been tried and this many timeouts have passed. */
+const TIMEOUTS_MAX = 2;
 const RETRY_MS = 500;
-const SILENT_MS_MAX = 30_000;
+/** Node.js refuses new streams while a session buffers more than this many megabytes. The callers bound their requests. */
+const SESSION_MB_MAX = 4_096;
 
 /** A gRPC error status from a server. */
 export class EtcdRefusal extends Error {
@@ -42,116 +47,169 @@ export class EtcdRefusal extends Error {
 
   /** True if a retry may succeed, on this server or another. */
   get isTransient(): boolean {
-    return this.code === grpcCode.unavailable || this.code === grpcCode.deadlineExceeded;
+    const { code, message } = this;
+    return (
+      code === grpcCode.unavailable ||
+      code === grpcCode.deadlineExceeded ||
+      message.endsWith('too many requests')
+    );
+  }
+
+  /** True if a new login may help: the token has expired, users have changed, or authentication was enabled. */
+  get needsLogin(): boolean {
+    return (
+      this.code === grpcCode.unauthenticated || /(auth store is old|user name is empty)$/.test(this.message)
+    );
   }
 }
 
-/** A client for the etcd protocol, used for both etcd and kvraft. Requests fail over to the next endpoint. */
+/** The server's reason if a request was refused for good, or null for any other error. */
+export const refusalOf = (error: unknown): EtcdRefusal | null =>
+  error instanceof KvraftError && error.cause instanceof EtcdRefusal && !error.cause.isTransient
+    ? error.cause
+    : null;
+
+/** Resolves with null if the server refuses the request with a matching message. */
+export const unlessRefused = <T>(request: Promise<T>, message = /^/): Promise<T | null> =>
+  request.catch((error: unknown) => {
+    const refusal = refusalOf(error);
+    if (refusal === null || !message.test(refusal.message)) throw error;
+    return null;
+  });
+
+/**
+ * A client for the etcd protocol, used for both etcd and kvraft. A request that fails or gets no response is repeated
+ * at the next endpoint, so it can be applied twice.
+ */
 export class EtcdClient {
-  readonly #connection: EtcdConnection;
+  readonly connection: EtcdConnection;
   /** The number of failovers so far, which selects the current endpoint. */
   choice = 0;
-  #session: ClientHttp2Session | null = null;
-  #token: string | null;
   /** The most recent failure and its endpoint, or null if there has been none. */
   fault: string | null = null;
+  #session: { readonly http2: ClientHttp2Session; readonly socket: AbortController } | null = null;
+  /** The login that all requests share. The token is empty if the server needs none. */
+  #token: Promise<string> | null = null;
+  readonly #closed = new AbortController();
 
   constructor(connection: EtcdConnection) {
-    this.#connection = connection;
-    this.#token = connection.login !== null && 'token' in connection.login ? connection.login.token : null;
+    this.connection = connection;
+    setMaxListeners(0, this.#closed.signal);
   }
 
   get endpoint(): string {
-    return this.#connection.endpoints[this.choice % this.#connection.endpoints.length] ?? '';
+    return this.connection.endpoints[this.choice % this.connection.endpoints.length] ?? '';
   }
 
-  async ask<S extends keyof Services, M extends Names[S]>(
+  ask<S extends keyof Services, M extends Names[S]>(
     service: S,
     method: M,
     request: Draft<RequestOf<Services[S][M]>>,
   ): Promise<ResponseOf<Services[S][M]>> {
-    for (let attempt = 1; ; attempt++) {
-      const { choice } = this;
+    return this.retry(async () => {
+      const call = await this.open(service, method);
+      call.send(request);
+      call.end();
+      for await (const response of call.responses()) return response;
+      throw new EtcdRefusal(grpcCode.internal, 'the server sent no response');
+    });
+  }
+
+  /** Repeats an action that uses `open` until it succeeds. Throws a `KvraftError` in place of an `EtcdRefusal`. */
+  async retry<T>(action: () => Promise<T>): Promise<T> {
+    const { endpoints, timeoutMs } = this.connection;
+    const endMs = performance.now() + TIMEOUTS_MAX * timeoutMs;
+    const lastChoice = this.choice + endpoints.length - 1;
+    let loggedInAt = -1;
+    for (;;) {
+      const { choice, endpoint } = this;
+      const token = this.#token;
       try {
-        const call = await this.open(service, method);
-        call.send(request);
-        call.end();
-        for await (const response of call.responses()) return response;
-        throw new EtcdRefusal(grpcCode.internal, 'the server sent no response');
+        return await action();
       } catch (error) {
+        this.#closed.signal.throwIfAborted();
         if (!(error instanceof EtcdRefusal)) throw error;
-        if (error.code === grpcCode.unauthenticated && attempt === 1) this.#forgetToken();
-        else if (!error.isTransient || attempt === ATTEMPTS) throw this.#failure(error);
-        else await this.failOver(choice, error);
+        if (error.needsLogin && loggedInAt !== choice) {
+          loggedInAt = choice;
+          if (this.#token === token) this.#token = null;
+        } else if (error.isTransient && (choice < lastChoice || performance.now() < endMs)) {
+          await this.failOver(choice, error.message);
+        } else {
+          const code = error.isTransient ? 'UNREACHABLE' : 'INVALID_ARGUMENT';
+          throw new KvraftError(code, `${endpoint}: ${error.message}`, { cause: error });
+        }
       }
     }
   }
 
+  /** Starts a call, which fails if the server sends nothing for `silenceMs`. */
   async open<S extends keyof Services, M extends Names[S]>(
     service: S,
     method: M,
+    silenceMs = this.connection.timeoutMs,
   ): Promise<EtcdCall<RequestOf<Services[S][M]>, ResponseOf<Services[S][M]>>> {
-    if (method !== 'Authenticate') await this.#login();
-    const stream = this.#open().request({
+    const token = method === 'Authenticate' ? '' : await (this.#token ??= this.#login());
+    const stream = this.#connect().request({
       ...{ ':method': 'POST', ':path': `/${service}/${method}` },
       ...{ 'content-type': 'application/grpc', te: 'trailers' },
-      ...(this.#token !== null && { token: this.#token }),
+      ...(token !== '' && { token }),
     });
     const row = services[service][method] as unknown as Row<
       RequestOf<Services[S][M]>,
       ResponseOf<Services[S][M]>
     >;
-    return new EtcdCall(row, stream);
+    return new EtcdCall(row, stream, silenceMs);
   }
 
+  /** Makes all pending and later requests and pauses fail. */
   close(): void {
-    this.#session?.destroy();
-    this.#session = null;
+    this.#closed.abort(new KvraftError('ABORTED', 'interrupted'));
+    this.#disconnect();
+  }
+
+  /** Waits between the rounds of a loop. It rejects when the client is closed, which ends the loop. */
+  pause(ms: number): Promise<void> {
+    return sleep(ms, undefined, { signal: this.#closed.signal });
   }
 
   /**
-   * Fails over to the next endpoint and waits briefly. Concurrent failures with the same `choice` cause only
-   * one failover.
+   * Fails over to the next endpoint, which ends all calls, and waits briefly. Concurrent failures with the same
+   * `choice` cause only one failover.
    */
-  async failOver(choice: number, { message }: EtcdRefusal): Promise<void> {
+  async failOver(choice: number, reason: string): Promise<void> {
     if (choice === this.choice) {
-      this.fault = `${this.endpoint}: ${message}`;
-      this.close();
+      this.fault = `${this.endpoint}: ${reason}`;
+      this.#disconnect();
       this.choice++;
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await this.pause(RETRY_MS);
   }
 
-  #open(): ClientHttp2Session {
-    if (this.#session !== null && !this.#session.closed && !this.#session.destroyed) return this.#session;
-    const session = connect(this.endpoint, this.#connection.tls);
+  #connect(): ClientHttp2Session {
+    this.#closed.signal.throwIfAborted();
+    const open = this.#session?.http2;
+    if (open !== undefined && !open.closed && !open.destroyed) return open;
+    const socket = new AbortController();
+    const options = { ...this.connection.tls, maxSessionMemory: SESSION_MB_MAX, signal: socket.signal };
+    const http2 = connect(this.endpoint, options);
     // Session errors are reported through the affected requests.
-    session.on('error', () => undefined);
-    session.setTimeout(SILENT_MS_MAX, () => session.ping(() => undefined));
-    this.#session = session;
-    return session;
+    http2.on('error', () => undefined);
+    this.#session = { http2, socket };
+    return http2;
   }
 
-  #forgetToken(): void {
-    if (this.#connection.login !== null && 'name' in this.#connection.login) this.#token = null;
+  #disconnect(): void {
+    // Destroying the session alone would wait for a frozen server to accept the remaining output.
+    this.#session?.socket.abort();
+    this.#session?.http2.destroy();
+    this.#session = null;
   }
 
-  async #login(): Promise<void> {
-    const { login } = this.#connection;
-    if (this.#token !== null || login === null || 'token' in login) return;
-    try {
-      const { token } = await this.ask('etcdserverpb.Auth', 'Authenticate', login);
-      this.#token = token;
-    } catch (error) {
-      // Without authentication, no token is needed.
-      if (!messageOf(error).includes('authentication is not enabled')) throw error;
-      this.#token = '';
-    }
-  }
-
-  #failure(error: EtcdRefusal): KvraftError {
-    const code = error.isTransient ? 'UNREACHABLE' : 'INVALID_ARGUMENT';
-    return new KvraftError(code, `${this.endpoint}: ${error.message}`, { cause: error });
+  async #login(): Promise<string> {
+    const { login } = this.connection;
+    if (login === null || 'token' in login) return login?.token ?? '';
+    const request = this.ask('etcdserverpb.Auth', 'Authenticate', login);
+    return (await unlessRefused(request, /authentication is not enabled/))?.token ?? '';
   }
 }
 
@@ -159,10 +217,11 @@ export class EtcdClient {
 export class EtcdCall<Request, Response> {
   readonly #row: Row<Request, Response>;
   readonly #stream: ClientHttp2Stream;
+  readonly #silence: NodeJS.Timeout | undefined;
   /** The call's error status, or null for OK. A stream that ends without a status has lost its connection. */
   #status: EtcdRefusal | null = new EtcdRefusal(grpcCode.unavailable, 'the connection was lost');
 
-  constructor(row: Row<Request, Response>, stream: ClientHttp2Stream) {
+  constructor(row: Row<Request, Response>, stream: ClientHttp2Stream, silenceMs: number) {
     this.#row = row;
     this.#stream = stream;
     const note = (fields: Readonly<Record<string, unknown>>): void => {
@@ -172,6 +231,15 @@ export class EtcdCall<Request, Response> {
     };
     stream.on('response', note);
     stream.on('trailers', note);
+    // `responses` reports the errors of the stream.
+    stream.on('error', () => undefined);
+    if (silenceMs === Infinity) return;
+    const giveUp = (): void =>
+      void stream.destroy(
+        new EtcdRefusal(grpcCode.deadlineExceeded, `no response for ${silenceMs / 1_000} s`),
+      );
+    this.#silence = setTimeout(giveUp, silenceMs);
+    stream.once('close', () => clearTimeout(this.#silence));
   }
 
   send(request: Draft<Request>): void {
@@ -185,15 +253,12 @@ export class EtcdCall<Request, Response> {
     this.#stream.end();
   }
 
-  close(): void {
-    this.#stream.close();
-  }
-
   /** Yields the responses. Throws an `EtcdRefusal` if the server returns an error or the connection fails. */
   async *responses(): AsyncGenerator<Response, undefined> {
     const reader = new GrpcMessageReader(ANSWER_BYTES_MAX);
     try {
       for await (const bytes of this.#stream as AsyncIterable<Buffer>) {
+        if (!this.#stream.destroyed) this.#silence?.refresh();
         for (const message of reader.read(bytes)) {
           const response = decodeMessage(this.#row.response, message);
           if (response === null) throw new EtcdRefusal(grpcCode.internal, 'cannot decode the response');

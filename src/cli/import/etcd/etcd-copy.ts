@@ -2,23 +2,28 @@
  * Copies data from etcd to kvraft. Both sides use the etcd protocol, so leases keep their IDs and clients can
  * continue to use them.
  */
-import { bufferOf } from '../../../base/buffer-of.ts';
 import { KvraftError } from '../../../base/errors.ts';
-import { prefixEnd } from '../../../kv/range.ts';
+import { limits } from '../../../base/limits.ts';
+import { oneAtATime } from '../../../base/one-at-a-time.ts';
 import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
-import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
-import type { ValueOf } from '../../../protocols/etcd/wire/message.ts';
-import type { KeyValue } from '../../../protocols/etcd/wire/messages/header.ts';
-import type { TxnRequest } from '../../../protocols/etcd/wire/messages/kv.ts';
-import type { Draft } from '../../../protocols/etcd/wire/message.ts';
-import { EtcdRefusal, type EtcdClient } from './etcd-client.ts';
-import type { Note } from './import-notes.ts';
 import { KeyNames } from '../key-names.ts';
+import type { Ends } from './connections.ts';
+import { refusalOf, type EtcdClient } from './etcd-client.ts';
+import {
+  after,
+  batchesOf,
+  fitsTransaction,
+  isSame,
+  pagesOf,
+  rangeOfPrefix,
+  readKey,
+  type Kv,
+} from './etcd-keys.ts';
+import type { Change } from './follower.ts';
+import type { Note } from './import-notes.ts';
 import { Landmarks } from './landmarks.ts';
 import { LeaseCopies } from './lease-copies.ts';
 import { OtherKeys } from './other-keys.ts';
-
-type Kv = ValueOf<typeof KeyValue>;
 
 export interface CopyOptions {
   /** The prefix of the keys to copy, as a latin1 string. Empty for all keys. */
@@ -29,6 +34,8 @@ export interface CopyOptions {
   readonly deletesOthers: boolean;
   /** The progress of an earlier import, or null if there was none. */
   readonly before: Note | null;
+  /** Whether the changes after the initial copy will be replayed. */
+  readonly follows: boolean;
 }
 
 /** The number of keys by outcome. */
@@ -40,9 +47,16 @@ export interface CopyCounts {
   same: number;
 }
 
-const PAGE_KEYS = 500;
-/** The maximum number of operations in one transaction. */
-const OPS_MAX = 100;
+/** A put or a delete that applies only while the key in kvraft has this `mod_revision`, or is absent for 0. */
+interface Write extends Pick<Kv, 'key' | 'value' | 'lease' | 'mod_revision'> {
+  readonly isDelete?: boolean;
+}
+
+/** The most that a put adds to its key and value: field tags, lengths and a lease. etcd's own overhead is larger. */
+const PUT_BYTES = 18;
+
+const fits = ({ key, value }: Pick<Kv, 'key' | 'value'>): boolean =>
+  key.length <= limits.keyBytesCeiling && key.length + value.length + PUT_BYTES <= limits.etcdRequestBytesMax;
 
 const NOTHING_THERE =
   'etcd has no matching keys, so --delete-others would delete all matching keys in kvraft: check the endpoints and the prefix';
@@ -60,20 +74,23 @@ export class EtcdCopy {
    * True if etcd has compacted the history of some kept keys, whose values may therefore come from an earlier import.
    */
   isCompacted = false;
+  /** Keys that exceed kvraft's limits. */
+  readonly tooLarge = new KeyNames();
   /** The approximate number of keys to copy. */
   total = 0;
-  #revision = 0;
+  /** The etcd revision up to which all changes have been copied. */
+  revision = 0;
   #isWhole = false;
   readonly #landmarks = new Landmarks();
-  /** The Unix time in milliseconds of the last change in etcd, or 0 if there has been none. */
-  lastChangeMs = 0;
   readonly leases: LeaseCopies;
   readonly others: OtherKeys;
   readonly #source: EtcdClient;
   readonly #target: EtcdClient;
   readonly #options: CopyOptions;
+  /** Keeps a restored key from overtaking the replay of its deletion. */
+  readonly #exclusive = oneAtATime((task: () => Promise<void>) => task());
 
-  constructor(source: EtcdClient, target: EtcdClient, options: CopyOptions) {
+  constructor({ source, target }: Ends, options: CopyOptions) {
     this.#source = source;
     this.#target = target;
     this.#options = options;
@@ -83,69 +100,63 @@ export class EtcdCopy {
 
   /** The progress of this import. */
   get note(): Note {
-    return { revision: this.#revision, isWhole: this.#isWhole, landmarks: this.#landmarks.all };
+    return { revision: this.revision, isWhole: this.#isWhole, landmarks: this.#landmarks.all };
   }
 
   /** Copies all keys at a single revision. `onBegin` is awaited before the first write. */
   async copyAll(signal: AbortSignal, onBegin: () => Promise<void>, onProgress: () => void): Promise<void> {
     const { prefix, deletesOthers } = this.#options;
-    const range_end = bytesOf(prefixEnd(prefix) ?? '\0');
-    let start = prefix === '' ? '\0' : prefix;
-    for (;;) {
-      signal.throwIfAborted();
-      const range = { key: bytesOf(start), range_end, limit: PAGE_KEYS, revision: this.#revision };
-      const page = await this.#source.ask('etcdserverpb.KV', 'Range', range);
+    const range = rangeOfPrefix(prefix);
+    let start = range.key;
+    for await (const page of pagesOf(this.#source, range, { isOneRevision: true })) {
       for (const kv of page.kvs) this.#mark(kv);
-      if (this.#revision === 0) {
-        this.#revision = page.header?.revision ?? 0;
+      if (this.revision === 0) {
+        this.revision = page.header?.revision ?? 0;
         this.total = page.count;
         if (deletesOthers && page.count === 0) throw new KvraftError('INVALID_ARGUMENT', NOTHING_THERE);
         await onBegin();
       }
-      await Promise.all(page.kvs.map((kv) => this.#copy(kv)));
+      for (const batch of batchesOf(page.kvs)) {
+        signal.throwIfAborted();
+        await Promise.all(batch.map((kv) => this.#copy(kv)));
+      }
       const last = page.more ? page.kvs.at(-1) : undefined;
-      const next = last && `${textOf(last.key)}\0`;
-      await this.others.checkRange(range.key, next === undefined ? range_end : bytesOf(next), page.kvs);
+      const end = last === undefined ? range.range_end : after(last.key);
+      await this.others.checkRange(start, end, page.kvs);
+      start = end;
       onProgress();
-      if (next === undefined) break;
-      start = next;
     }
     this.#isWhole = true;
   }
 
-  /** Replays all later changes until aborted. */
-  async follow(signal: AbortSignal): Promise<void> {
-    const { prefix } = this.#options;
-    while (!signal.aborted) {
-      const { choice } = this.#source;
-      const call = await this.#source.open('etcdserverpb.Watch', 'Watch');
-      const close = (): void => call.close();
-      signal.addEventListener('abort', close, { once: true });
-      const keys = {
-        key: bytesOf(prefix === '' ? '\0' : prefix),
-        range_end: bytesOf(prefixEnd(prefix) ?? '\0'),
-      };
-      call.send({ create_request: { ...keys, start_revision: this.#revision + 1, prev_kv: true } });
-      try {
-        for await (const { events, canceled, compact_revision, cancel_reason } of call.responses()) {
-          if (canceled) throw new Error(lostChanges(compact_revision, cancel_reason));
-          for (const changes of byRevision(events)) await this.#pass(changes);
-          if (events.length > 0) this.lastChangeMs = Date.now();
-        }
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!(error instanceof EtcdRefusal && error.isTransient)) throw error;
-        await this.#source.failOver(choice, error);
-      }
-      signal.removeEventListener('abort', close);
-    }
+  /** Replays the changes of one revision, atomically if they fit in one transaction. */
+  replay(changes: readonly Change[]): Promise<void> {
+    return this.#exclusive(async () => {
+      for (const batch of batchesOf(changes.filter((change) => this.#admit(change))))
+        await this.#repeat(batch);
+      for (const change of changes) this.#mark(change);
+      this.revision = changes[0]?.mod_revision ?? this.revision;
+    });
   }
 
-  /** Replays the changes of one revision. */
-  async #pass(changes: readonly Change[]): Promise<void> {
-    await this.#repeat(changes);
-    for (const { kv } of changes) this.#mark(kv as Kv);
-    this.#revision = changes[0]?.kv?.mod_revision ?? this.#revision;
+  /** Copies the keys again whose leases expired in kvraft because a server delayed their renewal. */
+  restoreExpired(): Promise<void> {
+    const prefix = Buffer.from(this.#options.prefix, 'latin1');
+    return this.#exclusive(async () => {
+      for (const ID of this.leases.takeExpired()) {
+        const { keys } = await this.#source.ask('etcdserverpb.Lease', 'LeaseTimeToLive', { ID, keys: true });
+        for (const key of keys.filter((key) => isSame(key.subarray(0, prefix.length), prefix))) {
+          const kv = await readKey(this.#source, key);
+          if (kv?.lease === ID && fits(kv) && (await this.leases.copyOf(ID)) !== 0n)
+            await this.#write([{ ...kv, mod_revision: 0 }]);
+        }
+      }
+    });
+  }
+
+  #admit(kv: Kv): boolean {
+    if (!fits(kv)) this.tooLarge.add(kv.key);
+    return fits(kv);
   }
 
   /**
@@ -158,127 +169,107 @@ export class EtcdCopy {
 
   async #copy(kv: Kv): Promise<void> {
     const { key, value, lease, create_revision } = kv;
-    const { existing, before } = this.#options;
-    const put = { request_put: { key, value, lease: await this.leases.copyOf(lease) } };
-    const isAbsent = { target: 'CREATE', result: 'EQUAL', key } as const;
+    const { existing, before, follows } = this.#options;
+    if (!this.#admit(kv)) return;
+    // The lease has ended since the key was read. If its deletion is not replayed, the key would stay forever.
+    if (!follows && lease !== 0n && (await this.leases.copyOf(lease)) === 0n) return;
     // A leased key may be missing only because its lease expired while no import was renewing it.
     const wasHere = before?.isWhole === true && create_revision <= before.revision && lease === 0n;
-    if (existing === 'replace') {
-      const isNew = await this.#txn({ compare: [isAbsent], success: [put], failure: [put] });
-      if (isNew && wasHere) this.deletedHere.add(key);
-    } else if (wasHere || !(await this.#txn({ compare: [isAbsent], success: [put] }))) {
-      const here = await this.#valueOf(key);
-      if (here === null && wasHere) return this.deletedHere.add(key);
-      if (here?.equals(value) === true) this.counts.same++;
-      else if (!(await this.#catchUp(kv, here, put))) {
-        this.counts.kept++;
-        return this.kept.add(key);
+    let here = wasHere ? await readKey(this.#target, key) : undefined;
+    if (wasHere && here === undefined) {
+      this.deletedHere.add(key);
+      if (existing === 'keep') return;
+    }
+    for (;;) {
+      if (here !== undefined && existing === 'keep') {
+        if (isSame(here.value, value)) {
+          this.counts.same++;
+          break;
+        }
+        if (!(await this.#hadValue(kv, here.value))) {
+          this.counts.kept++;
+          return this.kept.add(key);
+        }
       }
+      if (await this.#write([{ ...kv, mod_revision: here?.mod_revision ?? 0 }])) break;
+      here = await readKey(this.#target, key);
     }
     this.counts.copied++;
-  }
-
-  /** Updates a key to etcd's current value if kvraft still has a value from an earlier import. */
-  async #catchUp(kv: Kv, here: Buffer | null, put: Repeat['op']): Promise<boolean> {
-    if (here === null || !(await this.#hadValue(kv, here))) return false;
-    return this.#txn({
-      compare: [{ target: 'VALUE', result: 'EQUAL', key: kv.key, value: here }],
-      success: [put],
-    });
   }
 
   /**
    * True if the key had this value in etcd at or after the recorded revision. An import may have copied
    * changes after its last progress record.
    */
-  async #hadValue({ key, mod_revision }: Kv, value: Buffer): Promise<boolean> {
+  async #hadValue({ key, mod_revision }: Kv, value: Uint8Array): Promise<boolean> {
     const since = this.#options.before?.revision ?? Infinity;
     try {
       for (let changed = mod_revision; changed > since;) {
         const [earlier] = (await this.#source.ask('etcdserverpb.KV', 'Range', { key, revision: changed - 1 }))
           .kvs;
-        if (earlier !== undefined && value.equals(earlier.value)) return true;
+        if (earlier !== undefined && isSame(value, earlier.value)) return true;
         // If the key was deleted in between, only its value at the recorded revision can be looked up.
         changed = earlier?.mod_revision ?? Math.min(changed - 1, since + 1);
       }
     } catch (error) {
-      const cause = error instanceof KvraftError ? error.cause : null;
-      if (!(cause instanceof EtcdRefusal && cause.code === grpcCode.outOfRange)) throw error;
+      if (refusalOf(error)?.code !== grpcCode.outOfRange) throw error;
       this.isCompacted = true;
     }
     return false;
   }
 
   /**
-   * Replays one etcd transaction in kvraft. A key that differs from etcd's previous value is skipped, because
-   * a client that has already migrated wrote it.
+   * Replays changes in one transaction. A key that differs from etcd's previous value is skipped, because a client that
+   * has already migrated wrote it. The values are compared here, since a request has no space for both.
    */
-  async #repeat(events: readonly Change[]): Promise<void> {
-    const requests = await Promise.all(events.map((event) => this.#requestOf(event)));
-    const isWhole = events.length <= OPS_MAX;
-    const compare = requests.map(({ unchanged }) => unchanged);
-    if (isWhole && (await this.#txn({ compare, success: requests.map(({ op }) => op) }))) {
-      this.counts.copied += events.length;
+  async #repeat(changes: readonly Change[]): Promise<void> {
+    for (;;) {
+      const found = await Promise.all(changes.map(({ key }) => readKey(this.#target, key)));
+      const writes: Write[] = [];
+      let kept = 0;
+      for (const [i, change] of changes.entries()) {
+        const here = found[i];
+        if (isSame(here?.value, change.previous))
+          writes.push({ ...change, mod_revision: here?.mod_revision ?? 0 });
+        // The change may have been applied just before a connection was lost.
+        else if (!isSame(here?.value, change.isDelete ? undefined : change.value)) kept++;
+      }
+      if (writes.length > 0 && !(await this.#write(writes))) continue;
+      this.counts.copied += changes.length - kept;
+      this.counts.kept += kept;
       return;
     }
-    for (const { unchanged, op } of requests) {
-      const isDone =
-        (await this.#txn({ compare: [unchanged], success: [op] })) ||
-        // The write may have been applied before the connection was lost.
-        (op.request_put !== undefined &&
-          (await this.#valueOf(op.request_put.key))?.equals(op.request_put.value) === true);
-      if (isDone) this.counts.copied++;
-      else this.counts.kept++;
+  }
+
+  /** Applies one batch of writes atomically. Returns false if one of the keys has changed. */
+  async #write(writes: readonly Write[]): Promise<boolean> {
+    try {
+      return await this.#send(writes);
+    } catch (error) {
+      if (refusalOf(error)?.code !== grpcCode.notFound) throw error;
+      await this.leases.forgetEnded(writes.map(({ lease }) => lease));
+      return this.#send(writes);
     }
   }
 
-  async #requestOf({ type, kv, prev_kv }: Change): Promise<Repeat> {
-    const { key, value, lease } = kv as Kv;
-    const unchanged =
-      prev_kv === undefined
-        ? ({ target: 'CREATE', result: 'EQUAL', key } as const)
-        : ({ target: 'VALUE', result: 'EQUAL', key, value: prev_kv.value } as const);
-    if (type === 'DELETE') return { unchanged, op: { request_delete_range: { key } } };
-    return { unchanged, op: { request_put: { key, value, lease: await this.leases.copyOf(lease) } } };
-  }
-
-  /** Returns a key's value in kvraft, or null if the key does not exist. */
-  async #valueOf(key: Uint8Array): Promise<Buffer | null> {
-    const { kvs } = await this.#target.ask('etcdserverpb.KV', 'Range', { key });
-    return kvs[0] === undefined ? null : bufferOf(kvs[0].value);
-  }
-
-  async #txn(request: Draft<TxnRequest>): Promise<boolean> {
-    return (await this.#target.ask('etcdserverpb.KV', 'Txn', request)).succeeded;
+  async #send(writes: readonly Write[]): Promise<boolean> {
+    const success = await Promise.all(
+      writes.map(async ({ key, value, lease, isDelete }) =>
+        isDelete === true
+          ? { request_delete_range: { key } }
+          : { request_put: { key, value, lease: await this.leases.copyOf(lease) } },
+      ),
+    );
+    const [first] = writes as [Write];
+    if (!fitsTransaction(first)) {
+      // This value leaves no space for a condition, so the check and the put are separate requests.
+      if (((await readKey(this.#target, first.key))?.mod_revision ?? 0) !== first.mod_revision) return false;
+      await this.#target.ask('etcdserverpb.KV', 'Put', { ...success[0]?.request_put });
+      return true;
+    }
+    const compare = writes.map(
+      ({ key, mod_revision }) => ({ target: 'MOD', result: 'EQUAL', key, mod_revision }) as const,
+    );
+    return (await this.#target.ask('etcdserverpb.KV', 'Txn', { compare, success })).succeeded;
   }
 }
-
-interface Change {
-  readonly type: 'PUT' | 'DELETE';
-  readonly kv?: Kv;
-  readonly prev_kv?: Kv;
-}
-
-interface Repeat {
-  readonly unchanged: Draft<TxnRequest>['compare'] extends readonly (infer C)[] | undefined ? C : never;
-  readonly op: {
-    readonly request_put?: Pick<Kv, 'key' | 'value' | 'lease'>;
-    readonly request_delete_range?: Pick<Kv, 'key'>;
-  };
-}
-
-/** Groups changes by revision, that is, by transaction. */
-function byRevision(events: readonly Change[]): Change[][] {
-  const groups: Change[][] = [];
-  for (const event of events) {
-    const last = groups.at(-1);
-    if (last?.[0]?.kv?.mod_revision === event.kv?.mod_revision) last?.push(event);
-    else groups.push([event]);
-  }
-  return groups;
-}
-
-const lostChanges = (compactRevision: number, reason: string): string =>
-  compactRevision > 0
-    ? 'etcd has compacted changes that were not yet copied: run the import again with --existing replace'
-    : `etcd cancelled the watch: ${reason}`;

@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { EtcdClient } from './etcd-client.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { EtcdRefusal, type EtcdClient } from './etcd-client.ts';
 import { ImportNotes } from './import-notes.ts';
 
 test('the TTL of the progress record is renewed while the import runs, even if etcd is idle', async (t) => {
   t.mock.timers.enable({ apis: ['Date'] });
-  const leases: bigint[] = [];
-  let granted = 0n;
-  const ask = (_service: string, method: string, { lease = 0n }) => {
-    if (method === 'Put') leases.push(lease);
-    return Promise.resolve(method === 'LeaseGrant' ? { ID: ++granted } : {});
+  const asked: string[] = [];
+  const exists = new KvraftError('INVALID_ARGUMENT', '', {
+    cause: new EtcdRefusal(9, 'lease already exists'),
+  });
+  const ask = (_service: string, method: string) => {
+    asked.push(method);
+    return method === 'LeaseGrant' && asked.length > 1 ? Promise.reject(exists) : Promise.resolve({});
   };
   const notes = new ImportNotes({ ask } as unknown as EtcdClient, 1, '');
   for (const [laterMs, revision] of [
@@ -21,5 +24,5 @@ test('the TTL of the progress record is renewed while the import runs, even if e
     t.mock.timers.tick(laterMs);
     await notes.write({ revision, isWhole: true, landmarks: [] });
   }
-  assert.deepEqual(leases, [1n, 1n, 2n]);
+  assert.deepEqual(asked, ['LeaseGrant', 'Put', 'Put', 'LeaseGrant', 'LeaseKeepAlive', 'Put']);
 });

@@ -1,12 +1,12 @@
 import { bufferOf } from '../../../base/buffer-of.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { prefixEnd } from '../../../kv/range.ts';
+import { messageOf } from '../../../base/errors.ts';
 import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
-import { LOAD_PREFIX } from '../../../wire/own-keys.ts';
-import type { EtcdClient } from './etcd-client.ts';
+import { IMPORT_LEASE, LOAD_PREFIX } from '../../../wire/own-keys.ts';
+import { refusalOf, unlessRefused, type EtcdClient } from './etcd-client.ts';
+import { rangeOfPrefix } from './etcd-keys.ts';
 import type { Landmark } from './landmarks.ts';
 
-/** How long the progress record of an import is kept. */
+/** How long the progress records are kept after the last import. */
 const NOTE_TTL_S = 7 * 86_400;
 /** How often a running import renews the record's TTL. */
 const RENEW_MS = 3_600_000;
@@ -30,7 +30,7 @@ export class ImportNotes {
   /** The key prefix of all records for this etcd. The imported prefix is appended to it. */
   readonly #begin: string;
   readonly #prefix: string;
-  #lease = { id: 0n, sinceMs: -Infinity };
+  #renewedMs = -Infinity;
   #noted = '';
   /**
    * Why progress cannot be recorded, or null. A user who imports one prefix may lack permission to write other keys.
@@ -46,7 +46,7 @@ export class ImportNotes {
 
   /** Returns the records of imports that covered the whole prefix, most advanced first. */
   async read(): Promise<Note[]> {
-    const range = { key: bytesOf(this.#begin), range_end: bytesOf(prefixEnd(this.#begin) ?? '\0') };
+    const range = rangeOfPrefix(this.#begin);
     const kvs = await this.#allowed(
       async () => (await this.#target.ask('etcdserverpb.KV', 'Range', range)).kvs,
     );
@@ -57,17 +57,19 @@ export class ImportNotes {
   }
 
   async write(note: Note): Promise<void> {
-    const isOld = Date.now() - this.#lease.sinceMs >= RENEW_MS;
+    const isOld = Date.now() - this.#renewedMs >= RENEW_MS;
     const text = JSON.stringify(note);
     if ((text === this.#noted && !isOld) || this.refusal !== null) return;
     await this.#allowed(async () => {
       if (isOld) {
-        const { ID: id } = await this.#target.ask('etcdserverpb.Lease', 'LeaseGrant', { TTL: NOTE_TTL_S });
-        this.#lease = { id, sinceMs: Date.now() };
-        this.#noted = '';
+        const lease = { ID: IMPORT_LEASE, TTL: NOTE_TTL_S, kvraft_shared: true };
+        const grant = this.#target.ask('etcdserverpb.Lease', 'LeaseGrant', lease);
+        if ((await unlessRefused(grant, /already exists/)) === null)
+          await this.#target.ask('etcdserverpb.Lease', 'LeaseKeepAlive', { ID: IMPORT_LEASE });
+        this.#renewedMs = Date.now();
       }
       const [key, value] = [bytesOf(this.#begin + this.#prefix), Buffer.from(text)];
-      await this.#target.ask('etcdserverpb.KV', 'Put', { key, value, lease: this.#lease.id });
+      await this.#target.ask('etcdserverpb.KV', 'Put', { key, value, lease: IMPORT_LEASE });
       this.#noted = text;
     });
   }
@@ -76,8 +78,8 @@ export class ImportNotes {
     try {
       return await ask();
     } catch (error) {
-      if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
-      this.refusal = error.message;
+      if (refusalOf(error) === null) throw error;
+      this.refusal = messageOf(error);
       return null;
     }
   }

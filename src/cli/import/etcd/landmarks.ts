@@ -1,7 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../../base/errors.ts';
 import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
-import type { EtcdClient } from './etcd-client.ts';
+import { unlessRefused, type EtcdClient } from './etcd-client.ts';
 
 /** A key, as a latin1 string, and the revision at which etcd created it. */
 export type Landmark = readonly [key: string, created: number];
@@ -43,18 +42,13 @@ export async function isSameEtcd(
 ): Promise<boolean> {
   let isKnown = false;
   for (const [key, created] of landmarks) {
-    try {
-      const { header, kvs } = await source.ask('etcdserverpb.KV', 'Range', {
-        key: bytesOf(key),
-        keys_only: true,
-      });
-      const found = kvs[0]?.create_revision ?? Infinity;
-      if ((header?.revision ?? 0) < revision || (found !== created && found <= revision)) return false;
-      isKnown ||= found === created;
-    } catch (error) {
-      // A user who imports one prefix may lack permission to read the other landmarks.
-      if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
-    }
+    // A user who imports one prefix may lack permission to read the other landmarks.
+    const range = { key: bytesOf(key), keys_only: true };
+    const response = await unlessRefused(source.ask('etcdserverpb.KV', 'Range', range));
+    if (response === null) continue;
+    const found = response.kvs[0]?.create_revision ?? Infinity;
+    if ((response.header?.revision ?? 0) < revision || (found !== created && found <= revision)) return false;
+    isKnown ||= found === created;
   }
   return isKnown;
 }

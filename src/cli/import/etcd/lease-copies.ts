@@ -1,16 +1,6 @@
-import { EtcdRefusal, type EtcdCall, type EtcdClient } from './etcd-client.ts';
-
-/** How often to check for leases that need renewal. etcd's minimum lease TTL is two seconds. */
-export const RENEW_MS = 500;
-
-type KeepAlive = EtcdCall<{ readonly ID: bigint }, unknown>;
-
-interface Copy {
-  /** The lease's ID in kvraft, or 0 if the lease has expired. */
-  readonly id: Promise<bigint>;
-  ttlMs: number;
-  renewedMs: number;
-}
+import type { EtcdClient } from './etcd-client.ts';
+import { forEach } from './etcd-keys.ts';
+import { LeaseKeeper, RENEW_MS } from './lease-keeper.ts';
 
 /**
  * Copies etcd leases to kvraft under the same IDs. Each copy is kept alive while the original exists, so that
@@ -18,80 +8,72 @@ interface Copy {
  */
 export class LeaseCopies {
   readonly #source: EtcdClient;
-  readonly #target: EtcdClient;
-  /** The leases that have been copied or are being copied, by ID. */
-  readonly #copies = new Map<bigint, Copy>();
-  #call: Promise<KeepAlive> | null = null;
-  #isClosed = false;
+  readonly #keeper: LeaseKeeper;
+  /** The result of `copyOf` for each lease that has been copied or is being copied. */
+  readonly #copies = new Map<bigint, Promise<bigint>>();
+  readonly #expired = new Set<bigint>();
 
   constructor(source: EtcdClient, target: EtcdClient) {
     this.#source = source;
-    this.#target = target;
+    this.#keeper = new LeaseKeeper(target, (id) => {
+      this.#copies.delete(id);
+      this.#expired.add(id);
+    });
   }
 
   get count(): number {
-    return this.#copies.size;
+    return this.#keeper.count;
   }
 
   /** Copies a lease if necessary and returns its ID in kvraft. Returns 0 for no lease or an expired one. */
   copyOf(id: bigint): Promise<bigint> {
     if (id === 0n) return Promise.resolve(0n);
-    const known = this.#copies.get(id);
-    if (known !== undefined) return known.id;
-    const copy: Copy = { id: this.#copy(id), ttlMs: Infinity, renewedMs: performance.now() };
+    const copy = this.#copies.get(id) ?? this.#copy(id);
     this.#copies.set(id, copy);
-    return copy.id;
+    return copy;
   }
 
-  /** Renews the copies of all live etcd leases, and also copies leases that have no keys yet. */
-  async renew(): Promise<void> {
+  /** Copies the leases that have no keys yet, and stops renewing those that have ended in etcd. */
+  async copyAll(): Promise<void> {
+    const known = [...this.#copies.keys()];
     const { leases } = await this.#source.ask('etcdserverpb.Lease', 'LeaseLeases', {});
     const living = new Set(leases.map(({ ID }) => ID));
-    for (const id of this.#copies.keys()) if (!living.has(id)) this.#copies.delete(id);
-    await Promise.all([...living].map((id) => this.copyOf(id)));
-    const nowMs = performance.now();
-    const due = [...this.#copies].filter(([, { ttlMs, renewedMs }]) => nowMs - renewedMs >= ttlMs / 3);
-    if (due.length === 0) return;
-    this.#call ??= this.#open();
-    const call = await this.#call;
-    for (const [ID, copy] of due) {
-      call.send({ ID });
-      copy.renewedMs = nowMs;
+    for (const id of known.filter((id) => !living.has(id))) {
+      this.#copies.delete(id);
+      this.#keeper.release(id);
     }
+    await forEach([...living], (id) => this.copyOf(id));
   }
 
-  close(): void {
-    this.#isClosed = true;
-    void this.#call?.then((call) => call.close());
+  /** Runs until the clients are closed. The two loops are separate, so that a silent etcd server delays no renewal. */
+  run(): Promise<never> {
+    const list = async (): Promise<never> => {
+      for (;;) {
+        await this.copyAll();
+        await this.#source.pause(RENEW_MS);
+      }
+    };
+    return Promise.race([list(), this.#keeper.run()]);
   }
 
-  async #open(): Promise<KeepAlive> {
-    const { choice } = this.#target;
-    const call = await this.#target.open('etcdserverpb.Lease', 'LeaseKeepAlive');
-    void this.#drain(call, choice);
-    return call;
+  /** Finds out which of these copies have ended in kvraft, so that `copyOf` creates them again. */
+  async forgetEnded(ids: readonly bigint[]): Promise<void> {
+    await this.#keeper.renew(ids.filter((id) => this.#keeper.has(id)));
+    for (const id of ids) if (!this.#keeper.has(id)) this.#copies.delete(id);
   }
 
-  async #drain(call: KeepAlive, choice: number): Promise<void> {
-    try {
-      const answers = call.responses();
-      while ((await answers.next()).done !== true);
-    } catch (error) {
-      if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.failOver(choice, error);
-    }
-    // The next `renew` opens a new stream and resends the keep-alives that may have been lost.
-    for (const copy of this.#copies.values()) copy.renewedMs = -Infinity;
-    this.#call = null;
+  /** Returns the copies that were renewed too late since the last call. They have lost their keys. */
+  takeExpired(): bigint[] {
+    const ids = [...this.#expired];
+    this.#expired.clear();
+    return ids;
   }
 
-  async #copy(id: bigint): Promise<bigint> {
-    const { TTL, grantedTTL } = await this.#source.ask('etcdserverpb.Lease', 'LeaseTimeToLive', { ID: id });
-    if (TTL <= 0) return 0n;
-    const known = await this.#target.ask('etcdserverpb.Lease', 'LeaseTimeToLive', { ID: id });
-    if (known.TTL <= 0)
-      await this.#target.ask('etcdserverpb.Lease', 'LeaseGrant', { ID: id, TTL: grantedTTL });
-    const copy = this.#copies.get(id);
-    if (copy !== undefined) copy.ttlMs = grantedTTL * 1_000;
-    return id;
+  async #copy(ID: bigint): Promise<bigint> {
+    // The remaining TTL is rounded down, so it is 0 for a lease that can still be renewed.
+    const { TTL, grantedTTL } = await this.#source.ask('etcdserverpb.Lease', 'LeaseTimeToLive', { ID });
+    if (TTL < 0) return 0n;
+    await this.#keeper.grant(ID, grantedTTL);
+    return ID;
   }
 }

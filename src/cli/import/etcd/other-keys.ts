@@ -1,14 +1,8 @@
-import { bufferOf } from '../../../base/buffer-of.ts';
 import { textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
-import type { KeyValue } from '../../../protocols/etcd/wire/messages/header.ts';
-import type { ValueOf } from '../../../protocols/etcd/wire/message.ts';
 import { isHidden } from '../../../wire/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
+import { pagesOf, type Kv } from './etcd-keys.ts';
 import { KeyNames } from '../key-names.ts';
-
-type Kv = ValueOf<typeof KeyValue>;
-
-const PAGE_KEYS = 500;
 
 /**
  * Finds keys that exist in kvraft but not in etcd. Keys that etcd deleted after an earlier import look the
@@ -33,10 +27,7 @@ export class OtherKeys {
   /** Checks one range. `known` holds all of etcd's keys from `key` up to `range_end`. */
   async checkRange(key: Uint8Array, range_end: Uint8Array, known: readonly Kv[]): Promise<void> {
     const names = new Set(known.map((kv) => textOf(kv.key)));
-    let start = key;
-    for (;;) {
-      const range = { key: start, range_end, limit: PAGE_KEYS, keys_only: true };
-      const { kvs, more } = await this.#target.ask('etcdserverpb.KV', 'Range', range);
+    for await (const { kvs } of pagesOf(this.#target, { key, range_end, keys_only: true })) {
       const others = kvs.filter(
         (kv) => !names.has(textOf(kv.key)) && !isHidden(textOf(kv.key), this.#prefix),
       );
@@ -44,9 +35,6 @@ export class OtherKeys {
       for (const [i, { key: name }] of others.entries()) {
         if (areNoted[i] === true) this.names.add(name);
       }
-      const last = kvs.at(-1);
-      if (!more || last === undefined) return;
-      start = Buffer.concat([bufferOf(last.key), Buffer.alloc(1)]);
     }
   }
 

@@ -1,0 +1,119 @@
+/**
+ * The source of an export: a backup in a temporary file. Unlike a range read, it has users, flags and TTLs in the same
+ * state as the keys, it can be read several times, and it does not expire if the other store is slow.
+ */
+import { randomUUID } from 'node:crypto';
+import { open, unlink, type FileHandle } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Grants } from '../../kv/access/access-change.ts';
+import type { User } from '../../kv/access/access.ts';
+import type { BackupEntry } from '../../kv/backup-block.ts';
+import { namespaces } from '../../kv/namespaces.ts';
+import { decodeRecord, mark } from '../../kv/records.ts';
+import { isHidden } from '../../wire/own-keys.ts';
+import { BackupFile } from '../backup/reader.ts';
+
+export interface SavedKey {
+  readonly key: Buffer;
+  readonly value: Uint8Array;
+  readonly flags: number;
+  /** The store's own id of the key's lease, or 0 for none. */
+  readonly lease: number;
+  /** The time that the key or its lease had left when the state was saved, or Infinity. */
+  readonly ttlMs: number;
+  /** True for a Redis list, hash or other collection, whose record is not a plain value. */
+  readonly isCollection: boolean;
+}
+
+/** Everything in a state except its keys. Names are UTF-8 and prefixes are latin1. */
+export interface SavedSettings {
+  readonly users: Map<string, User>;
+  readonly roles: Map<string, Grants>;
+  readonly quotas: string[];
+}
+
+const CHUNK_BYTES = 1024 * 1024;
+const PLAIN_MARKS = mark.stale | mark.won;
+
+export class SavedState implements AsyncDisposable {
+  /** When the backup began to arrive, from `performance.now`. TTLs count from then. */
+  savedMs = 0;
+  /** The version of the last change in the state. */
+  version = 0;
+  /** Complete once `keys` has been read to its end. */
+  settings: SavedSettings = { users: new Map(), roles: new Map(), quotas: [] };
+  readonly #file: FileHandle;
+  readonly #prefix: string;
+
+  private constructor(file: FileHandle, prefix: string) {
+    this.#file = file;
+    this.#prefix = namespaces.record + prefix;
+  }
+
+  /** `prefix` selects the keys, as a latin1 string. */
+  static async create(prefix: string): Promise<SavedState> {
+    const path = join(tmpdir(), `kvraft-export-${randomUUID()}`);
+    const file = await open(path, 'ax+', 0o600);
+    // Without a name, the file disappears even if the process is killed.
+    await unlink(path);
+    return new SavedState(file, prefix);
+  }
+
+  /** Stores a backup, in place of any earlier attempt. */
+  async save(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    await this.#file.truncate();
+    this.savedMs = 0;
+    for await (const chunk of chunks) {
+      this.savedMs ||= performance.now();
+      await this.#file.appendFile(chunk);
+    }
+  }
+
+  /** Yields the keys in order, in chunks. The progress records of loads and imports are omitted. */
+  async *keys(): AsyncGenerator<SavedKey[], undefined> {
+    const backup = await BackupFile.open(this.#chunks(), 'the snapshot');
+    const { version, logTimeMs } = backup.head;
+    const settings: SavedSettings = { users: new Map(), roles: new Map(), quotas: [] };
+    this.version = version;
+    for await (const { entries } of backup.blocks()) {
+      for (const entry of entries) addSetting(settings, entry);
+      yield entries
+        .filter(([key]) => key.startsWith(this.#prefix) && !isHidden(key.slice(1)))
+        .map((entry) => savedKey(entry, logTimeMs));
+    }
+    this.settings = settings;
+    return undefined;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#file.close();
+  }
+
+  async *#chunks(): AsyncGenerator<Buffer, undefined> {
+    for (let position = 0; ;) {
+      const { buffer, bytesRead } = await this.#file.read({
+        buffer: Buffer.allocUnsafe(CHUNK_BYTES),
+        position,
+      });
+      if (bytesRead === 0) return undefined;
+      position += bytesRead;
+      yield buffer.subarray(0, bytesRead);
+    }
+  }
+}
+
+function savedKey([key, record]: BackupEntry, logTimeMs: number): SavedKey {
+  const { value, flags, lease, expiresAtMs, marks = 0 } = decodeRecord(record);
+  const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - logTimeMs;
+  const isCollection = (marks & ~PLAIN_MARKS) !== 0;
+  return { key: Buffer.from(key.slice(1), 'latin1'), value, flags, lease, ttlMs, isCollection };
+}
+
+function addSetting({ users, roles, quotas }: SavedSettings, [key, bytes]: BackupEntry): void {
+  const name = (): string => Buffer.from(key.slice(1), 'latin1').toString();
+  const value = (): unknown => JSON.parse(Buffer.from(bytes).toString());
+  if (key.startsWith(namespaces.user)) users.set(name(), value() as User);
+  else if (key.startsWith(namespaces.role)) roles.set(name(), value() as Grants);
+  else if (key.startsWith(namespaces.quota)) quotas.push(key.slice(1));
+}

@@ -1,0 +1,41 @@
+import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
+
+/** How long a copy can continue after a stop signal, to reach a clean end. */
+const GRACE_MS = 5_000;
+
+export interface Stoppable {
+  /** `signal` asks the copy to stop. It rejects unless everything was copied. */
+  run(signal: AbortSignal): Promise<void>;
+  /** Closes the connections, which makes all pending requests fail. Idempotent. */
+  close(): void;
+  /** What the user has to do after an interruption. */
+  readonly advice: string;
+}
+
+/**
+ * Runs a copy between two stores and closes its connections. If a stop signal leaves the copy incomplete, the process
+ * ends by that signal, whether or not the servers respond. A second signal ends it at once.
+ */
+export async function untilStopped(copy: Stoppable): Promise<void> {
+  const stopped = new AbortController();
+  let isCutOff = false;
+  const cutOff = (): void => {
+    isCutOff = true;
+    copy.close();
+  };
+  const stopListening = onSignals(STOP_SIGNALS, (signal) => {
+    stopListening();
+    stopped.abort(signal);
+    setTimeout(cutOff, GRACE_MS).unref();
+  });
+  try {
+    await copy.run(stopped.signal);
+  } catch (error) {
+    if (error !== stopped.signal.reason && !isCutOff) throw error;
+    console.error(`interrupted before everything was copied: ${copy.advice}`);
+    endBy(stopped.signal.reason as NodeJS.Signals);
+  } finally {
+    stopListening();
+    copy.close();
+  }
+}
