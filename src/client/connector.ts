@@ -111,7 +111,7 @@ export class Connector implements LinkHandler {
     link.retire();
   }
 
-  leaderHint(leaderId: number): void {
+  leaderHint(leaderId: number | null): void {
     this.servers.leaderId = leaderId;
   }
 

@@ -35,6 +35,24 @@ test('a client emits and logs connection and leader events', async () => {
   for (const line of ['connected', 'disconnected', 'leader changed']) assert.ok(lines.includes(line), line);
 });
 
+test('a client with only a watch reports that its server has no leader, and that it has one again', async (t) => {
+  await using three = await startTestCluster({ servers: 3 });
+  const leader = await three.leader();
+  const db = await three.client();
+  const watch = db.watch({ prefix: '' });
+  t.after(() => watch[Symbol.asyncDispose]());
+  await watch.started;
+  const next = watch[Symbol.asyncIterator]().next();
+  const others = [0, 1, 2].filter((id) => id !== leader);
+  for (const id of others) three.crash(id);
+  assert.deepEqual(await once(db, 'leader'), [null]);
+  const found = once(db, 'leader');
+  for (const id of others) three.restart(id);
+  assert.notDeepEqual(await found, [null]);
+  await db.put('key', 'value');
+  assert.equal((await next).done, false);
+});
+
 test('an invalid logger is rejected', async () => {
   const logger = { log: () => undefined } as never;
   await assert.rejects(cluster.client({ logger }), {

@@ -36,7 +36,7 @@ export interface LinkHandler {
   /** Called once, before the requests in flight are failed. */
   closed(link: Link, error: KvraftError): void;
   /** Called when a reply names the leader. */
-  leaderHint(leaderId: number): void;
+  leaderHint(leaderId: number | null): void;
   /** Called when the server announces new addresses for the cluster's members. */
   serversChanged(link: Link, servers: readonly RpcServerAddress[]): void;
 }
@@ -193,7 +193,8 @@ export class Link {
 
   #onPong(leaderId: number | null): void {
     this.#liveness?.answered(leaderId !== null);
-    if (leaderId !== null) this.#options.handler.leaderHint(leaderId);
+    // A server that the client has left says nothing about the cluster by having no leader.
+    if (leaderId !== null || !this.#isRetiring) this.#options.handler.leaderHint(leaderId);
   }
 
   #write(frame: Buffer): void {
