@@ -54,6 +54,7 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
   /** The stream's count of written chunks at the last heartbeat. */
   #taken = -1;
   #isOver = false;
+  readonly #ignoreLeader: () => void;
 
   /** Throws if the service refuses the watch. */
   constructor(host: StreamsHost, query: StreamQuery, start: Start) {
@@ -62,6 +63,7 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
     const watch = this.#open(start);
     if (watch instanceof KvraftError) throw watch;
     this.#watch = watch;
+    this.#ignoreLeader = host.service.leader.onLost(this.guard, (error) => this.#leaderLost(error));
   }
 
   /** `sendsId`: the client does not know its position, and needs it in case the connection breaks before the first event. */
@@ -104,6 +106,7 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
 
   ended(): void {
     this.#isOver = true;
+    this.#ignoreLeader();
     this.#watch.close();
   }
 
@@ -137,6 +140,12 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
     this.#write(`${idLine(version)}event: lost\ndata: ${JSON.stringify({ code, message })}\n\n`);
     if (isDenied) this.stopping();
     else this.#reopen({ from: version + 1, isResumed });
+  }
+
+  /** The event has no id, so the client resumes after the last change that it got. */
+  #leaderLost({ code, message }: KvraftError): void {
+    this.#write(`event: unavailable\ndata: ${JSON.stringify({ code, message })}\n\n`);
+    this.stopping();
   }
 
   #open(start: Start): Watch<EventPage> | KvraftError {

@@ -110,6 +110,16 @@ test('a lock has one holder, wakes its waiters, and fences off late writes', asy
   assert.equal(service.machine.get('result')?.version, token + 1);
 });
 
+test('a wait for a lock fails when the leader is lost', async (t) => {
+  const { send, service } = await open(t);
+  await send('POST', '/v1/locks/job', {});
+  const waiting = send('POST', '/v1/locks/job', { wait: '1m' });
+  while (service.watch.count === 0) await send('GET', '/v1/keys');
+  service.loseLeader();
+  const [status, { code }] = await waiting;
+  assert.deepEqual([status, code, service.watch.count], [503, 'NOT_LEADER', 0]);
+});
+
 test('keys are deleted with their lease', async (t) => {
   const { send, ask } = await open(t);
   const [, { lease, ttl }] = await send('POST', '/v1/leases', { ttl: 60 });

@@ -399,3 +399,17 @@ test('each prefix of a stream counts toward the limit of the server', async (t) 
   await follow('?prefix=a&prefix=b');
   assert.equal(service.watch.count, limits.watchesMax);
 });
+
+test('a stream ends when the leader is lost, and resumes without a gap', async (t) => {
+  const { follow, ask, service } = await open(t);
+  const events = await follow('?values=text');
+  await ask('PUT', '/v1/keys/a', { body: '1' });
+  await events.take(1);
+  service.loseLeader();
+  const last = await events.next();
+  assert.deepEqual([last?.type, last?.data['code'], await events.next()], ['unavailable', 'NOT_LEADER', null]);
+  assert.equal(service.watch.count, 0);
+  service.findLeader();
+  await ask('PUT', '/v1/keys/b', { body: '2' });
+  assert.deepEqual(await (await follow('?values=text', { 'last-event-id': events.id })).take(1), ['put b 2']);
+});

@@ -141,7 +141,7 @@ export function changesRoute(options: HttpChangesOptions): HttpRoute {
     method: 'GET',
     path: '/v1/changes',
     about:
-      'Streams changes to keys as server-sent events: put, delete, expire, flush, summary, lost and slow',
+      'Streams changes to keys as server-sent events: put, delete, expire, flush, summary, lost, slow and unavailable',
     needs: 'read',
     needsCapacity: true,
     query: {

@@ -187,11 +187,16 @@ class Acquiring {
       sinceMs: this.#sinceMs,
       deadlineMs: this.#endMs,
     };
-    this.#cancelWait = service.watch.waitForLock(request, (refusal) => {
-      this.#timer?.cancel();
+    const ignoreLeader = service.leader.onLost(principal.guard, (error) => this.#fail(error));
+    const leaveQueue = service.watch.waitForLock(request, (refusal) => {
+      this.#stopWaiting();
       if (refusal !== null) this.#fail(refusal);
       else if (!this.#exchange.isOver) this.#grant();
     });
+    this.#cancelWait = () => {
+      ignoreLeader();
+      leaveQueue();
+    };
   }
 
   #stopWaiting(): void {
