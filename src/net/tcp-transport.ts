@@ -40,6 +40,8 @@ export interface TcpTransportOptions {
 /** Sends messages over two TCP connections to each peer. See `docs/internals/peer-protocol.md`. */
 export class TcpTransport implements Transport {
   readonly counters: TransportCounters = newCounters();
+  /** The number of dropped messages, by the id of the server that they were for. */
+  readonly dropped = new Map<number, number>();
   readonly #options: TcpTransportOptions;
   readonly #server: Server;
   readonly #listening: ListeningPort;
@@ -173,17 +175,22 @@ export class TcpTransport implements Transport {
     const sender = this.#senderTo(to, message);
     if (sender === null) {
       this.counters.messagesDroppedUnconnected++;
-      return false;
+      return this.#drop(to);
     }
     if (!sender.hasCapacity) {
       this.counters.messagesDroppedFull++;
-      return false;
+      return this.#drop(to);
     }
     sender.push(this.#encoder.encode(message));
     this.counters.messagesSent++;
     if (this.#unsent.size === 0) this.#options.clock.defer(this.#sendWaiting);
     this.#unsent.add(sender);
     return true;
+  }
+
+  #drop(to: MemberId): false {
+    this.dropped.set(serverOf(to), (this.dropped.get(serverOf(to)) ?? 0) + 1);
+    return false;
   }
 
   flush(): void {

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import type { Durations } from '../base/durations.ts';
 import type { KvraftError } from '../base/errors.ts';
 import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
@@ -159,6 +160,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   /** The slowest requests of the last ten minutes, and some ordinary ones for comparison. */
   get slowRequests(): readonly SlowRequest[] {
     return this.#traces.requests;
+  }
+
+  /** The network round trips to other servers, by server id, measured while this server leads. */
+  get roundTrips(): ReadonlyMap<number, Durations> {
+    return this.#traces.times.roundTrips;
   }
 
   /** This server's estimate of the cluster's log time. */

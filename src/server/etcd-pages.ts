@@ -1,4 +1,5 @@
 import { API_VERSION } from '../protocols/etcd/answers/maintenance-answers.ts';
+import { memberIdOf } from '../protocols/etcd/etcd-backend.ts';
 import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
 import type { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
@@ -14,7 +15,7 @@ import { PrometheusText } from './prometheus-text.ts';
  * the version.
  */
 export function etcdPages(context: ListenerContext, counts: GrpcCounts): ReadonlyMap<string, GatewayPage> {
-  const { metrics, measured, config } = context;
+  const { metrics, measured, status, config } = context;
   return new Map<string, GatewayPage>([
     ...etcdHealthPages(context),
     [
@@ -29,7 +30,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
       {
         needsName: !config.publicMetrics,
         answer: (reply, _query, principal) => {
-          const all = etcdMetricsOf(measured()) + grpcMetricsOf(counts) + metrics(principal);
+          const all = etcdMetricsOf(measured(), status().diskFreeBytes ?? null) + grpcMetricsOf(counts) + metrics(principal);
           answerText(reply, 200, all, PrometheusText.type);
         },
       },
@@ -38,7 +39,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
 }
 
 /** Exports kvraft's metrics under etcd's metric names, so that etcd dashboards work. */
-function etcdMetricsOf({ replica, machine, wal, store }: MeasuredParts): string {
+function etcdMetricsOf({ replica, machine, wal, store, transport }: MeasuredParts, diskFreeBytes: number | null): string {
   const to = new PrometheusText();
   const { node } = replica;
   const { proposals } = replica.measures;
@@ -59,5 +60,20 @@ function etcdMetricsOf({ replica, machine, wal, store }: MeasuredParts): string 
   const inUse = 'Size of the store on disk, without free space and compacted history.';
   to.gauge('etcd_mvcc_db_total_size_in_use_in_bytes', inUse, bytesInUse({ store, machine }));
   to.gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', machine.keyCount);
+  const commits = 'Time to commit a checkpoint of the store.';
+  to.histogram('etcd_disk_backend_commit_duration_seconds', commits, store.commitDurations);
+  const quota = 'Size of the store at which its disk is full.';
+  if (diskFreeBytes !== null) to.gauge('etcd_server_quota_backend_bytes', quota, store.bytesOnDisk + diskFreeBytes);
+  const { bytesSent, bytesReceived } = transport.counters;
+  to.counter('etcd_network_peer_sent_bytes_total', 'Bytes sent to other servers.', bytesSent);
+  to.counter('etcd_network_peer_received_bytes_total', 'Bytes received from other servers.', bytesReceived);
+  const failures = 'Number of messages that could not be sent to another server.';
+  to.counters('etcd_network_peer_sent_failures_total', failures, byPeer(transport.dropped));
+  const roundTrips = 'Round-trip time to another server, measured while this server leads.';
+  to.histograms('etcd_network_peer_round_trip_time_seconds', roundTrips, byPeer(replica.roundTrips));
   return to.text;
 }
+
+/** Labels values by server as etcd does, with the member id in hexadecimal. */
+const byPeer = <T>(values: ReadonlyMap<number, T>): (readonly [{ readonly To: string }, T])[] =>
+  [...values].map(([serverId, value]) => [{ To: memberIdOf(serverId).toString(16) }, value]);

@@ -4,6 +4,7 @@ import { memoryUsage } from '../base/memory-usage.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { Reply } from '../kv/replies.ts';
 import type { Admission } from '../listeners/admission.ts';
+import type { TcpTransport } from '../net/tcp-transport.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Principal } from '../service/access/principal.ts';
@@ -19,6 +20,7 @@ export interface MeasuredParts {
   readonly machine: KvStateMachine;
   readonly wal: Wal;
   readonly store: Store;
+  readonly transport: Pick<TcpTransport, 'counters' | 'dropped'>;
   readonly admission: Admission;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly tls: Tls | null;

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts';
+import type { Durations } from '../base/durations.ts';
 import { entryRecordBytes, writeEntry } from './batch-format.ts';
 import { isOutOfSpace, stateClosed, type BackendWrite, type Done, type StoreBackend } from './backend.ts';
 import type { Entry } from './byte-map.ts';
@@ -24,6 +25,8 @@ export interface CheckpointOptions {
   readonly backend: StoreBackend;
   readonly clock: Clock;
   readonly generation: Generation;
+  /** Receives the duration of a successful commit. */
+  readonly commitDurations: Durations;
   /** The cumulative cost of all writes to the store. */
   readonly writtenCost: () => number;
   /** The position of the on-disk state once the generation has been written. */
@@ -128,14 +131,16 @@ export class Checkpoint {
   }
 
   #commit(batch: BackendWrite): void {
-    const { position, onCheckpoint, onFull, onFatal } = this.#options;
+    const { clock, commitDurations, position, onCheckpoint, onFull, onFatal } = this.#options;
     this.#endBuffer(batch);
     this.#entries = null;
     this.#state = 'writing';
+    const beganMs = clock.monotonicMs();
     batch.commit(position, (error) => {
       if (this.#state !== 'writing') return;
       if (error === null) {
         this.#state = 'ended';
+        commitDurations.add(clock.monotonicMs() - beganMs);
         onCheckpoint();
       } else if (isOutOfSpace(error)) {
         this.#retryLater();

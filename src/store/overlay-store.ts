@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { Clock, Timer } from '../base/clock.ts';
+import { Durations } from '../base/durations.ts';
 import type { Prng } from '../base/prng.ts';
 import {
   UNREAD,
@@ -73,6 +74,7 @@ const CHECKPOINT_SHARE_MIN = 0.6;
  * `forUpdate`.
  */
 export class OverlayStore implements Store {
+  readonly commitDurations = new Durations();
   beforeFreeze: (bytesMax: number) => boolean = () => true;
   onCheckpoint: () => void = () => undefined;
   onGet: () => void = () => undefined;
@@ -401,6 +403,7 @@ export class OverlayStore implements Store {
       backend: this.#backend,
       clock: this.#clock,
       generation,
+      commitDurations: this.commitDurations,
       writtenCost: this.#writtenCost,
       position: this.#position,
       onEntry: becomesCache ? () => undefined : (entry) => this.#encoded(entry),

@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import type { Prng } from '../base/prng.ts';
+import type { Durations } from '../base/durations.ts';
 import type { StateFiles } from '../base/state-files.ts';
 
 /**
@@ -158,6 +159,8 @@ export interface Store extends StateStorage {
   readonly installedIndex: number;
   /** Applied bytes that are so far durable only in the log. */
   readonly dirtyBytes: number;
+  /** How long the disk took to commit each checkpoint. */
+  readonly commitDurations: Durations;
   /** The size of the read cache. */
   readonly cachedBytes: number;
   /** The size of the state on disk, excluding a snapshot that is being received. */

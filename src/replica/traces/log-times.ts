@@ -1,7 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
+import { Durations } from '../../base/durations.ts';
 import type { PeerMessage } from '../../net/transport.ts';
 import type { Ready } from '../../raft/ready.ts';
-import type { MemberId } from '../../raft/types.ts';
+import { serverOf, type MemberId } from '../../raft/types.ts';
 import { Trail } from './trail.ts';
 
 /** The leader's timing records for one follower. */
@@ -11,6 +12,8 @@ interface Followed {
   readonly acknowledged: Trail;
   /** When the follower answered each read round. */
   readonly answered: Trail;
+  /** When the last round trip was sampled. */
+  sampledMs: number;
 }
 
 /** The timing of one member's contribution to a quorum. */
@@ -25,12 +28,16 @@ export interface Contribution {
 
 /** Marks a missing sync time. Followers of release 1 do not report it. */
 const UNREPORTED = -1;
+/** Round trips are sampled, because each needs a lookup. */
+const SAMPLE_EVERY_MS = 100;
 
 /**
  * Records when the log reached each index on this server and on its followers. Times are recorded per batch,
  * not per request.
  */
 export class LogTimes {
+  /** By server id: the time from sending entries to their acknowledgement, less the follower's disk sync. */
+  readonly roundTrips = new Map<number, Durations>();
   readonly #id: MemberId;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #appended = new Trail();
@@ -142,7 +149,17 @@ export class LogTimes {
   }
 
   #acknowledged(from: MemberId, index: number, syncMs = UNREPORTED): void {
-    this.#follower(from).acknowledged.add(index, this.#clock.monotonicMs(), syncMs);
+    const followed = this.#follower(from);
+    const nowMs = this.#clock.monotonicMs();
+    const isSampled = syncMs !== UNREPORTED && nowMs - followed.sampledMs >= SAMPLE_EVERY_MS;
+    // A repeated acknowledgement does not answer the first transmission.
+    const sent = isSampled && followed.acknowledged.reached(index) === null ? followed.sent.reached(index) : null;
+    followed.acknowledged.add(index, nowMs, syncMs);
+    if (sent === null) return;
+    followed.sampledMs = nowMs;
+    const durations = this.roundTrips.get(serverOf(from)) ?? new Durations();
+    this.roundTrips.set(serverOf(from), durations);
+    durations.add(Math.max(0, nowMs - sent.atMs - syncMs));
   }
 
   #answered(from: MemberId, round: number): void {
@@ -152,7 +169,7 @@ export class LogTimes {
   #follower(member: MemberId): Followed {
     let followed = this.#followed.get(member);
     if (followed === undefined) {
-      followed = { sent: new Trail(), acknowledged: new Trail(), answered: new Trail() };
+      followed = { sent: new Trail(), acknowledged: new Trail(), answered: new Trail(), sampledMs: -Infinity };
       this.#followed.set(member, followed);
     }
     return followed;
