@@ -11,6 +11,8 @@ export interface Listener {
    * connections have closed. This takes bounded time, whatever the clients do.
    */
   stop(done: () => void): void;
+  /** Closes all connections as `stop` does, and drops new ones until it is called with false. */
+  suspend?(isSuspended: boolean): void;
 }
 
 /** A listener that loads its modules on start, because most servers do not need them. */
@@ -34,6 +36,10 @@ export class LazyListener implements Listener {
     const listener = await this.#load();
     await listener.start();
     this.#listener = listener;
+  }
+
+  suspend(isSuspended: boolean): void {
+    this.#listener?.suspend?.(isSuspended);
   }
 
   stop(done: () => void): void {

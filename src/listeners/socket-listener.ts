@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock, Timer } from '../base/clock.ts';
 import { unguarded } from '../base/guard.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Admission } from './admission.ts';
@@ -59,6 +59,8 @@ export class SocketListener implements Listener {
   /** True once the port is released and all sockets are closed. */
   #isClosed = false;
   #onClosed = nothing;
+  /** Set while the listener is suspended. It destroys the connections that did not close in time. */
+  #suspension: Timer | null = null;
 
   constructor(options: SocketListenerOptions) {
     this.#options = options;
@@ -79,9 +81,8 @@ export class SocketListener implements Listener {
 
   /** See `Listener.stop`. Connections that are still open after `stoppingMsMax` are destroyed. */
   stop(done: () => void): void {
-    const timer = this.#options.clock.setTimer(stoppingMsMax, () => {
-      for (const stream of [...this.#connections.keys(), ...this.#refused]) stream.destroy();
-    });
+    this.#suspension?.cancel();
+    const timer = this.#destroyLater();
     this.#onClosed = () => {
       timer.cancel();
       done();
@@ -90,7 +91,24 @@ export class SocketListener implements Listener {
       this.#isClosed = true;
       this.#checkClosed();
     });
+    this.#stopConnections();
+  }
+
+  suspend(isSuspended: boolean): void {
+    if (isSuspended === (this.#suspension !== null)) return;
+    this.#suspension?.cancel();
+    this.#suspension = isSuspended ? this.#destroyLater() : null;
+    if (isSuspended) this.#stopConnections();
+  }
+
+  #stopConnections(): void {
     for (const [{ guard = unguarded }, connection] of this.#connections) guard.run(() => connection.stop());
+  }
+
+  #destroyLater(): Timer {
+    return this.#options.clock.setTimer(stoppingMsMax, () => {
+      for (const stream of [...this.#connections.keys(), ...this.#refused]) stream.destroy();
+    });
   }
 
   #checkClosed(): void {
@@ -100,6 +118,10 @@ export class SocketListener implements Listener {
   }
 
   #accept(stream: ClientStream): boolean {
+    if (this.#suspension !== null) {
+      stream.destroy();
+      return false;
+    }
     const { guard = unguarded } = stream;
     const connection = this.#options.connect(stream);
     if (!this.#options.admission.join(connection, guard)) {

@@ -30,7 +30,10 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
       {
         needsName: !config.publicMetrics,
         answer: (reply, _query, principal) => {
-          const all = etcdMetricsOf(measured(), status().diskFreeBytes ?? null) + grpcMetricsOf(counts) + metrics(principal);
+          const all =
+            etcdMetricsOf(measured(), status().diskFreeBytes ?? null) +
+            grpcMetricsOf(counts) +
+            metrics(principal);
           answerText(reply, 200, all, PrometheusText.type);
         },
       },
@@ -39,7 +42,10 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
 }
 
 /** Exports kvraft's metrics under etcd's metric names, so that etcd dashboards work. */
-function etcdMetricsOf({ replica, machine, wal, store, transport }: MeasuredParts, diskFreeBytes: number | null): string {
+function etcdMetricsOf(
+  { replica, machine, wal, store, transport }: MeasuredParts,
+  diskFreeBytes: number | null,
+): string {
   const to = new PrometheusText();
   const { node } = replica;
   const { proposals } = replica.measures;
@@ -63,7 +69,8 @@ function etcdMetricsOf({ replica, machine, wal, store, transport }: MeasuredPart
   const commits = 'Time to commit a checkpoint of the store.';
   to.histogram('etcd_disk_backend_commit_duration_seconds', commits, store.commitDurations);
   const quota = 'Size of the store at which its disk is full.';
-  if (diskFreeBytes !== null) to.gauge('etcd_server_quota_backend_bytes', quota, store.bytesOnDisk + diskFreeBytes);
+  if (diskFreeBytes !== null)
+    to.gauge('etcd_server_quota_backend_bytes', quota, store.bytesOnDisk + diskFreeBytes);
   const { bytesSent, bytesReceived } = transport.counters;
   to.counter('etcd_network_peer_sent_bytes_total', 'Bytes sent to other servers.', bytesSent);
   to.counter('etcd_network_peer_received_bytes_total', 'Bytes received from other servers.', bytesReceived);

@@ -151,6 +151,15 @@ export class Listeners {
     await this.#threads?.share();
   }
 
+  /**
+   * Makes the etcd ports of a removed server look closed. A removed etcd member exits, so its clients send a share of
+   * their requests to every server that accepts connections, and keep their watches there.
+   */
+  setRemoved(isRemoved: boolean): void {
+    for (const { config, listener } of this.#listeners)
+      if (config.protocol === 'etcd') listener.suspend?.(isRemoved);
+  }
+
   /** Stops all listeners. Safe to call more than once. */
   stop(): Promise<unknown> {
     this.#acceptor?.close();

@@ -39,11 +39,7 @@ export class PrometheusText {
   }
 
   /** Adds a counter with one sample per set of labels. */
-  counters(
-    name: string,
-    help: string,
-    values: readonly (readonly [labels: Labels, value: number])[],
-  ): void {
+  counters(name: string, help: string, values: readonly (readonly [labels: Labels, value: number])[]): void {
     this.#head(name, 'counter', help);
     for (const [labels, value] of values) this.#text += `${name}${labelText(labels)} ${value}\n`;
   }

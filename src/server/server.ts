@@ -325,6 +325,7 @@ class Server implements OpenServer {
   get #measured(): MeasuredParts {
     return {
       ...this.#open,
+      transport: this.#transport,
       admission: this.#admission,
       exceptions: this.#exceptions,
       tls: this.#setup.tls,
@@ -426,6 +427,7 @@ class Server implements OpenServer {
   /** While a reason is set, client requests are rejected at once, because waiting could not help them. */
   set waiting(reason: string) {
     this.#waiting = reason;
+    this.#listeners.setRemoved(reason !== '');
     const message = `this server is waiting ${reason}; try another server`;
     this.#open.replica.refuse(
       reason === '' ? null : new KvraftError('NOT_LEADER', message, { retryable: true }),

@@ -6,7 +6,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { startKvraft } from '../support/etcd.ts';
+import { startPartitionable } from '../support/etcd.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 import { programFile, whyWithout } from '../support/programs.ts';
@@ -17,12 +17,12 @@ const asUser = (command: string[]): string[] =>
   isRoot ? ['runuser', '-u', 'postgres', '--', ...command] : command;
 
 test(
-  'Patroni holds its leader lock in kvraft, and keeps it when the kvraft leader is killed',
+  'Patroni holds its leader lock in kvraft, and keeps it when a kvraft server is killed or cut off',
   {
     skip: whyWithout('patroni', 'initdb', 'pg_ctl'),
   },
   async () => {
-    await using kvraft = await startKvraft(3);
+    await using kvraft = await startPartitionable();
     const folder = mkdtempSync(join(tmpdir(), 'kvraft-patroni-'));
     const [api = 0, port = 0] = await freePorts(2);
     const config = {
@@ -66,13 +66,25 @@ test(
       await until('PostgreSQL is the primary', leads, 60_000).catch((error: unknown) => {
         throw new Error(`${String(error)}\n${logs.slice(-5_000)}`);
       });
-      await kvraft.cluster.kill('SIGKILL', await kvraft.cluster.leader());
       const before = logs.length;
-      await until('Patroni has renewed its lock', () =>
-        Promise.resolve(logs.slice(before).split('I am (one), the leader with the lock').length > 12),
-      );
-      assert.equal(await leads(), true);
-      assert.doesNotMatch(logs.slice(before), /demot/i);
+      const keepsLock = async (renewals: number): Promise<void> => {
+        const from = logs.length;
+        await until('Patroni has renewed its lock', () =>
+          Promise.resolve(logs.slice(from).split('I am (one), the leader with the lock').length > renewals),
+        );
+        assert.equal(await leads(), true);
+        assert.doesNotMatch(logs.slice(before), /demot/i);
+      };
+      const leader = await kvraft.cluster.leader();
+      await kvraft.cluster.kill('SIGKILL', leader);
+      await keepsLock(12);
+      kvraft.cluster.start(leader);
+      await kvraft.heal();
+
+      const [, used] = [...logs.matchAll(/Selected new etcd server http:\/\/[\d.]+:(\d+)/g)].at(-1) ?? [];
+      assert.ok(kvraft.ports.includes(Number(used)), 'Patroni logs the server that it uses');
+      await kvraft.cutOff(kvraft.ports.indexOf(Number(used)));
+      await keepsLock(8);
     } finally {
       const exit = once(patroni, 'exit');
       patroni.kill('SIGTERM');

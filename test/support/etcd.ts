@@ -4,9 +4,11 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createPrng } from '#dist/base/prng.js';
 import { freePorts } from './ports.ts';
 import { ProcessCluster, until } from './processes.ts';
 import { programFile } from './programs.ts';
+import { ProxiedNetwork } from './scenarios/proxied-network.ts';
 
 /** One etcd server in a temporary directory. */
 export class EtcdProcess {
@@ -82,10 +84,45 @@ export async function startKvraft(
   const ports = await freePorts(size);
   const cluster = await ProcessCluster.create(size, extra, (id) => ({ EtcdPort: ports[id] }));
   cluster.node = program;
+  await startAll(cluster, ports);
+  return { cluster, ports, [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose]() };
+}
+
+async function startAll(cluster: ProcessCluster, ports: readonly number[]): Promise<void> {
   cluster.startAll();
   await cluster.leader();
   for (const port of ports) await isHealthy(port);
-  return { cluster, ports, [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose]() };
+}
+
+/** A cluster whose servers can be cut off from each other. Clients always reach all of them. */
+export interface PartitionableCluster extends EtcdCluster {
+  /** Separates one server from the others, and waits until it has noticed and they have a leader. */
+  cutOff(id: number): Promise<void>;
+  /** Reconnects all servers, and waits until they are healthy. */
+  heal(): Promise<void>;
+}
+
+export async function startPartitionable(): Promise<PartitionableCluster> {
+  const ports = await freePorts(3);
+  const cluster = await ProcessCluster.create(3, {}, (id) => ({ EtcdPort: ports[id] }));
+  const network = await ProxiedNetwork.between(cluster, createPrng(1));
+  await startAll(cluster, ports);
+  return {
+    ...{ cluster, ports },
+    async cutOff(id) {
+      network.partition(cluster.ids.filter((other) => other !== id));
+      await until(`server ${id} has no leader`, async () => (await cluster.status(id))?.leaderId === null);
+      await cluster.leader();
+    },
+    async heal() {
+      network.heal();
+      for (const port of ports) await isHealthy(port);
+    },
+    async [Symbol.asyncDispose]() {
+      await cluster[Symbol.asyncDispose]();
+      network.close();
+    },
+  };
 }
 
 export interface Ran {

@@ -407,7 +407,10 @@ test('a stream ends when the leader is lost, and resumes without a gap', async (
   await events.take(1);
   service.loseLeader();
   const last = await events.next();
-  assert.deepEqual([last?.type, last?.data['code'], await events.next()], ['unavailable', 'NOT_LEADER', null]);
+  assert.deepEqual(
+    [last?.type, last?.data['code'], await events.next()],
+    ['unavailable', 'NOT_LEADER', null],
+  );
   assert.equal(service.watch.count, 0);
   service.findLeader();
   await ask('PUT', '/v1/keys/b', { body: '2' });

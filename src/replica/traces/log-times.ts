@@ -153,7 +153,8 @@ export class LogTimes {
     const nowMs = this.#clock.monotonicMs();
     const isSampled = syncMs !== UNREPORTED && nowMs - followed.sampledMs >= SAMPLE_EVERY_MS;
     // A repeated acknowledgement does not answer the first transmission.
-    const sent = isSampled && followed.acknowledged.reached(index) === null ? followed.sent.reached(index) : null;
+    const sent =
+      isSampled && followed.acknowledged.reached(index) === null ? followed.sent.reached(index) : null;
     followed.acknowledged.add(index, nowMs, syncMs);
     if (sent === null) return;
     followed.sampledMs = nowMs;
@@ -169,7 +170,12 @@ export class LogTimes {
   #follower(member: MemberId): Followed {
     let followed = this.#followed.get(member);
     if (followed === undefined) {
-      followed = { sent: new Trail(), acknowledged: new Trail(), answered: new Trail(), sampledMs: -Infinity };
+      followed = {
+        sent: new Trail(),
+        acknowledged: new Trail(),
+        answered: new Trail(),
+        sampledMs: -Infinity,
+      };
       this.#followed.set(member, followed);
     }
     return followed;

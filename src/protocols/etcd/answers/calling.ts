@@ -23,17 +23,35 @@ export interface Asked {
   fail(error: EtcdError | KvraftError): void;
 }
 
+/** etcd's request timeout. It applies while no leader is known, if the configured timeout is longer. */
+const LEADERLESS_TIMEOUT_MS = 7_000;
+const LEADER_LOST_TIMEOUT_MS = 1_000;
+
+type Backend = Pick<EtcdBackend, 'service' | 'clock'>;
+
+/**
+ * The deadline of a step that needs a leader. gRPC clients keep sending a share of their requests to a server that is
+ * cut off, and try another server only after an error.
+ */
+function deadlineOf({ service: { leader }, clock }: Backend, { deadlineMs }: Asked): number {
+  if (leader.isKnown) return deadlineMs;
+  return Math.min(
+    deadlineMs,
+    clock.monotonicMs() + (leader.isLost ? LEADER_LOST_TIMEOUT_MS : LEADERLESS_TIMEOUT_MS),
+  );
+}
+
 /** Writes one operation on behalf of a call. `done` is called once it was executed here; otherwise the call fails. */
 export function write(
-  { service }: Pick<EtcdBackend, 'service'>,
+  backend: Backend,
   op: WriteOp,
   call: Asked,
   done: (result: WriteResult) => void,
   terms?: WriteTerms,
 ): void {
-  service.write(
+  backend.service.write(
     [op],
-    call.deadlineMs,
+    deadlineOf(backend, call),
     (outcome) => {
       if (outcome.ok) done(outcome.results[0] as WriteResult);
       else call.fail(outcome.error);
@@ -44,15 +62,10 @@ export function write(
 }
 
 /** Calls back with a view of the store. The call fails if the read fails, or with the error that `done` throws. */
-export function read(
-  { service }: Pick<EtcdBackend, 'service'>,
-  call: Asked,
-  done: (view: ReadView) => void,
-  isStale = false,
-): void {
+export function read(backend: Backend, call: Asked, done: (view: ReadView) => void, isStale = false): void {
   const answer = (outcome: ReadOutcome): void =>
     outcome.ok ? attempt(call, () => done(outcome)) : call.fail(outcome.error);
-  service.read(call.principal, call.deadlineMs, answer, isStale);
+  backend.service.read(call.principal, deadlineOf(backend, call), answer, isStale);
 }
 
 /** Calls back if the policy admits the request; otherwise the call fails. */

@@ -15,8 +15,8 @@ import { ifManager, read } from './calling.ts';
 import { asyncMethod, changeMembers } from './cluster-answers.ts';
 import { SnapshotStream } from './snapshot-stream.ts';
 
-/** The etcd version that this API matches. Clients use it to detect features. */
-export const API_VERSION = '3.5.16';
+/** The etcd version that this API matches. Clients use it to detect features, and to refuse versions with known bugs. */
+export const API_VERSION = '3.5.24';
 
 export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Maintenance'> {
   const { cluster, header } = backend;

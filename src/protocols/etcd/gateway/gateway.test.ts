@@ -102,6 +102,26 @@ async function open(t: TestContext, store = openStore()) {
   return { ask, post, store, stop, admission, counts, port: listener.port };
 }
 
+byAnyHttp('calls that require a leader fail without one, and other calls continue', async (t) => {
+  const { ask, post, store } = await open(t);
+  const needsLeader = { 'grpc-metadata-hasleader': 'true' };
+  const watch = async (headers: Fields) => {
+    const { body } = await ask('POST', '/v3/watch', '{"create_request":{"key":"YQ=="}}', headers);
+    const lines = createInterface({ input: body })[Symbol.asyncIterator]();
+    await lines.next();
+    return lines;
+  };
+  const [strict, patient] = [await watch(needsLeader), await watch({})];
+  store.service.loseLeader();
+  assert.match(String((await strict.next()).value), /"grpc_code":14.*etcdserver: no leader/);
+  assert.equal((await strict.next()).done, true);
+  const { status, json } = await post('/v3/kv/range', { key: 'YQ==', serializable: true }, needsLeader);
+  assert.deepEqual([status, json['message']], [503, 'etcdserver: no leader']);
+  store.service.findLeader();
+  await put(store, 'a', '1');
+  assert.match(String((await patient.next()).value), /"events"/);
+});
+
 byAnyHttp('the paths of etcd 3.3 work too', async (t) => {
   const { post } = await open(t);
   assert.deepEqual(await post('/v3beta/auth/status', ''), await post('/v3/auth/status', ''));

@@ -171,6 +171,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     if (encoding !== 'identity' && encoding !== 'gzip') return refuse(stream, UNKNOWN_ENCODING);
     const deadlineMs = stream.openedMs + Math.min(timeoutMs, requestTimeoutMs);
     const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
+    if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
     this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (principal) =>
       call.begin(principal),
     );
