@@ -96,6 +96,8 @@ const openToProtocols = {
     ...['ops', 'operations', 'op-codec', 'fields', 'commands', 'replies', 'records', 'range', 'change-event'],
     ...['counting', 'expiry', 'history/changes', 'transactions/transaction', 'transactions/select-keys'],
     ...['key-sizes', 'access/access', 'access/access-change', 'access/permissions'],
+    ...['redis/request', 'redis/reply', 'redis/table', 'redis/command', 'redis/arguments'],
+    ...['redis/numbers', 'redis/glob', 'redis/encoding'],
   ],
   service: [
     ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],

@@ -86,6 +86,9 @@ export const limits = {
    */
   etcdRequestBytesMax: 1.5 * MIB,
   transactionOpsMax: 128,
+  /** The work of one Redis command, MULTI block or script (`kv/redis/work.ts`), and its reply. The state machine enforces these. */
+  redisWorkMax: 50_000_000,
+  redisReplyBytesMax: 64 * MIB,
   /** The history from which watches can resume. A few large values may take several times this size. */
   changeLogBytesMax: 16 * MIB,
   /** The size and age of the retained key history. Older versions are compacted. */

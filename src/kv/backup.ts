@@ -4,7 +4,8 @@ import { encodeBlock, entryBytes, type BackupEntry } from './backup-block.ts';
 import { decodeLease, leaseKey } from './leases.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import { quotaEntries } from './quotas.ts';
-import { changeRecord, recordExpiresAtMs, recordLease, recordVersion } from './records.ts';
+import { changeRecord, collectionId, recordExpiresAtMs, recordLease, recordVersion } from './records.ts';
+import { pagesOf } from './redis/pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from './state-header.ts';
 
@@ -54,7 +55,7 @@ export class StateBackup {
 }
 
 /**
- * Yields the entries that a backup contains: keys, users and roles, and quotas. Indexes are rebuilt on
+ * Yields the entries that a backup contains: keys, users and roles, and quotas. The pages of a collection precede its record. Indexes are rebuilt on
  * restore. Sessions, leases and changes belong to the clients of one cluster, and the replica's own entries
  * describe its members.
  */
@@ -62,7 +63,10 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<BackupEntr
   const { flushedThrough } = loadHeader(state);
   for (const entry of state.range(prefixRange(namespaces.record))) {
     const live = liveRecord(state, entry, flushedThrough, stampMs);
-    if (live !== null) yield live;
+    if (live === null) continue;
+    const id = collectionId(live[1]);
+    if (id !== 0) yield* state.range(pagesOf(id));
+    yield live;
   }
   yield* accessEntries(state);
   yield* quotaEntries(state);

@@ -9,7 +9,16 @@ import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './sta
 import { notes } from './noted.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import { Quotas } from './quotas.ts';
-import { checkRecord, hasHistory, recordExpiresAtMs, recordLease, recordVersion } from './records.ts';
+import {
+  checkRecord,
+  collectionId,
+  hasHistory,
+  recordExpiresAtMs,
+  recordLease,
+  recordVersion,
+} from './records.ts';
+import { checkPages } from './redis/pages.ts';
+import { redisRows, RedisState } from './redis/state.ts';
 import { loadSessions } from './session-storage.ts';
 import { StateHash } from './state-hash.ts';
 
@@ -38,12 +47,19 @@ export function checkState(storage: StateStorage): StateCheck {
   addLeases(storage, hash);
   for (const [key, bytes] of accessEntries(storage)) hash.addEntry(key, bytes);
   for (const [key, bytes] of notes(storage)) hash.addEntry(key, bytes);
+  for (const [key, bytes] of redisRows(storage)) hash.addEntry(key, bytes);
+  const redis = new RedisState(storage, hash);
+  redis.load();
   loadChanges(new ChangeLog(storage, Infinity), header);
   checkHistory(storage);
   const counters = hashedCounters({ ...header, keyCount, flushedCount });
-  const stateHash = hash.digest([...counters, ...quotas.counters]);
+  const stateHash = hash.digest([...counters, ...quotas.counters, ...redis.counters]);
   hash.restore(header.sums);
-  return { keyCount, stateHash, savedStateHash: hash.digest([...hashedCounters(header), ...savedQuotas]) };
+  return {
+    keyCount,
+    stateHash,
+    savedStateHash: hash.digest([...hashedCounters(header), ...savedQuotas, ...redis.counters]),
+  };
 }
 
 function addRecords(
@@ -56,10 +72,12 @@ function addRecords(
   let flushedCount = 0;
   let expiring = 0;
   let leased = 0;
+  const collections = new Set<number>();
   for (const [storageKey, record] of storage.range(prefixRange(namespaces.record))) {
     const key = storageKey.slice(1);
     checkRecord(key, record);
     hash.replaceRecord(key, undefined, record);
+    collections.add(collectionId(record));
     if (release >= 2 && migration.dueMs === 0 && !hasHistory(record))
       throw damaged(`record of key ${show(key)} was missed by a migration`);
     if (recordVersion(record) < flushedThrough) flushedCount++;
@@ -80,6 +98,7 @@ function addRecords(
         throw damaged(`lease of key ${show(key)} is missing`);
     }
   }
+  checkPages(storage, hash, collections);
   countDown(storage, namespaces.expiry, expiring, 'expiry index');
   countDown(storage, namespaces.leaseKey, leased, 'index of leased keys');
   return { keyCount, flushedCount };

@@ -37,6 +37,7 @@ export type FieldKind =
   | 'value'
   | 'change'
   | 'transaction'
+  | 'redis'
   | 'flags'
   | 'ttl'
   | 'duration'

@@ -18,6 +18,7 @@ import {
   recordLease,
   recordVersion,
 } from './records.ts';
+import type { RedisState } from './redis/state.ts';
 import type { StateHash } from './state-hash.ts';
 import { onlyKeyOf, type KeyRange } from './transactions/transaction.ts';
 
@@ -46,6 +47,7 @@ interface KeySpaceParts {
   readonly history: History;
   readonly leases: Leases;
   readonly quotas: Quotas;
+  readonly redis: RedisState;
   readonly onChange: (version: number, key: string) => void;
 }
 
@@ -65,6 +67,7 @@ export class KeySpace {
   readonly #history: History;
   readonly #leases: Leases;
   readonly #quotas: Quotas;
+  readonly #redis: RedisState;
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   readonly expiry: ExpiryIndex;
@@ -86,13 +89,14 @@ export class KeySpace {
   #lastKey = '';
   #lastRecordKey = recordKey('');
 
-  constructor({ storage, hash, changes, history, leases, quotas, onChange }: KeySpaceParts) {
+  constructor({ storage, hash, changes, history, leases, quotas, redis, onChange }: KeySpaceParts) {
     this.#storage = storage;
     this.#hash = hash;
     this.#changes = changes;
     this.#history = history;
     this.#leases = leases;
     this.#quotas = quotas;
+    this.#redis = redis;
     this.#onChange = onChange;
     this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax);
     this.expiry = new ExpiryIndex(storage);
@@ -195,6 +199,14 @@ export class KeySpace {
     return undefined;
   }
 
+  /** Yields the records in a range that `count` includes. */
+  *unflushedIn({ start, end }: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
+    const range = { start: recordKey(start), end: end === null ? RECORDS.end : recordKey(end) };
+    for (const [key, record] of this.#storage.range(range))
+      if (!this.isFlushed(record)) yield [key.slice(1), record];
+    return undefined;
+  }
+
   /** Pins the currently visible keys. The pin ends if another state is installed. */
   pin(): KeyPin {
     const flushedThrough = this.#flushedThrough;
@@ -290,6 +302,7 @@ export class KeySpace {
     this.#count = 0;
     this.hasNewDeadlines = true;
     this.#quotas.flushed();
+    this.#redis.flushed(this.#version);
   }
 
   /** Hides the keys that have expired by `stampMs`. Their records stay until they are removed. */
@@ -336,6 +349,7 @@ export class KeySpace {
 
   #remove(key: string, old: Uint8Array, type: 'delete' | 'expire'): void {
     this.#change(type, key, null, old);
+    if (type === 'expire') this.#redis.expired(key);
     this.#count--;
     if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, undefined);
     this.#replace(key, old, undefined);
@@ -371,6 +385,7 @@ export class KeySpace {
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);
+    if (this.#redis.isOn && this.#redis.replaced(key, old, record)) this.hasNewDeadlines = true;
     // Write last, because the storage may overwrite `old` in place.
     if (record === undefined) this.#storage.delete(this.#recordKey(key));
     else this.#storage.put(this.#recordKey(key), record);

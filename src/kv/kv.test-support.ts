@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { checkState } from './check-state.ts';
-import { type Command, encodeCommand } from './commands.ts';
+import { type Command, encodeCommand, SERVER } from './commands.ts';
 import type { HistoryLimits } from './history/history.ts';
 import { KvStateMachine } from './machine.ts';
 import { MemoryStorage } from './memory-storage.ts';
@@ -70,7 +70,17 @@ export class Client {
 
   batch(stampMs: number, ops: readonly Op[], atomic = false, fence?: Fence): OpResult[] {
     const number = ++this.number;
-    const batch = { command: 'batch', session: this.session, number, lowest: number, atomic, ops } as const;
+    const { version } = this.machine.access;
+    const signed = version > 0 && { access: { user: SERVER, version } };
+    const batch = {
+      command: 'batch',
+      session: this.session,
+      number,
+      lowest: number,
+      atomic,
+      ops,
+      ...signed,
+    } as const;
     const reply = run(this.machine, fence === undefined ? batch : { ...batch, fence }, stampMs);
     assert(reply.status === 'ok', reply.status);
     return [...reply.results];

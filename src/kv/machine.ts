@@ -1,9 +1,8 @@
 import { assert } from '../base/assert.ts';
-import { Access, type AccessView } from './access/access.ts';
+import type { AccessView } from './access/access.ts';
 import type { Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
 import type { ChangeEvent } from './change-event.ts';
-import { ChangeLog } from './legacy/change-log.ts';
 import {
   decodeCommand,
   encodeCommand,
@@ -11,32 +10,27 @@ import {
   type Command,
   type ManagingCommand,
 } from './commands.ts';
-import { History, type HistoryLimits } from './history/history.ts';
+import type { History, HistoryLimits } from './history/history.ts';
 import { changesOfKey, type KeyChange } from './history/changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';
-import { OldKeys, versionError, type HistoryParts } from './history/old-keys.ts';
+import { OldKeys, versionError } from './history/old-keys.ts';
 import { Holdings } from './holdings.ts';
-import { KeySpace } from './key-space.ts';
-import { KnownChanges } from './known-changes.ts';
-import { type Lease, Leases } from './leases.ts';
+import type { KeySpace } from './key-space.ts';
+import type { Lease } from './leases.ts';
 import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader } from './state-header.ts';
 import type { BatchCommand } from './ops.ts';
 import { type KvOptions, defaultKvOptions } from './options.ts';
-import { Migration } from './legacy/migration.ts';
+import { createParts, type Parts } from './parts.ts';
 import type { KeyPin } from './pinned-keys.ts';
-import { Quotas, type QuotaView } from './quotas.ts';
+import type { QuotaView } from './quotas.ts';
 import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
 import type { RecordView } from './records.ts';
 import { decodeRecord, decodeWithHistory } from './records.ts';
-import { Removal } from './removal.ts';
-import { Restore } from './restore.ts';
+import type { RedisExecutor } from './redis/executor.ts';
 import type { OpResult, Reply } from './replies.ts';
 import { runBatch } from './batch.ts';
-import { type SessionVerdict, Sessions } from './sessions.ts';
-import { StateHash } from './state-hash.ts';
+import type { SessionVerdict } from './sessions.ts';
 import { withOutcomes } from './transactions/transaction-codec.ts';
-import { Txn } from './txn.ts';
-import { Upkeep } from './upkeep.ts';
 
 /**
  * The replicated key-value state machine. Its only inputs are commands and the timestamps of their entries,
@@ -44,23 +38,7 @@ import { Upkeep } from './upkeep.ts';
  * between `load` and `save`.
  */
 export class KvStateMachine implements StateMachine<Reply> {
-  readonly #storage: StateStorage;
-  readonly #options: KvOptions;
-  readonly #hash = new StateHash();
-  readonly #changes: ChangeLog;
-  readonly #history: History;
-  readonly #past: HistoryParts;
-  readonly #known: KnownChanges;
-  readonly #leases: Leases;
-  readonly #keys: KeySpace;
-  readonly #removal: Removal;
-  readonly #migration: Migration;
-  readonly #restore: Restore;
-  readonly #sessions: Sessions;
-  readonly #access: Access;
-  readonly #quotas: Quotas;
-  readonly #upkeep: Upkeep;
-  readonly #txn: Txn;
+  readonly #parts: Parts;
   /** The timestamp of the last entry applied since `load`. */
   #stampMs = 0;
   #release = 1;
@@ -79,66 +57,34 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly quotas: QuotaView;
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly holdings: Holdings;
+  /** Answers read-only Redis requests. */
+  readonly redis: Pick<RedisExecutor, 'read'>;
   /** The number of keys read on this server, for statistics. */
   readCount = 0;
 
   /** The state is empty until `load`. */
   constructor(storage: StateStorage, options: Partial<KvOptions> = {}, limits: HistoryLimits = ENDLESS) {
-    this.#storage = storage;
-    this.#options = { ...defaultKvOptions, ...options };
-    this.#changes = new ChangeLog(storage, this.#options.changeLogBytesMax);
-    this.#history = new History(storage, limits, this.#options.changeLogBytesMax);
-    this.#leases = new Leases(storage, this.#hash, this.#history, this.#options);
-    this.#past = { storage, history: this.#history, leases: this.#leases };
-    this.#known = new KnownChanges(this.#changes, this.#past);
-    this.#quotas = new Quotas(storage);
-    this.quotas = this.#quotas;
-    this.#keys = new KeySpace({
-      storage,
-      hash: this.#hash,
-      changes: this.#changes,
-      history: this.#history,
-      leases: this.#leases,
-      quotas: this.#quotas,
+    const parts = createParts(storage, { ...defaultKvOptions, ...options }, limits, {
+      release: () => this.#release,
       onChange: (version, key) => this.onKeyChange(version, key),
     });
-    this.#removal = new Removal(storage, this.#keys, this.#leases);
-    this.#migration = new Migration(storage, this.#hash);
-    this.#sessions = new Sessions(storage, this.#hash, this.#options);
-    this.holdings = new Holdings(storage, this.#leases, this.#sessions);
-    this.#access = new Access(storage, this.#hash);
-    this.access = this.#access;
-    this.#txn = new Txn({
-      ...{ options: this.#options, keys: this.#keys, quotas: this.#quotas },
-      ...{ leases: this.#leases, removal: this.#removal, access: this.#access },
-    });
-    this.#upkeep = new Upkeep({
-      ...{ storage, options: this.#options, keys: this.#keys, history: this.#history, known: this.#known },
-      ...{ removal: this.#removal, migration: this.#migration, quotas: this.#quotas },
-      ...{ sessions: this.#sessions, access: this.#access },
-    });
-    this.#restore = new Restore({
-      storage,
-      hash: this.#hash,
-      keys: this.#keys,
-      removal: this.#removal,
-      access: this.#access,
-      quotas: this.#quotas,
-      release: () => this.#release,
-      raiseIds: (above) => {
-        this.#sessions.raise(above);
-        this.#leases.raise(above);
-      },
-    });
+    this.#parts = parts;
+    this.access = parts.access;
+    this.quotas = parts.quotas;
+    this.redis = parts.redisExecutor;
+    this.holdings = new Holdings(storage, parts.leases, parts.sessions);
   }
 
   apply(bytes: Uint8Array, stampMs: number, beginsEntry = true): Reply {
     assert(stampMs >= this.#stampMs, 'timestamps never decrease along the log');
     this.#stampMs = stampMs;
-    this.#history.stampMs = stampMs;
-    if (beginsEntry) this.#txn.renewBudgets();
+    this.#parts.history.stampMs = stampMs;
+    if (beginsEntry) {
+      this.#parts.txn.renewBudgets();
+      this.#parts.redisExecutor.renewBudget();
+    }
     const { version } = this;
-    if (this.#removal.flushAtMs <= stampMs) this.#removal.flush(stampMs);
+    if (this.#parts.removal.flushAtMs <= stampMs) this.#parts.removal.flush(stampMs);
     const command = decodeCommand(bytes, this.#release);
     const reply: Reply = command === null ? { status: 'malformed' } : this.#execute(command, stampMs);
     if (this.version !== version) this.onChange();
@@ -147,9 +93,9 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   upgrade(release: number, stampMs: number): void {
     if (this.#release < 2 && release >= 2) {
-      this.#migration.begin(stampMs);
-      this.#keys.hasNewDeadlines = true;
-      this.#keys.beginHistory();
+      this.#parts.migration.begin(stampMs);
+      this.#parts.keys.hasNewDeadlines = true;
+      this.#parts.keys.beginHistory();
     }
     this.#release = Math.max(this.#release, release);
   }
@@ -161,17 +107,17 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** True while records from an earlier release are being migrated to the current format. */
   get isMigrating(): boolean {
-    return this.#migration.nextMs !== null;
+    return this.#parts.migration.nextMs !== null;
   }
 
   /** True while a backup is only partly restored, and the state must not be read. */
   get isHalfRestored(): boolean {
-    return this.#restore.isInFlight;
+    return this.#parts.restore.isInFlight;
   }
 
   /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
   get lastBackupMs(): number | null {
-    return this.#restore.lastBackupMs;
+    return this.#parts.restore.lastBackupMs;
   }
 
   /**
@@ -187,7 +133,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Like `get`, but also returns an expired key that has not been removed yet, to show what an operation wrote. */
   stored(key: string): RecordView | undefined {
-    const record = this.#keys.read(key);
+    const record = this.#parts.keys.read(key);
     return record === undefined ? undefined : decodeRecord(record);
   }
 
@@ -198,55 +144,57 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** True if the history of keys is kept, as it is from release 2 on. */
   get hasHistory(): boolean {
-    return this.#history.isOn;
+    return this.#parts.history.isOn;
   }
 
   /** The lowest version that can be read, and whose change is available with its previous record. */
   get oldestVersion(): number {
-    return this.#history.isOn ? this.#history.oldestVersion : this.version + 1;
+    return this.#parts.history.isOn ? this.#parts.history.oldestVersion : this.version + 1;
   }
 
   /** Returns the store's version at a log time, or null if that time is older than the history. */
   versionAt(logTimeMs: number): number | null {
-    return this.#history.isOn ? this.#history.versionAt(logTimeMs) : null;
+    return this.#parts.history.isOn ? this.#parts.history.versionAt(logTimeMs) : null;
   }
 
   /** Returns the log time of the change with this version, or null if it is older than the history. */
-  readonly madeAtMs = (version: number): number | null => this.#history.madeAtMs(version);
+  readonly madeAtMs = (version: number): number | null => this.#parts.history.madeAtMs(version);
 
   /** Pins the keys as of the last applied entry, for reads that span event-loop iterations. See `PinnedKeys`. */
   pin(): KeyPin {
-    const pin = this.#keys.pin();
-    return this.#history.isOn ? lastingPin(pin, this.#past) : pin;
+    const pin = this.#parts.keys.pin();
+    return this.#parts.history.isOn ? lastingPin(pin, this.#parts.past) : pin;
   }
 
   /** The number of open pins and the bytes that they hold. */
   get pinned(): { readonly count: number; readonly bytes: number } {
-    return this.#keys.pinned;
+    return this.#parts.keys.pinned;
   }
 
   /** Returns a lease as of the last applied entry, or undefined if it has expired or was revoked. */
   lease(id: number): Lease | undefined {
-    return this.#leases.isAlive(id, this.#keys.goneThroughMs) ? this.#leases.get(id) : undefined;
+    return this.#parts.leases.isAlive(id, this.#parts.keys.goneThroughMs)
+      ? this.#parts.leases.get(id)
+      : undefined;
   }
 
   /** Returns the id of the lease with this name, or 0 if there is none. An unnamed lease has its id as its name. */
   leaseId(name: bigint): number {
-    return this.#leases.find(name, this.#keys.goneThroughMs);
+    return this.#parts.leases.find(name, this.#parts.keys.goneThroughMs);
   }
 
   leaseName(id: number): bigint {
-    return this.#leases.nameOf(id);
+    return this.#parts.leases.nameOf(id);
   }
 
   /** Returns all live leases, ordered by expiry. */
   leases(): readonly (readonly [id: number, lease: Lease])[] {
-    return this.#leases.living(this.#keys.goneThroughMs);
+    return this.#parts.leases.living(this.#parts.keys.goneThroughMs);
   }
 
   /** Yields the visible keys attached to a lease. */
   *leaseKeys(id: number): Generator<string, undefined> {
-    for (const key of this.#leases.membersOf(id)) if (this.get(key)?.lease === id) yield key;
+    for (const key of this.#parts.leases.membersOf(id)) if (this.get(key)?.lease === id) yield key;
     return undefined;
   }
 
@@ -259,7 +207,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   get leaseCount(): number {
-    return this.#leases.count;
+    return this.#parts.leases.count;
   }
 
   /** The log time of the last entry that was applied since `load`. */
@@ -268,26 +216,26 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   get keyCount(): number {
-    return this.#keys.count;
+    return this.#parts.keys.count;
   }
 
   /** The number of keys that `range` would return, or null if finding it out needs a scan. */
   get readableCount(): number | null {
-    return this.#keys.readableCount;
+    return this.#parts.keys.readableCount;
   }
 
   /** The version of the last change of any key. */
   get version(): number {
-    return this.#keys.version;
+    return this.#parts.keys.version;
   }
 
   get sessionCount(): number {
-    return this.#sessions.count;
+    return this.#parts.sessions.count;
   }
 
   /** How long an idle session lives, in log time. */
   get sessionTtlMs(): number {
-    return this.#options.sessionTtlMs;
+    return this.#parts.options.sessionTtlMs;
   }
 
   /**
@@ -295,12 +243,12 @@ export class KvStateMachine implements StateMachine<Reply> {
    * The limit on the number of replies is exact. The limit on their size counts only applied requests.
    */
   preview(session: number, number: number, lowest: number): SessionVerdict['verdict'] {
-    return this.#sessions.preview(session, number, lowest);
+    return this.#parts.sessions.preview(session, number, lowest);
   }
 
   /** Returns the results of an executed batch until its client acknowledges them, and null otherwise. */
   recordedResults(session: number, number: number): readonly OpResult[] | null {
-    return this.#sessions.recorded(session, number);
+    return this.#parts.sessions.recorded(session, number);
   }
 
   /**
@@ -313,12 +261,12 @@ export class KvStateMachine implements StateMachine<Reply> {
     bytesMax = Infinity,
     { withPrevious = false } = {},
   ): ChangeEvent[] | 'compacted' {
-    return this.#known.read({ from, limit, bytesMax, withPrevious });
+    return this.#parts.known.read({ from, limit, bytesMax, withPrevious });
   }
 
   /** Returns up to `limit` retained changes of a key before a version, newest first. */
   changesOf(key: string, before: number, limit: number): KeyChange[] {
-    return this.#history.isOn ? changesOfKey(this.#past, key, before, limit) : [];
+    return this.#parts.history.isOn ? changesOfKey(this.#parts.past, key, before, limit) : [];
   }
 
   /**
@@ -326,7 +274,7 @@ export class KvStateMachine implements StateMachine<Reply> {
    * `oldestVersion` and `version`.
    */
   transactionOf(version: number): ReturnType<History['transactionOf']> {
-    return this.#history.transactionOf(version);
+    return this.#parts.history.transactionOf(version);
   }
 
   /**
@@ -334,88 +282,94 @@ export class KvStateMachine implements StateMachine<Reply> {
    * first is no longer kept.
    */
   changedKeys(from: number, limit = Infinity): readonly string[] | 'compacted' {
-    return this.#known.keys(from, limit);
+    return this.#parts.known.keys(from, limit);
   }
 
   /** The accounted size of the changes kept in memory. */
   get changeLogBytes(): number {
-    return this.#changes.bytes;
+    return this.#parts.changes.bytes;
   }
 
   /** The bytes in the storage's files that are still needed. */
   get fileBytesInUse(): number {
-    return this.#history.bytesInUse;
+    return this.#parts.history.bytesInUse;
   }
 
   /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
-    return this.#known.safeFrom;
+    return this.#parts.known.safeFrom;
   }
 
   save(bytesMax = Infinity): boolean {
-    if (!this.#changes.save(bytesMax)) return false;
-    this.#sessions.save();
-    this.#quotas.save();
-    this.#history.save();
-    saveHeader(this.#storage, this.#header());
+    if (!this.#parts.changes.save(bytesMax)) return false;
+    this.#parts.sessions.save();
+    this.#parts.quotas.save();
+    this.#parts.redis.save();
+    this.#parts.history.save();
+    saveHeader(this.#parts.storage, this.#header());
     return true;
   }
 
   /** Replaces the in-memory state with the one saved in the storage. Throws `STORE_DAMAGED`. */
   load(): void {
-    const header = loadHeader(this.#storage);
+    const header = loadHeader(this.#parts.storage);
     this.#stampMs = 0;
-    this.#hash.restore(header.sums);
-    this.#leases.load(header.lastLease);
-    this.#keys.load(header);
-    this.#removal.load(header);
-    this.#migration.load(header.migration);
+    this.#parts.hash.restore(header.sums);
+    this.#parts.leases.load(header.lastLease);
+    this.#parts.keys.load(header);
+    this.#parts.removal.load(header);
+    this.#parts.migration.load(header.migration);
     this.#release = header.release;
-    this.#sessions.load(header.lastSession);
-    this.#restore.load();
-    loadChanges(this.#changes, header);
-    if (this.#release >= 2) this.#history.load(header, header.historyFrom);
-    else this.#history.end();
-    this.#access.load();
-    this.#quotas.load();
+    this.#parts.sessions.load(header.lastSession);
+    this.#parts.restore.load();
+    loadChanges(this.#parts.changes, header);
+    if (this.#release >= 2) this.#parts.history.load(header, header.historyFrom);
+    else this.#parts.history.end();
+    this.#parts.access.load();
+    this.#parts.quotas.load();
+    this.#parts.redis.load();
     this.onChange();
   }
 
   stateHash(): string {
-    return this.#hash.digest([...hashedCounters(this.#header()), ...this.#quotas.counters]);
+    return this.#parts.hash.digest([
+      ...hashedCounters(this.#header()),
+      ...this.#parts.quotas.counters,
+      ...this.#parts.redis.counters,
+    ]);
   }
 
   nextDeadlineMs(): number | null {
-    return this.#upkeep.nextMs();
+    return this.#parts.upkeep.nextMs();
   }
 
   deadlineCommand(nowMs = this.#stampMs): Uint8Array {
-    return encodeCommand(this.#upkeep.command(nowMs, this.#release));
+    return encodeCommand(this.#parts.upkeep.command(nowMs, this.#release));
   }
 
   resumeCommand(outage: Outage, isBehind: boolean): Uint8Array | null {
-    return isBehind || this.#leases.count > 0 ? encodeCommand({ command: 'resume', ...outage }) : null;
+    return isBehind || this.#parts.leases.count > 0 ? encodeCommand({ command: 'resume', ...outage }) : null;
   }
 
   #execute(command: Command, stampMs: number): Reply {
     if (command.command === 'batch') return this.#batch(command, stampMs);
-    this.#keys.hasNewDeadlines = true;
+    this.#parts.keys.hasNewDeadlines = true;
     switch (command.command) {
       case 'register': {
-        const session = this.#sessions.register(stampMs, command.sparedMs, command.user);
+        const session = this.#parts.sessions.register(stampMs, command.sparedMs, command.user);
         return session === null ? { status: 'too-many-sessions' } : { status: 'registered', session };
       }
       case 'keep-alive': {
-        const isAlive = this.#mayUse(command) && this.#sessions.keepAlive(command.session, stampMs);
+        const isAlive = this.#mayUse(command) && this.#parts.sessions.keepAlive(command.session, stampMs);
         return { status: isAlive ? 'kept-alive' : 'session-expired' };
       }
       case 'end-session':
-        if (this.#mayUse(command)) this.#sessions.end(command.session);
+        if (this.#mayUse(command)) this.#parts.sessions.end(command.session);
         return { status: 'ended' };
       case 'expire':
-        return this.#upkeep.run(command, stampMs);
+        return this.#parts.upkeep.run(command, stampMs);
       case 'resume':
-        this.#leases.resume(command, stampMs);
+        this.#parts.leases.resume(command, stampMs);
         return { status: 'kept-alive' };
       default:
         return this.#manage(command, stampMs);
@@ -424,56 +378,57 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   #manage(command: ManagingCommand, stampMs: number): Reply {
     // The sender may have lost the permission since the command was authorized.
-    if ((command.access ?? 0) !== this.#access.version) return { status: 'access-changed' };
-    if (command.command !== 'compact') return this.#restore.run(command, stampMs);
-    this.#known.compact(command.version);
+    if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
+    if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
+    this.#parts.known.compact(command.version);
     return { status: 'compacted', version: this.oldestVersion };
   }
 
   /** Returns the keys at a past version, or the current keys if `version` is undefined. */
   #keysAt(version: number | undefined): Pick<KeySpace, 'visible' | 'range'> {
-    if (version === undefined || (version === this.version && !this.#history.isOn)) return this.#keys;
+    if (version === undefined || (version === this.version && !this.#parts.history.isOn))
+      return this.#parts.keys;
     const refusal = versionError(version, this);
     if (refusal !== null) throw refusal;
-    return new OldKeys(this.#past, this.#history.after(version));
+    return new OldKeys(this.#parts.past, this.#parts.history.after(version));
   }
 
   /** With authentication enabled, only its owner may use a session. */
   #mayUse({ session, user = 0 }: { readonly session: number; readonly user?: number }): boolean {
-    return !this.#access.isOn || (user !== 0 && this.#sessions.belongsTo(session, user));
+    return !this.#parts.access.isOn || (user !== 0 && this.#parts.sessions.belongsTo(session, user));
   }
 
   #batch(batch: BatchCommand, stampMs: number): Reply {
-    this.#upkeep.writtenMs = stampMs;
+    this.#parts.upkeep.writtenMs = stampMs;
     if (this.isHalfRestored) return { status: 'half-restored' };
     const { session, number, lowest, access } = batch;
     if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
       // A batch sent before there were users can be retried, unless it was already executed: its results have
       // no known owner.
-      const isUndone = this.#sessions.preview(session, number, lowest) === 'execute';
+      const isUndone = this.#parts.sessions.preview(session, number, lowest) === 'execute';
       return { status: access === undefined && isUndone ? 'access-changed' : 'session-expired' };
     }
-    const admission = this.#sessions.admit(session, number, lowest, stampMs);
+    const admission = this.#parts.sessions.admit(session, number, lowest, stampMs);
     if (admission.verdict === 'repeated')
       return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
     if (admission.verdict !== 'execute') return { status: admission.verdict };
-    if (!this.#txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
-    const results = runBatch(this.#txn, batch);
-    this.#sessions.record(session, number, results);
+    if (!this.#parts.txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
+    const results = runBatch(this.#parts.txn, batch);
+    this.#parts.sessions.record(session, number, results);
     return { status: 'ok', results };
   }
 
   #header(): StateHeader {
     return {
-      ...this.#keys.state,
-      ...this.#removal.state,
+      ...this.#parts.keys.state,
+      ...this.#parts.removal.state,
       release: this.#release,
-      migration: this.#migration.state,
-      lastSession: this.#sessions.lastId,
-      lastLease: this.#leases.lastId,
-      changesCompactedThrough: this.#changes.compactedThrough,
-      historyFrom: this.#history.compactedTo,
-      sums: this.#hash.sums,
+      migration: this.#parts.migration.state,
+      lastSession: this.#parts.sessions.lastId,
+      lastLease: this.#parts.leases.lastId,
+      changesCompactedThrough: this.#parts.changes.compactedThrough,
+      historyFrom: this.#parts.history.compactedTo,
+      sums: this.#parts.hash.sums,
     };
   }
 }

@@ -294,6 +294,7 @@ export class NaiveModel {
       }
       case 'access':
       case 'transaction':
+      case 'redis':
         return ok({ status: 'not-applied', version: 0 });
       default:
         if (!atomic) this.#dropDue(op.key, stampMs);

@@ -12,6 +12,9 @@ export const namespaces: Omit<typeof all, 'store' | 'replica' | 'file'> = {
   user: 'u',
   role: 'g',
   quota: 'q',
+  page: 'p',
+  discarded: 'd',
+  redis: 'R',
   machine: 'v',
 };
 

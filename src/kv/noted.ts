@@ -43,12 +43,7 @@ export class Noted<T> {
   }
 
   set value(value: T) {
-    const key = keyOf(this.#name);
-    const before = this.#storage.get(key);
-    if (before !== undefined) this.#hash.removeEntry(key, before);
-    const bytes = Buffer.from(JSON.stringify(value), 'utf8');
-    this.#storage.put(key, bytes);
-    this.#hash.addEntry(key, bytes);
+    this.#hash.replaceEntry(this.#storage, keyOf(this.#name), Buffer.from(JSON.stringify(value), 'utf8'));
     this.#value = value;
   }
 

@@ -21,8 +21,9 @@ function arbitraryOf(
   const { value, flags, ttlMs, version, by, lease } = parts;
   const arbitrary: fc.Arbitrary<unknown> = {
     value,
-    // Generate no access changes, which have their own tests.
+    // Generate no access changes or Redis requests, which have their own tests.
     change: fc.constant(null),
+    redis: fc.constant(null),
     transaction: transactions(parts),
     flags,
     ttl: fc.oneof({ weight: 5, arbitrary: ttlMs }, fc.constant(EXPIRED)),

@@ -56,6 +56,16 @@ const stored: readonly (readonly [op: Op, hex: string])[] = [
   [{ op: 'lease-open', ttlMs: 9, name: 2n ** 63n - 1n }, '9410c009d37fffffffffffffff'],
   [{ op: 'lease-open', ttlMs: 9, name: 2n ** 64n - 1n, owner: 16 }, '9510c009cfffffffffffffffff10'],
   [{ op: 'transaction', transaction: { conditions: [], ifHeld: [], otherwise: [] } }, '9311c0c40493909090'],
+  [
+    {
+      op: 'redis',
+      request: {
+        ...{ database: 1, resp: 3, commands: [['x']], watched: [{ key: 'k', version: 2, existed: true }] },
+        origin: { user: 'é', epochMs: 300, isLeader: false },
+      },
+    },
+    '9312c0c410030102c3a9ac020101017801016b0201',
+  ],
 ];
 
 /** Wraps the operation in a fenced batch, which avoids the separate encoding of plain batches. */

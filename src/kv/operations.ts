@@ -28,6 +28,7 @@ import {
   type Optional,
 } from './fields.ts';
 import type { Op } from './ops.ts';
+import { decodeRequest, encodeRequest } from './redis/request.ts';
 import type { OpResult } from './replies.ts';
 import * as functions from './run-op.ts';
 import { runTransaction } from './transactions/run-transaction.ts';
@@ -301,6 +302,18 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     hasKey: false,
     right: 'write',
     isPublic: true,
+    readsBack: 'value',
+    rewrites: false,
+    isUrgent: false,
+  },
+  redis: {
+    code: 18,
+    release: 3,
+    run: functions.runRedis,
+    fields: { request: embedded('redis', encodeRequest, decodeRequest) },
+    hasKey: false,
+    right: 'write',
+    isPublic: false,
     readsBack: 'value',
     rewrites: false,
     isUrgent: false,

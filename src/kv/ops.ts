@@ -1,5 +1,6 @@
 /** The types of the operations in a batch. Their encodings and traits are in `operations.ts`. */
 import type { AccessChange } from './access/access-change.ts';
+import type { RedisRequest } from './redis/request.ts';
 import type { Transaction } from './transactions/transaction.ts';
 
 /** Whether a `set` requires the key to be absent or present. */
@@ -201,6 +202,13 @@ export interface TransactionOp {
   readonly transaction: Transaction | null;
 }
 
+/** Runs a Redis command or MULTI block atomically. `RedisExecutor.run` describes the result. */
+export interface RedisOp {
+  readonly op: 'redis';
+  /** Null if the encoded request was malformed: the result is `not-applied`. */
+  readonly request: RedisRequest | null;
+}
+
 /** An operation on the whole state, on a lease, or on several keys. */
 export type StateOp =
   | FlushOp
@@ -209,7 +217,8 @@ export type StateOp =
   | LeaseOp<'lease-keep-alive'>
   | LeaseOp<'lease-revoke'>
   | AccessOp
-  | TransactionOp;
+  | TransactionOp
+  | RedisOp;
 
 export type Op = KeyOp | StateOp;
 

@@ -15,7 +15,7 @@ import {
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
 import { prefixEnd } from './range.ts';
-import { recordKey, valueBytes } from './records.ts';
+import { contentBytes, recordKey } from './records.ts';
 import type { OpStatus } from './replies.ts';
 
 /** The number of keys and the total size of keys and values. Expired keys count until they are removed. */
@@ -280,7 +280,7 @@ const growthOf = (key: string, old: Uint8Array | undefined, next: Uint8Array | u
 });
 
 const sizeOf = (key: string, record: Uint8Array | undefined): number =>
-  record === undefined ? 0 : key.length + valueBytes(record);
+  record === undefined ? 0 : key.length + contentBytes(record);
 
 const keyOf = (prefix: string): StateKey => namespaces.quota + prefix;
 

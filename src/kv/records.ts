@@ -18,6 +18,8 @@
  * the last change of its transaction. Release 1 has no history: its records use the long layout up to the
  * checksum, followed directly by the value. `Migration` adds their history.
  *
+ * Three bits of the marks give the type of a Redis collection, whose value has a format of its own (`redis/collection.ts`).
+ *
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  */
 import { crc32 } from 'node:zlib';
@@ -37,6 +39,15 @@ const LONG = { expiresAtMs: 8, lease: 16, created: 32, changes: 40, modified: 48
 /** The bits in the marks byte that give the header format. A release 1 record has neither. */
 const FORM = { short: 0x40, long: 0x80 } as const;
 const FORM_BITS = FORM.short | FORM.long;
+
+/** The log and the store hold a type as its index in this list, plus one. */
+export const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
+export type CollectionType = (typeof collectionTypes)[number];
+const TYPE_SHIFT = 2;
+const TYPE_BITS = 7 << TYPE_SHIFT;
+
+/** The offsets of the fields with which the value of every collection starts. */
+export const COLLECTION = { length: 0, bytes: 8, id: 16, headerBytes: 24 } as const;
 
 /** Flag bits on a value. They are cleared when the value is replaced. */
 export const mark = {
@@ -66,8 +77,10 @@ export interface RecordView {
   readonly lease: number;
   /** Bits of `mark`. Absent if none is set. */
   readonly marks?: number;
-  /** A view of the stored bytes, which must not be modified. */
+  /** See `recordValue`. It must not be modified. */
   readonly value: Uint8Array;
+  /** Present if the key is a Redis collection. `encodeRecord` ignores it, so a record that is derived from one is a string. */
+  readonly collection?: CollectionType;
   /** Present only if requested. */
   readonly history?: KeyHistory;
 }
@@ -112,14 +125,19 @@ const ALONE: RecordOptions = { hasHistory: true, isAtomic: false, allocate: perm
  * Encodes a record with a copy of the value. It replaces `old` and continues its history. If it has the same
  * version as `old`, it does not count as another change.
  */
-export function encodeRecord(view: RecordView, old?: Uint8Array, recordOptions = ALONE): Uint8Array {
+export function encodeRecord(
+  view: RecordView & { readonly type?: CollectionType },
+  old?: Uint8Array,
+  recordOptions = ALONE,
+): Uint8Array {
   const { value } = view;
   const record = makeRecord(view, value.length, crc32(value), old, recordOptions);
   record.set(value, record.length - value.length);
+  if (view.type !== undefined) addMarks(record, (collectionTypes.indexOf(view.type) + 1) << TYPE_SHIFT);
   return record;
 }
 
-/** Returns the record with `tail` appended to its value. Only the version, value and marks change. */
+/** Returns a string's record with `tail` appended to its value. Only the version, value and marks change. */
 export function appendToRecord(
   record: Uint8Array,
   version: number,
@@ -141,10 +159,15 @@ export function changeRecord(
   recordOptions = ALONE,
 ): Uint8Array {
   const view = { ...decodeRecord(record), ...changes };
-  const { value } = view;
+  const value = rawValue(record);
   const changed = makeRecord(view, value.length, readUint32(record, VALUE_CRC), record, recordOptions);
   changed.set(value, changed.length - value.length);
+  addMarks(changed, (record[MARKS] ?? 0) & TYPE_BITS);
   return changed;
+}
+
+function addMarks(record: Uint8Array, bits: number): void {
+  record[MARKS] = (record[MARKS] ?? 0) | bits;
 }
 
 /** Allocates a record with space for its value, and writes the header. */
@@ -186,7 +209,6 @@ export function nameTransaction(record: Uint8Array, after: number, version: numb
 }
 
 export function decodeRecord(record: Uint8Array): RecordView {
-  const marks = recordMarks(record);
   const view = {
     version: recordVersion(record),
     flags: recordFlags(record),
@@ -194,14 +216,20 @@ export function decodeRecord(record: Uint8Array): RecordView {
     lease: recordLease(record),
     value: recordValue(record),
   };
-  return marks === 0 ? view : { ...view, marks };
+  return withMarks(view, record);
+}
+
+function withMarks(view: RecordView, record: Uint8Array): RecordView {
+  if (((record[MARKS] ?? 0) & ~FORM_BITS) === 0) return view;
+  const marks = recordMarks(record);
+  const collection = collectionType(record);
+  return { ...view, ...(marks !== 0 && { marks }), ...(collection !== undefined && { collection }) };
 }
 
 export function decodeWithHistory(record: Uint8Array): RecordView {
   // The fields are listed explicitly, because spreading the view is slower than building a new one.
-  const { version, flags, expiresAtMs, lease, value, marks = 0 } = decodeRecord(record);
-  const view = { version, flags, expiresAtMs, lease, value, history: historyOf(record) };
-  return marks === 0 ? view : { ...view, marks };
+  const { version, flags, expiresAtMs, lease, value } = decodeRecord(record);
+  return withMarks({ version, flags, expiresAtMs, lease, value, history: historyOf(record) }, record);
 }
 
 const formOf = (record: Uint8Array): number => (record[MARKS] ?? 0) & FORM_BITS;
@@ -217,14 +245,39 @@ export const recordExpiresAtMs = (record: Uint8Array): number =>
 export const recordLease = (record: Uint8Array): number =>
   formOf(record) === FORM.short ? 0 : readSevenBytes(record, LONG.lease);
 
-export const recordMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & ~FORM_BITS;
+export const recordMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & ~(FORM_BITS | TYPE_BITS);
 
 export const recordFlags = (record: Uint8Array): number => readUint32(record, FLAGS);
 
-/** Returns a view of the record's value. */
-export const recordValue = (record: Uint8Array): Uint8Array => record.subarray(headerBytes(record));
+/** Returns a view of the stored value. */
+export const rawValue = (record: Uint8Array): Uint8Array => record.subarray(headerBytes(record));
 
-export const valueBytes = (record: Uint8Array): number => record.length - headerBytes(record);
+const isCollection = (record: Uint8Array): boolean => ((record[MARKS] ?? 0) & TYPE_BITS) !== 0;
+
+/** Undefined for a string. */
+export const collectionType = (record: Uint8Array): CollectionType | undefined =>
+  isCollection(record) ? collectionTypes[(((record[MARKS] ?? 0) & TYPE_BITS) >> TYPE_SHIFT) - 1] : undefined;
+
+/** The id of the record's pages, or 0 if it has none. */
+export const collectionId = (record: Uint8Array): number =>
+  isCollection(record) ? readUint53(record, headerBytes(record) + COLLECTION.id) : 0;
+
+/** The size of the value or, for a collection, of all its elements. */
+export const contentBytes = (record: Uint8Array): number =>
+  isCollection(record)
+    ? readUint53(record, headerBytes(record) + COLLECTION.bytes)
+    : record.length - headerBytes(record);
+
+/** The value as all protocols but Redis see it. For a collection, that is its type and length in JSON. */
+export function recordValue(record: Uint8Array): Uint8Array {
+  if (!isCollection(record)) return rawValue(record);
+  const length = readUint53(record, headerBytes(record) + COLLECTION.length);
+  return Buffer.from(`{"redis":"${collectionType(record)}","length":${length}}`);
+}
+
+/** The size of `recordValue`. */
+export const valueBytes = (record: Uint8Array): number =>
+  isCollection(record) ? recordValue(record).length : record.length - headerBytes(record);
 
 export const hasHistory = (record: Uint8Array): boolean => formOf(record) !== 0;
 
@@ -258,7 +311,7 @@ const readSevenBytes = (record: Uint8Array, at: number): number =>
 export const isWhole = (record: Uint8Array): boolean =>
   formOf(record) !== FORM_BITS &&
   record.length >= headerBytes(record) &&
-  crc32(recordValue(record)) === readUint32(record, VALUE_CRC);
+  crc32(rawValue(record)) === readUint32(record, VALUE_CRC);
 
 /** Throws `STORE_DAMAGED`, naming the key, if the record is corrupt. */
 export function checkRecord(key: string, record: Uint8Array): void {

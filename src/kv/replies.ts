@@ -1,5 +1,6 @@
 import { Packr } from 'msgpackr/pack';
 import { isBytes, isUint, isUint32 } from './fields.ts';
+import type { Blocked } from './redis/request.ts';
 import type { TransactionResult } from './transactions/transaction.ts';
 
 /** The statuses of an operation, with their codes in the storage and the state hash. Never reuse a code. */
@@ -62,6 +63,8 @@ export interface OpResult {
    * covers, sessions store and RPC sends.
    */
   readonly outcome?: TransactionResult;
+  /** For a blocking Redis command that found nothing. Sessions do not record it. */
+  readonly blocked?: Blocked;
 }
 
 export const failed = (status: OpStatus, version = 0): OpResult => ({ status, version });

@@ -1,6 +1,8 @@
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
+import { limits } from '../base/limits.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from './access/access.ts';
+import { rangeOf } from './access/permissions.ts';
 import { isSavedAccess } from './access/saved-access.ts';
 import { decodeBlock, type BackupEntry } from './backup-block.ts';
 import type { ManagingCommand, RestoreCommand } from './commands.ts';
@@ -10,6 +12,8 @@ import { namespaces } from './namespaces.ts';
 import { Noted, notedIn } from './noted.ts';
 import {
   changeRecord,
+  collectionId,
+  collectionType,
   decodeRecord,
   encodeRecord,
   hasHistory,
@@ -19,6 +23,9 @@ import {
   recordVersion,
 } from './records.ts';
 import { quotaOf, type Quotas } from './quotas.ts';
+import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from './redis/pages.ts';
+import { REDIS_PREFIX } from './redis/request.ts';
+import type { RedisState } from './redis/state.ts';
 import type { Removal } from './removal.ts';
 import type { Reply, RestoreReply } from './replies.ts';
 import type { StateHash } from './state-hash.ts';
@@ -32,6 +39,9 @@ export const halfRestored = (): KvraftError =>
   );
 
 const NAME = 'restore';
+
+/** Collection ids must leave room for later ones, as versions do. */
+const isId = (id: number): boolean => id <= limits.restoredVersionMax;
 
 /** True if a saved state is a partly restored backup. */
 export const isHalfRestored = (state: Pick<StateStorage, 'get'>): boolean =>
@@ -54,6 +64,8 @@ interface RestoreState {
   /** The access settings to apply when the restore completes, or null until their block arrives. */
   readonly access: AccessSettings | null;
   readonly isOver: boolean;
+  /** The id of a collection whose pages have arrived, but not yet its record. */
+  readonly collection?: number | undefined;
 }
 
 /** The parts of the state machine that a restore changes. */
@@ -64,6 +76,7 @@ interface RestoredParts {
   readonly removal: Removal;
   readonly access: Access;
   readonly quotas: Quotas;
+  readonly redis: RedisState;
   /** Returns the cluster version. */
   readonly release: () => number;
   /** Makes new session and lease ids continue above this number. */
@@ -129,7 +142,7 @@ export class Restore {
     { backup, attempt, version, logTimeMs }: Extract<RestoreCommand, { command: 'restore-begin' }>,
     stampMs: number,
   ): RestoreReply {
-    const { keys, removal, access, quotas, raiseIds } = this.#parts;
+    const { keys, removal, access, quotas, redis, raiseIds } = this.#parts;
     const state = this.#noted.value;
     if (state !== null && !state.isOver && state.backup === backup) return this.#reply();
     if (state?.attempt === attempt) return this.#reply();
@@ -141,10 +154,12 @@ export class Restore {
         isRestored: state?.backup === backup && state.next > 0,
       };
     }
-    if (keys.flushedCount > 0) return { status: 'purging', keys: keys.flushedCount };
+    if (keys.flushedCount + redis.pages.discardedCount > 0)
+      return { status: 'purging', keys: keys.flushedCount };
     // Cancel any delayed flush, which was meant for the previous keys.
     removal.flushAtMs = Infinity;
     keys.restart(version);
+    if (redis.isOn) redis.turnOn(keys.state, []);
     raiseIds(version);
     this.#noted.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
@@ -163,15 +178,17 @@ export class Restore {
     if (number !== state.next) return this.#reply();
     const entries = decodeBlock(block);
     if (entries === null || !entries.every((entry) => this.#isSound(entry))) return { status: 'malformed' };
-    let { access } = state;
+    let { access, collection } = state;
     for (const [key, value] of entries) {
-      if (key.startsWith(namespaces.record)) this.#restoreRecord(key.slice(1), value, state, stampMs);
+      collection = key.startsWith(namespaces.page) ? collectionOfPage(key) : undefined;
+      if (collection !== undefined) this.#pages(collection).replace(key, value);
+      else if (key.startsWith(namespaces.record)) this.#restoreRecord(key.slice(1), value, state, stampMs);
       else if (key === SETTINGS_KEY)
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
     }
-    this.#noted.value = { ...state, next: number + 1, access };
+    this.#noted.value = { ...state, next: number + 1, access, collection };
     return this.#reply();
   }
 
@@ -190,6 +207,7 @@ export class Restore {
     const state = this.#noted.value;
     if (state === null || state.isOver) return { status: 'no-restore' };
     this.#parts.removal.flush(stampMs);
+    if (state.collection !== undefined) this.#parts.redis.pages.discard(state.collection, Infinity);
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
     // Reset `next`, so that a client that is still sending blocks does not mistake this for completion.
@@ -204,13 +222,25 @@ export class Restore {
 
   #isSound([key, record]: BackupEntry): boolean {
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
+    const hasRedis = this.#parts.release() >= 3;
+    if (key.startsWith(namespaces.page))
+      return hasRedis && key.length === PAGE_KEY_BYTES && isId(collectionOfPage(key)) && isWholePage(record);
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);
+    if (collectionType(record) !== undefined && !(hasRedis && isId(collectionId(record)))) return false;
     return (
       key.length > 1 &&
       key.length <= 1 + keyBytesCeilingAt(this.#parts.release()) &&
       isWhole(record) &&
       recordVersion(record) <= this.#parts.keys.version
     );
+  }
+
+  /** Returns the store of pages, in which this collection id is now taken. */
+  #pages(id: number): RedisState['pages'] {
+    const { keys, redis } = this.#parts;
+    if (!redis.isOn) redis.turnOn(keys.state, keys.unflushedIn(rangeOf(REDIS_PREFIX)));
+    redis.pages.lastId = Math.max(redis.pages.lastId, id);
+    return redis.pages;
   }
 
   #restoreQuota(key: StateKey, bytes: Uint8Array, { takesQuotas }: RestoreState, stampMs: number): void {
@@ -222,8 +252,10 @@ export class Restore {
     const { keys } = this.#parts;
     const storedEndMs = recordExpiresAtMs(stored);
     const endMs = storedEndMs === 0 ? 0 : storedEndMs + shiftMs;
+    const id = collectionId(stored);
+    const pages = id === 0 ? null : this.#pages(id);
     // The key has expired during the restore.
-    if (endMs !== 0 && endMs <= stampMs) return;
+    if (endMs !== 0 && endMs <= stampMs) return pages?.discard(id, Infinity);
     const isReady = endMs === 0 && hasHistory(stored);
     const record = isReady ? stored : changeRecord(stored, { expiresAtMs: endMs });
     if (recordLease(record) === 0) return keys.restore(key, record);

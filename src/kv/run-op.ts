@@ -9,6 +9,7 @@ import type * as ops from './ops.ts';
 import {
   appendToRecord,
   changeRecord,
+  collectionType,
   decodeRecord,
   encodeRecord,
   mark,
@@ -58,6 +59,7 @@ export function runAppend(txn: Txn, op: ops.AppendOp): OpResult {
   if (current === undefined)
     return op.when === 'present' ? failed('not-found') : put(txn, key, { value, flags: 0, ttlMs: 0 });
   if (!hasVersion(current, op.version)) return mismatch(current);
+  if (collectionType(current) !== undefined) return failed('not-applied');
   if (valueBytes(current) + value.length > txn.options.valueBytesMax) return failed('too-large');
   const version = txn.version + 1;
   const record =
@@ -201,6 +203,9 @@ export function runLeaseRevoke(txn: Txn, { lease }: ops.LeaseOp<'lease-revoke'>)
     version: 0,
   };
 }
+
+export const runRedis = (txn: Txn, { request }: ops.RedisOp): OpResult =>
+  request === null ? failed('not-applied') : txn.runRedis(request);
 
 export function runAccess(txn: Txn, { change }: ops.AccessOp): OpResult {
   if (change === null) return failed('not-applied');

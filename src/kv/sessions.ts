@@ -300,7 +300,7 @@ function lasting(result: OpResult): OpResult {
   if (result.value === undefined) return result;
   const value = Buffer.allocUnsafeSlow(result.value.length);
   value.set(result.value);
-  const { outcome: _decoded, ...stored } = result;
+  const { outcome: _decoded, blocked: _blocked, ...stored } = result;
   return { ...stored, value };
 }
 

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import type { StateStorage } from '../store/store.ts';
 import { readUint32 } from './binary.ts';
 import { headerBytes } from './records.ts';
 import { type OpResult, statusCode } from './replies.ts';
@@ -97,6 +98,18 @@ export class StateHash {
   removeEntry(key: string, value: Uint8Array): void {
     this.#mixEntry(key, value);
     this.#subtract();
+  }
+
+  /** Writes such an entry, or removes it if `value` is undefined. Returns whether it existed. */
+  replaceEntry(storage: StateStorage, key: string, value: Uint8Array | undefined): boolean {
+    const old = storage.get(key);
+    if (old !== undefined) this.removeEntry(key, old);
+    if (value === undefined) storage.delete(key);
+    else {
+      storage.put(key, value);
+      this.addEntry(key, value);
+    }
+    return old !== undefined;
   }
 
   /** Returns the digest of the sums and counters as 16 hexadecimal digits. */

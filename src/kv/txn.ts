@@ -13,6 +13,7 @@ import type { BatchCommand, KeyOp } from './ops.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas, RecordChange } from './quotas.ts';
 import { permanentRecord, transientRecords, type RecordOptions } from './records.ts';
+import type { RedisRequest } from './redis/request.ts';
 import type { Removal } from './removal.ts';
 import { failed, type OpResult } from './replies.ts';
 import { isInRange, type KeyRange } from './transactions/transaction.ts';
@@ -28,6 +29,8 @@ interface TxnState {
   readonly leases: Leases;
   readonly removal: Removal;
   readonly access: Access;
+  /** Passed in, so that the client, which imports the table of operations, does not load the Redis commands. */
+  readonly runRedis: (request: RedisRequest) => OpResult;
 }
 
 /**
@@ -210,6 +213,10 @@ export class Txn {
   /** The key must exist. */
   delete(key: string): void {
     this.#write('delete', key, undefined, this.version + 1);
+  }
+
+  runRedis(request: RedisRequest): OpResult {
+    return this.#state.runRedis(request);
   }
 
   isLeaseAlive(lease: number): boolean {

@@ -7,6 +7,7 @@ import type { KnownChanges } from './known-changes.ts';
 import type { Migration } from './legacy/migration.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas } from './quotas.ts';
+import type { RedisState } from './redis/state.ts';
 import type { Removal } from './removal.ts';
 import type { Reply } from './replies.ts';
 import type { Sessions } from './sessions.ts';
@@ -30,6 +31,7 @@ interface UpkeepParts {
   readonly quotas: Quotas;
   readonly sessions: Sessions;
   readonly access: Access;
+  readonly redis: RedisState;
 }
 
 /**
@@ -49,10 +51,10 @@ export class Upkeep {
 
   /** The log time of the next deadline, or null. */
   nextMs(): number | null {
-    const { keys, removal, access, migration, quotas, sessions, history } = this.#parts;
+    const { keys, removal, access, migration, quotas, sessions, history, redis } = this.#parts;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
-      const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs());
+      const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
       const scans = [removal.nextPurgeMs, migration.nextMs, quotas.nextMs];
       this.#found = { nextMs: mayScan ? earliest(nextMs, ...scans) : nextMs, mayScan };
       keys.hasNewDeadlines = false;
@@ -77,11 +79,12 @@ export class Upkeep {
   }
 
   run({ walks, oldest, purges = Infinity }: ExpireCommand, stampMs: number): Reply {
-    const { options, keys, known, removal, access, migration, quotas, sessions } = this.#parts;
+    const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
     if (oldest !== undefined) known.compact(oldest);
     const before = keys.count;
     removal.run(stampMs, options, walks === false ? 0 : purges);
     access.expireDue(stampMs);
+    redis.removeDiscarded(stampMs);
     if (walks !== false) {
       migration.run(stampMs, options);
       quotas.run(stampMs, options, (record) => keys.isFlushed(record));

@@ -1,6 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
 import { encodeAccessChange } from '../kv/access/access-change.ts';
 import { leavesNothing, readsBack } from '../kv/operations.ts';
+import { requestBytes } from '../kv/redis/request.ts';
 import type { KeyRange, Transaction } from '../kv/transactions/transaction.ts';
 import type { Principal } from './access/principal.ts';
 import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
@@ -66,6 +67,7 @@ export function callOf(
 /** The approximate size of an operation in the log. */
 function opBytes(op: WriteOp): number {
   if ('key' in op) return op.key.length + ('value' in op ? op.value.length : 0);
+  if (op.op === 'redis' && op.request !== null) return requestBytes(op.request);
   if (op.op === 'transaction' && op.transaction !== null) return transactionBytes(op.transaction);
   return op.op === 'access' && op.change !== null ? encodeAccessChange(op.change).length : 0;
 }

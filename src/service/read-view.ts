@@ -7,6 +7,8 @@ import type { KeyChange } from '../kv/history/changes.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { RangePage, RangeQuery, ReadOptions } from '../kv/range.ts';
 import type { RecordView } from '../kv/records.ts';
+import type { RedisAnswer } from '../kv/redis/executor.ts';
+import type { RedisRequest, RequestOrigin, WatchedKey } from '../kv/redis/request.ts';
 import type { AccessPage } from '../wire/access-page.ts';
 import { accessPage } from './access/access-pages.ts';
 import type { Gate } from './access/gate.ts';
@@ -23,6 +25,7 @@ export interface ReadSource {
   readonly gate: Gate;
   readonly counts: RangeCounts;
   readonly clock: Clock;
+  readonly originOf: (principal: Principal) => RequestOrigin;
 }
 
 export type ReadOutcome = ReadView | { readonly ok: false; readonly error: KvraftError };
@@ -65,6 +68,20 @@ export class ReadView {
   metadata(key: string): Pick<RecordView, 'expiresAtMs' | 'marks'> | undefined {
     const record = this.#principal.can('read', key) ? this.#current(key) : undefined;
     return record && { expiresAtMs: record.expiresAtMs, marks: record.marks ?? 0 };
+  }
+
+  /** Runs a Redis request whose commands are all read-only. */
+  redis(request: RedisRequest): RedisAnswer {
+    const { machine, policy, originOf } = this.#source;
+    const principal = this.#principal;
+    if (!policy.isIdle(principal)) this.#admit({ type: 'redis', request });
+    return machine.redis.read(request, originOf(principal), this.stampMs, principal.enforcedPermissions);
+  }
+
+  /** What a later MULTI block needs to detect a change of this key. */
+  watchedKey(key: string): WatchedKey {
+    const existed = this.get(key, { action: 'watch' }) !== undefined;
+    return { key, version: this.#source.machine.version, existed };
   }
 
   /** The last changes of a key below version `before`, newest first. */

@@ -3,6 +3,7 @@ import type { KvraftError } from '../base/errors.ts';
 import type { KeyRange } from '../kv/access/access-change.ts';
 import type { PermissionLevel } from '../kv/access/permissions.ts';
 import type { Fence, Op } from '../kv/ops.ts';
+import type { RedisRequest } from '../kv/redis/request.ts';
 import type { OpResult } from '../kv/replies.ts';
 
 export type WriteOp = Op;
@@ -75,6 +76,8 @@ export type AccessRequest =
     }
   | ({ readonly type: 'keys'; readonly keys: readonly string[] } & AccessOptions)
   | ({ readonly type: 'range'; readonly range: KeyRange } & RangeOptions)
+  /** A read-only Redis request. */
+  | { readonly type: 'redis'; readonly request: RedisRequest }
   /** Requires an administrator, and is always audited. */
   | { readonly type: 'admin'; readonly action: string; readonly target?: string; readonly isStep?: boolean }
   /** Requires authentication, and `right` on at least one key. `key` is the requested key, which a denial names. */

@@ -28,6 +28,7 @@ export class TestService extends Service {
       ...{ clock, machine, passwords: plainPasswords(clock), ...setup },
       replica: {
         leaderContact,
+        isLeader: true,
         propose: (...proposal) =>
           replica.propose === undefined ? refuse(proposal[2]) : replica.propose(...proposal),
         holdState: (...hold) =>

@@ -4,6 +4,7 @@ import { StateBackup } from '../kv/backup.ts';
 import { encodeCommand, type Command } from '../kv/commands.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
+import type { RequestOrigin } from '../kv/redis/request.ts';
 import type { OpResult, Reply } from '../kv/replies.ts';
 import { halfRestored } from '../kv/restore.ts';
 import type { LeaderView } from '../replica/leader-contact.ts';
@@ -32,7 +33,11 @@ import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
-    StateHolder & { readonly logTimeMs: number; readonly leaderContact: LeaderView };
+    StateHolder & {
+      readonly logTimeMs: number;
+      readonly isLeader: boolean;
+      readonly leaderContact: LeaderView;
+    };
   readonly machine: KvStateMachine;
 }
 
@@ -89,7 +94,14 @@ export class Service {
     const rates = new RequestRates(() => machine.quotas, clock);
     const policy = new Policy({ machine, rates, auditor: gate.auditor, self: this.self });
     this.#policy = policy;
-    this.#source = { machine, policy, gate, clock, counts: new RangeCounts(machine) };
+    this.#source = {
+      machine,
+      policy,
+      gate,
+      clock,
+      counts: new RangeCounts(machine),
+      originOf: this.#originOf,
+    };
     this.#session = new ServerSession(machine, clock, {
       propose: (...proposal) => this.#propose(...proposal),
       recheck: (call) => {
@@ -160,8 +172,10 @@ export class Service {
     const isPlain = ops.every(isPlainWrite);
     const answer = isPlain ? done : (outcome: WriteOutcome) => done(this.#completed(ops, outcome, principal));
     const checkedAt = this.#machine.access.version;
+    // A batch of the server's session has one user, the server, so a Redis request names its own.
+    const signed = ops.some(isRedis) ? ops.map((op) => this.#withOrigin(op, principal)) : ops;
     const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
-    this.#admit(callOf(isPlain ? ops : withOwner(ops, principal), deadlineMs, answer, origin));
+    this.#admit(callOf(isPlain ? signed : withOwner(signed, principal), deadlineMs, answer, origin));
   }
 
   /**
@@ -345,6 +359,18 @@ export class Service {
     }
   }
 
+  readonly #originOf = ({ user }: Principal): RequestOrigin => ({
+    user,
+    epochMs: Math.max(0, Math.floor(this.#clock.wallMs()) - this.logTimeMs),
+    isLeader: this.#replica.isLeader,
+  });
+
+  #withOrigin(op: Op, principal: Principal): Op {
+    if (op.op !== 'redis' || op.request === null) return op;
+    const { database, resp, commands, watched } = op.request;
+    return { op: 'redis', request: { database, resp, commands, watched, origin: this.#originOf(principal) } };
+  }
+
   #isWindowFull({ session, number, lowest }: BatchCommand): boolean {
     return this.#machine.preview(session, number, lowest) === 'window-full';
   }
@@ -392,6 +418,8 @@ function requestOf(command: ClientCommand): AccessRequest {
     }
   }
 }
+
+const isRedis = ({ op }: Op): boolean => op === 'redis';
 
 const isPlainWrite = ({ op }: Op): boolean =>
   op !== 'visit' && op !== 'lease-grant' && op !== 'lease-open' && op !== 'lease-keep-alive';

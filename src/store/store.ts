@@ -26,6 +26,9 @@ export const namespaces = {
   user: 'u',
   role: 'g',
   quota: 'q',
+  page: 'p',
+  discarded: 'd',
+  redis: 'R',
   /** File chunks (`StateFiles`). They are stored as ordinary entries only if the storage has no real files. */
   file: 'h',
   machine: 'v',

@@ -296,15 +296,7 @@ export class Access {
   }
 
   #put(key: StateKey, value: object | undefined): void {
-    const old = this.#storage.get(key);
-    if (old !== undefined) this.#hash.removeEntry(key, old);
-    if (value === undefined) {
-      this.#storage.delete(key);
-      return;
-    }
-    const bytes = Buffer.from(JSON.stringify(value), 'utf8');
-    this.#storage.put(key, bytes);
-    this.#hash.addEntry(key, bytes);
+    this.#hash.replaceEntry(this.#storage, key, value && Buffer.from(JSON.stringify(value), 'utf8'));
   }
 }
 

@@ -2,6 +2,8 @@ import type { Clock } from '../../base/clock.ts';
 import type { AccessChange, KeyRange } from '../../kv/access/access-change.ts';
 import { rowOf } from '../../kv/operations.ts';
 import { isKeyOp, type Op } from '../../kv/ops.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
+import { namedKeys } from '../../kv/redis/table.ts';
 import { oneKey, onlyKeyOf, type Transaction } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
@@ -40,6 +42,8 @@ export class Auditor {
         if (this.#audit.concerns(right, onlyKeyOf(range))) this.#add(sender, action, range.start, allowed);
         return;
       }
+      case 'redis':
+        return this.#recordRedis(sender, request.request, allowed);
       case 'admin':
         return this.#add(sender, request.action, request.target ?? '', allowed);
       case 'any':
@@ -84,6 +88,8 @@ export class Auditor {
         const end = key === null ? range.end && asText(range.end) : undefined;
         if (isAudited) this.#add(sender, op.op, range.start, allowed, { ...part, end });
       }
+    } else if (op.op === 'redis' && op.request !== null) {
+      this.#recordRedis(sender, op.request, allowed);
     } else if (op.op === 'access' && op.change !== null) {
       const { change } = op;
       const action = change.action === 'switch' ? `users-${change.on ? 'on' : 'off'}` : change.action;
@@ -91,6 +97,12 @@ export class Auditor {
     } else if ((op.op === 'flush' || op.op === 'lease-revoke') && this.#audit.concerns('write', null)) {
       this.#add(sender, op.op, op.op === 'flush' ? '' : String(op.lease), allowed);
     }
+  }
+
+  #recordRedis(sender: Sender, request: RedisRequest, allowed: boolean): void {
+    for (const { command, right, key } of namedKeys(request))
+      if (this.#audit.concerns(right, key) || this.#audit.concerns('read', key))
+        this.#add(sender, command, key, allowed);
   }
 
   #add(

@@ -6,6 +6,8 @@ import type { KvStateMachine } from '../../kv/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
 import { isKeyOp, SHARED_OWNER, type Op, type StateOp } from '../../kv/ops.ts';
 import { prefixEnd } from '../../kv/range.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
+import { namedKeys } from '../../kv/redis/table.ts';
 import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Auditor } from './auditor.ts';
@@ -13,6 +15,8 @@ import { authenticationRequired, denied, unauthenticated, type Principal } from 
 import type { RequestRates } from './request-rates.ts';
 
 type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
+
+type OtherOp = Exclude<StateOp, { readonly op: 'redis' }>;
 
 export interface PolicySetup {
   readonly machine: Pick<KvStateMachine, 'access' | 'quotas' | 'release' | 'lease' | 'leaseKeys'>;
@@ -100,6 +104,7 @@ export class Policy {
 
   /** Describes the action that the permissions do not allow, or returns null if the operation is allowed. */
   #missingFor(op: Op, principal: Principal, permissions: Permissions): string | null {
+    if (op.op === 'redis') return op.request && missingForRedis(op.request, permissions);
     if (!isKeyOp(op)) return this.#allows(op, principal, permissions) ? null : actionOf(op);
     const { right } = rowOf(op);
     if (!permissions.may(right, op.key)) return onKey(right, op.key);
@@ -108,7 +113,7 @@ export class Policy {
     return returnsValue && !permissions.may('read', op.key) ? onKey('read', op.key) : null;
   }
 
-  #allows(op: StateOp, principal: Principal, permissions: Permissions): boolean {
+  #allows(op: OtherOp, principal: Principal, permissions: Permissions): boolean {
     if (permissions.mayAll('manage')) return true;
     switch (op.op) {
       case 'flush':
@@ -141,6 +146,7 @@ export class Policy {
 
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
+  if (request.type === 'redis') return missingForRedis(request.request, permissions);
   if (request.type === 'admin')
     return permissions.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
@@ -156,6 +162,15 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
   }
   const { start, end } = request.range;
   return permissions.mayRange(right, start, end) ? null : onRange(right, request.range);
+}
+
+/** Most Redis writes reveal something about the old value, so they need both permissions. */
+function missingForRedis(request: RedisRequest, permissions: Permissions): string | null {
+  for (const { right, key } of namedKeys(request)) {
+    if (!permissions.may(right, key)) return onKey(right, key);
+    if (!permissions.may('read', key)) return onKey('read', key);
+  }
+  return null;
 }
 
 /** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
@@ -191,6 +206,7 @@ function* countedBy(
   permissions: Permissions | null,
 ): Generator<string | readonly KeyRange[]> {
   if (request.type === 'keys') yield* request.keys;
+  else if (request.type === 'redis') for (const { key } of namedKeys(request.request)) yield key;
   else if (request.type === 'range') {
     const { range, isPartial = false } = request;
     yield (
@@ -204,6 +220,8 @@ function* countedBy(
         written ??= new Set(request.ops.flatMap((op) => (isKeyOp(op) && op.op !== 'check' ? [op.key] : [])));
         if (!written.has(op.key)) yield op.key;
       } else if (isKeyOp(op)) yield op.key;
+      else if (op.op === 'redis' && op.request !== null)
+        for (const { key } of namedKeys(op.request)) yield key;
       else if (op.op === 'transaction' && op.transaction !== null)
         for (const { range } of touchedBy(op.transaction)) yield onlyKeyOf(range) ?? [range];
     }
@@ -234,7 +252,7 @@ const ACTIONS = {
   'lease-revoke': 'revoke this lease',
 } as const;
 
-function actionOf(op: StateOp): string {
+function actionOf(op: OtherOp): string {
   if (op.op !== 'access') return ACTIONS[op.op];
   return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
 }

@@ -51,6 +51,7 @@ const makeOp = (prng: Prng): Op =>
     value: () => Buffer.alloc(prng.below(100), 'v'),
     change: () => makeChange(prng),
     transaction: () => makeTransaction(prng),
+    redis: () => null,
     flags: () => prng.uint32(),
     ttl: () => prng.below(50),
     duration: () => 1 + prng.below(50),

@@ -22,6 +22,7 @@ export class FurtherOperations {
       // Separate clients make the access changes.
       change: () => null,
       transaction: () => null,
+      redis: () => null,
       flags: () => prng.below(9),
       ttl: () => (prng.chance(0.5) ? 0 : 1 + prng.below(TTL_MS_MAX)),
       duration: () => 1 + prng.below(TTL_MS_MAX),

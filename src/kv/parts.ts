@@ -1,0 +1,71 @@
+/** Creates the parts of the key-value state machine and connects them. */
+import type { StateStorage } from '../store/store.ts';
+import { Access } from './access/access.ts';
+import { History, type HistoryLimits } from './history/history.ts';
+import { KeySpace } from './key-space.ts';
+import { KnownChanges } from './known-changes.ts';
+import { Leases } from './leases.ts';
+import { ChangeLog } from './legacy/change-log.ts';
+import { Migration } from './legacy/migration.ts';
+import type { KvOptions } from './options.ts';
+import { Quotas } from './quotas.ts';
+import { RedisExecutor } from './redis/executor.ts';
+import { RedisState } from './redis/state.ts';
+import { Removal } from './removal.ts';
+import { Restore } from './restore.ts';
+import { Sessions } from './sessions.ts';
+import { StateHash } from './state-hash.ts';
+import { Txn } from './txn.ts';
+import { Upkeep } from './upkeep.ts';
+
+interface Host {
+  /** Returns the cluster version. */
+  readonly release: () => number;
+  readonly onChange: (version: number, key: string) => void;
+}
+
+export type Parts = Readonly<ReturnType<typeof createParts>>;
+
+export function createParts(storage: StateStorage, options: KvOptions, limits: HistoryLimits, host: Host) {
+  const hash = new StateHash();
+  const changes = new ChangeLog(storage, options.changeLogBytesMax);
+  const history = new History(storage, limits, options.changeLogBytesMax);
+  const leases = new Leases(storage, hash, history, options);
+  const quotas = new Quotas(storage);
+  const access = new Access(storage, hash);
+  const sessions = new Sessions(storage, hash, options);
+  const migration = new Migration(storage, hash);
+  const redis = new RedisState(storage, hash);
+  const base = {
+    ...host,
+    storage,
+    options,
+    hash,
+    changes,
+    history,
+    leases,
+    quotas,
+    access,
+    sessions,
+    migration,
+    redis,
+  };
+  const keys = new KeySpace(base);
+  const past = { storage, history, leases };
+  const known = new KnownChanges(changes, past);
+  const removal = new Removal(storage, keys, leases);
+  const state = { ...base, keys, past, known, removal };
+  const txn: Txn = new Txn({ ...state, runRedis: (request) => redisExecutor.run(request) });
+  const redisExecutor = new RedisExecutor({ storage, txn, keys, access, state: redis });
+  const raiseIds = (above: number): void => {
+    sessions.raise(above);
+    leases.raise(above);
+  };
+  return {
+    ...state,
+    txn,
+    redisExecutor,
+    upkeep: new Upkeep(state),
+    restore: new Restore({ ...state, raiseIds }),
+  };
+}

@@ -1,0 +1,204 @@
+/**
+ * A hash, list, set, sorted set or stream, decoded for one request. The value of its record is:
+ *
+ *      0  length    u64   the number of elements
+ *      8  bytes     u64   the size of the contents, which quotas count
+ *     16  id        u64   names the pages; 0 if there have never been any
+ *     24  the last page number, `meta`, and the trees (`tree.ts`)
+ *
+ * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace.
+ */
+import { writeUint53 } from '../binary.ts';
+import { COLLECTION, collectionId, rawValue, type CollectionType } from '../records.ts';
+import { encodeNumber, encodeText, hashText, Malformed, Reader, sortable32, textOf } from './encoding.ts';
+import type { PageStore } from './pages.ts';
+import { decodeNode, encodeNode, Tree, type Node, type Pages } from './tree.ts';
+import { COST, costOfBytes, type Work } from './work.ts';
+
+const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
+
+export class Collection implements Pages {
+  readonly type: CollectionType;
+  readonly work: Work;
+  /** What the type stores apart from its trees. */
+  meta = '';
+  /** The first has one entry per element. */
+  readonly trees: [Tree, ...Tree[]];
+  id = 0;
+  #lastPage = 0;
+  readonly #store: PageStore;
+  readonly #nodes = new Map<number, Node>();
+  /** A page that is listed here but not in `#nodes` has been freed. */
+  readonly #changed = new Set<number>();
+
+  /** Without a record, the collection is empty. */
+  constructor(type: CollectionType, store: PageStore, work: Work, record?: Uint8Array) {
+    this.type = type;
+    this.#store = store;
+    this.work = work;
+    const reader = record && new Reader(textOf(rawValue(record), COLLECTION.headerBytes));
+    if (record !== undefined && reader !== undefined) {
+      this.id = collectionId(record);
+      this.#lastPage = reader.number();
+      this.meta = reader.text();
+    }
+    this.trees = [new Tree(this, reader)];
+    while (this.trees.length < TREES[type]) this.trees.push(new Tree(this, reader));
+  }
+
+  get length(): number {
+    return this.trees[0].count;
+  }
+
+  get bytes(): number {
+    return this.trees.reduce((sum, { bytes }) => sum + bytes, this.meta.length);
+  }
+
+  load(page: number): Node {
+    const known = this.#nodes.get(page);
+    if (known !== undefined) return known;
+    const bytes = this.#store.read(this.id, page);
+    if (bytes === undefined) throw new Malformed();
+    const node = decodeNode(new Reader(textOf(bytes)), page);
+    this.#nodes.set(page, node);
+    this.work.charge(COST.page + costOfBytes(bytes.length) + COST.element * node.keys.length);
+    return node;
+  }
+
+  save(node: Node): void {
+    node.page ||= ++this.#lastPage;
+    this.#nodes.set(node.page, node);
+    if (this.#changed.has(node.page)) return;
+    this.#changed.add(node.page);
+    this.work.charge(2 * COST.page);
+  }
+
+  free(node: Node): void {
+    if (node.page === 0) return;
+    this.#nodes.delete(node.page);
+    this.#changed.add(node.page);
+    node.page = 0;
+  }
+
+  /** Returns the value for the record. Takes an id if the collection needs its first page. */
+  encode(): Uint8Array {
+    let trees = '';
+    for (const tree of this.trees) trees += tree.encode();
+    if (this.id === 0 && this.#nodes.size > 0) this.id = ++this.#store.lastId;
+    const text = encodeNumber(this.#lastPage) + encodeText(this.meta) + trees;
+    const value = Buffer.allocUnsafe(COLLECTION.headerBytes + text.length);
+    writeUint53(value, COLLECTION.length, this.length);
+    writeUint53(value, COLLECTION.bytes, this.bytes);
+    writeUint53(value, COLLECTION.id, this.id);
+    value.write(text, COLLECTION.headerBytes, 'latin1');
+    return value;
+  }
+
+  /** Call this after `encode`, once the record is committed. */
+  writePages(): void {
+    if (this.id === 0) return;
+    for (const page of this.#changed) {
+      const node = this.#nodes.get(page);
+      this.#store.write(this.id, page, node === undefined ? null : encodeNode(node));
+    }
+  }
+
+  copy(): Collection {
+    const copy = new Collection(this.type, this.#store, this.work);
+    copy.meta = this.meta;
+    for (const [index, tree] of this.trees.entries()) {
+      // Appending keeps the order of the keys, and the splits derive correct bounds from them.
+      const target = copy.trees[index] as Tree;
+      tree.scan(0, tree.count, false, (key, value) => target.insertAt(target.count, key, value));
+    }
+    return copy;
+  }
+}
+
+const HASHED = 'h';
+const HASH_BYTES = 4;
+
+/**
+ * The first tree of a hash, set or sorted set, as a map. While it fits into one node it keeps the order of insertion, as Redis does.
+ * From then on, each key starts with its hash: that makes a SCAN cursor a plain number, and keeps the keys in branches short however
+ * long the members are.
+ */
+export class Dictionary {
+  readonly collection: Collection;
+  readonly #tree: Tree;
+
+  constructor(collection: Collection) {
+    this.collection = collection;
+    this.#tree = collection.trees[0];
+  }
+
+  get size(): number {
+    return this.#tree.count;
+  }
+
+  get isHashed(): boolean {
+    return this.collection.meta === HASHED;
+  }
+
+  get(key: string): string | undefined {
+    if (this.isHashed) return this.#tree.get(this.#hashed(key));
+    const index = this.#indexOf(key);
+    return index < 0 ? undefined : this.#tree.valueAt(index);
+  }
+
+  /** Returns the previous value. */
+  set(key: string, value: string): string | undefined {
+    const tree = this.#tree;
+    if (this.isHashed) return tree.set(this.#hashed(key), value);
+    const index = this.#indexOf(key);
+    const old = index < 0 ? undefined : tree.valueAt(index);
+    if (index < 0) tree.insertAt(tree.count, key, value);
+    else tree.replaceAt(index, value);
+    if (tree.leafKeys === null) {
+      const entries = this.entries();
+      tree.remove(0, tree.count);
+      this.collection.meta = HASHED;
+      for (const entry of entries) this.set(...entry);
+    }
+    return old;
+  }
+
+  /** Returns the previous value. */
+  delete(key: string): string | undefined {
+    if (this.isHashed) return this.#tree.delete(this.#hashed(key));
+    const index = this.#indexOf(key);
+    if (index < 0) return undefined;
+    const old = this.#tree.valueAt(index);
+    this.#tree.remove(index, index + 1);
+    return old;
+  }
+
+  entries(from = 0, to = this.size): [key: string, value: string][] {
+    const entries: [string, string][] = [];
+    const skipped = this.isHashed ? HASH_BYTES : 0;
+    this.#tree.scan(from, to, false, (key, value) => entries.push([key.slice(skipped), value]));
+    return entries;
+  }
+
+  /** Returns about `count` entries whose hashes are at least `cursor`, and the cursor of the rest: 0 if there is none. */
+  page(cursor: number, count: number): { entries: [key: string, value: string][]; cursor: number } {
+    const tree = this.#tree;
+    if (!this.isHashed) return { entries: this.entries(), cursor: 0 };
+    const from = cursor > 0xffff_ffff ? this.size : tree.rank(sortable32(cursor));
+    if (from + count >= this.size) return { entries: this.entries(from), cursor: 0 };
+    // Entries with the same hash belong to one page.
+    const next = hashText(tree.keyAt(from + count - 1).slice(HASH_BYTES)) + 1;
+    const to = next > 0xffff_ffff ? this.size : tree.rank(sortable32(next));
+    return { entries: this.entries(from, to), cursor: to === this.size ? 0 : next };
+  }
+
+  #hashed(key: string): string {
+    this.collection.work.charge(costOfBytes(key.length));
+    return sortable32(hashText(key)) + key;
+  }
+
+  #indexOf(key: string): number {
+    this.collection.work.charge(this.size);
+    return (this.#tree.leafKeys as readonly string[]).indexOf(key);
+  }
+}

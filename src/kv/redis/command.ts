@@ -1,0 +1,84 @@
+/** A row of the table of Redis commands. */
+import type { Args } from './arguments.ts';
+import type { Database } from './database.ts';
+import { parseInteger } from './numbers.ts';
+import type { Reply } from './reply.ts';
+
+/** Which arguments are keys. `first`, `last` and `step` are what COMMAND reports; `find` covers the keys that they cannot describe. */
+export interface KeySpec {
+  /** The index of the first key, or 0 for none. */
+  readonly first: number;
+  /** The index of the last key; negative counts from the end. */
+  readonly last: number;
+  readonly step: number;
+  readonly find?: (args: readonly string[]) => readonly string[];
+  /** If present, a write changes only the key at this position among its keys, and reads the others. */
+  readonly destination?: number;
+}
+
+export interface Command {
+  /** In lower case. A subcommand is `container|name`. */
+  readonly name: string;
+  /** The number of arguments including the name, or the negated minimum. */
+  readonly arity: number;
+  /**
+   * - `read`: changes nothing, so any server can run it behind a read barrier.
+   * - `write`: goes through the log, and needs write permission on its keys.
+   * - `logged`: goes through the log, and checks its own permissions, as a script does.
+   */
+  readonly access: 'read' | 'write' | 'logged';
+  readonly keys: KeySpec;
+  /** Returns the reply or throws a `RedisError`. It must not throw one after its first change. */
+  readonly run: (db: Database, args: Args) => Reply;
+  /** True if it may call `Database.block`. */
+  readonly isBlocking: boolean;
+}
+
+const rowWith =
+  (access: Command['access'], isBlocking = false) =>
+  (name: string, arity: number, keys: KeySpec, run: Command['run']): Command => ({
+    name,
+    arity,
+    access,
+    keys,
+    run,
+    isBlocking,
+  });
+
+export const read = rowWith('read');
+export const write = rowWith('write');
+export const logged = rowWith('logged');
+export const blockingRead = rowWith('read', true);
+export const blockingWrite = rowWith('write', true);
+
+export const keysAt = (first: number, last: number, step = 1): KeySpec => ({ first, last, step });
+
+export const NO_KEYS = keysAt(0, 0, 0);
+export const KEY = keysAt(1, 1);
+export const TWO_KEYS = keysAt(1, 2);
+export const ALL_KEYS = keysAt(1, -1);
+/** A destination, and then its sources. */
+export const STORE_KEYS: KeySpec = { ...ALL_KEYS, destination: 0 };
+
+/** The keys that follow their count, which is at index `at`. */
+export const countedKeys = (at: number, before = NO_KEYS): KeySpec => ({
+  ...before,
+  find(args) {
+    const count = parseInteger(args[at] ?? '') ?? 0;
+    return count > 0 && at + count < args.length ? args.slice(at + 1, at + 1 + count) : [];
+  },
+});
+
+export function keysOf({ keys }: Pick<Command, 'keys'>, args: readonly string[]): readonly string[] {
+  const found: string[] = [];
+  const last = keys.last < 0 ? args.length + keys.last : Math.min(keys.last, args.length - 1);
+  for (let at = keys.first; at > 0 && at <= last; at += keys.step) found.push(args[at] as string);
+  return keys.find === undefined ? found : found.concat(keys.find(args));
+}
+
+/** The permission that a command needs on the key at this position among its keys. */
+export const rightOf = ({ access, keys }: Command, position: number): 'read' | 'write' =>
+  access === 'write' && (keys.destination ?? position) === position ? 'write' : 'read';
+
+export const hasArity = ({ arity }: Pick<Command, 'arity'>, args: readonly string[]): boolean =>
+  arity < 0 ? args.length >= -arity : args.length === arity;

@@ -1,0 +1,194 @@
+/** Commands for the bits of strings. Bit 0 is the highest bit of the first byte. */
+import { choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { KEY, keysAt, read, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { bytesOf, textOf } from '../encoding.ts';
+import { parseInteger } from '../numbers.ts';
+import type { Reply } from '../reply.ts';
+import { byteRange, overwritten, update } from './strings.ts';
+
+export const bitCommands: readonly Command[] = [
+  read('getbit', 3, KEY, getbit),
+  write('setbit', 4, KEY, setbit),
+  read('bitcount', -2, KEY, bitcount),
+  read('bitpos', -3, KEY, bitpos),
+  write('bitop', -4, { ...keysAt(2, -1), destination: 0 }, bitop),
+  write('bitfield', -2, KEY, (db, args) => bitfield(db, args, false)),
+  read('bitfield_ro', -2, KEY, (db, args) => bitfield(db, args, true)),
+];
+
+/** With a `width`, `#n` means the nth field of that width. */
+function bitOffset(text: string, width = 0): number {
+  const isIndex = width > 0 && text.startsWith('#');
+  const offset = (parseInteger(isIndex ? text.slice(1) : text) ?? -1) * (isIndex ? width : 1);
+  return offset < 0 || offset >= 2 ** 32 ? fail('bit offset is not an integer or out of range') : offset;
+}
+
+const bitAt = (value: string, offset: number): number =>
+  (value.charCodeAt(offset >>> 3) >> (7 - (offset & 7))) & 1;
+
+function getbit(db: Database, [, key, at]: Args): Reply {
+  const offset = bitOffset(at);
+  return bitAt(db.string(key) ?? '', offset);
+}
+
+function setbit(db: Database, [, key, at, bit]: Args): Reply {
+  const offset = bitOffset(at);
+  if (bit !== '0' && bit !== '1') fail('bit is not an integer or out of range');
+  const old = db.string(key) ?? '';
+  const value = withField(db, old, offset, 1, BigInt(bit));
+  if (value !== old) update(db, key, value, 'setbit');
+  return bitAt(old, offset);
+}
+
+/** Converts the inclusive range at index `at`, in bytes or bits, to a half-open range of bits. */
+function bitRange(args: Args, at: number, { length }: string): [from: number, to: number] {
+  const start = integer(args[at]);
+  const isBits = args.length === at + 3 && choice(args[at + 2], 'byte', 'bit') === 1;
+  const end = args.length > at + 1 ? integer(args[at + 1]) : -1;
+  if (isBits) return byteRange(start, end, 8 * length);
+  const [from, to] = byteRange(start, end, length);
+  return [8 * from, 8 * to];
+}
+
+const ONES = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
+
+function bitcount(db: Database, args: Args): Reply {
+  const value = db.string(args[1]);
+  if (value === undefined) return 0;
+  if (args.length === 3 || args.length > 5) syntaxError();
+  if (args.length > 2 && int64(args[2]) > int64(args[3]) && int64(args[2]) < 0n) return 0;
+  const [from, to] = args.length === 2 ? [0, 8 * value.length] : bitRange(args, 2, value);
+  db.work.charge((to - from) >>> 3);
+  let count = 0;
+  for (let offset = from; offset < to;) {
+    const isWholeByte = offset % 8 === 0 && offset + 8 <= to;
+    count += isWholeByte ? (ONES[value.charCodeAt(offset >>> 3)] as number) : bitAt(value, offset);
+    offset += isWholeByte ? 8 : 1;
+  }
+  return count;
+}
+
+function bitpos(db: Database, args: Args): Reply {
+  const bit = integer(args[2]);
+  if (bit !== 0 && bit !== 1) fail('The bit argument must be 1 or 0.');
+  const value = db.string(args[1]);
+  if (value === undefined) return bit === 1 ? -1 : 0;
+  if (args.length > 6) syntaxError();
+  const [from, to] = args.length === 3 ? [0, 8 * value.length] : bitRange(args, 3, value);
+  db.work.charge((to - from) >>> 3);
+  for (let offset = from; offset < to; offset++) {
+    if (value.charCodeAt(offset >>> 3) === (bit === 1 ? 0 : 255)) offset |= 7;
+    else if (bitAt(value, offset) === bit) return offset;
+  }
+  // Without an end, the string counts as followed by zeros.
+  return bit === 0 && args.length <= 4 && from < to ? to : -1;
+}
+
+function bitop(db: Database, [, name, destination, ...keys]: Args): Reply {
+  const operation = choice(name, 'and', 'or', 'xor', 'not');
+  if (operation === 3 && keys.length > 1) fail('BITOP NOT must be called with a single source key.');
+  const [first = '', ...others] = keys.map((key) => db.string(key) ?? '');
+  const length = others.reduce((longest, other) => Math.max(longest, other.length), first.length);
+  db.work.charge(length * keys.length);
+  const result = bytesOf(first.padEnd(length, '\0'));
+  for (const other of operation === 3 ? ['\xff'.repeat(length)] : others) {
+    for (let at = 0; at < length; at++) {
+      const a = result[at] as number;
+      const b = at < other.length ? other.charCodeAt(at) : 0;
+      result[at] = operation === 0 ? a & b : operation === 1 ? a | b : a ^ b;
+    }
+  }
+  if (length === 0) db.delete(destination, 'del');
+  else {
+    db.set(destination, textOf(result));
+    db.notify('$', 'set', destination);
+  }
+  return length;
+}
+
+/** The bytes that contain a field, as a number, and the number of bits in them after the field. */
+function around(
+  value: string,
+  offset: number,
+  width: number,
+): { bits: bigint; bytes: number; after: bigint } {
+  const [first, end] = [Math.floor(offset / 8), Math.ceil((offset + width) / 8)];
+  const hex = bytesOf(value.slice(first, end).padEnd(end - first, '\0')).toString('hex');
+  return { bits: BigInt(`0x${hex}`), bytes: end - first, after: BigInt(8 * end - offset - width) };
+}
+
+function withField(db: Database, value: string, offset: number, width: number, field: bigint): string {
+  const { bits, bytes, after } = around(value, offset, width);
+  const changed = (bits & ~(BigInt.asUintN(width, -1n) << after)) | (BigInt.asUintN(width, field) << after);
+  const part = textOf(Buffer.from(changed.toString(16).padStart(2 * bytes, '0'), 'hex'));
+  return overwritten(db, value, Math.floor(offset / 8), part);
+}
+
+interface FieldOperation {
+  readonly name: string;
+  readonly isSigned: boolean;
+  readonly width: number;
+  readonly offset: number;
+  readonly operand: bigint;
+  readonly overflow: string;
+}
+
+function fieldOperations(args: Args): FieldOperation[] {
+  const operations: FieldOperation[] = [];
+  let overflow = 'wrap';
+  for (let at = 2; at < args.length;) {
+    const name = option(args[at]);
+    const [type = '', position = '', operand] = args.slice(at + 1, at + 4);
+    at += [4, 4, 3, 2][choice(name, 'set', 'incrby', 'get', 'overflow')] as number;
+    if (at > args.length) syntaxError();
+    if (name === 'overflow') {
+      overflow = option(type);
+      if (!['wrap', 'sat', 'fail'].includes(overflow)) fail('Invalid OVERFLOW type specified');
+      continue;
+    }
+    const isSigned = type.startsWith('i');
+    const width = /^[iu][1-9]\d?$/.test(type) ? Number(type.slice(1)) : Infinity;
+    if (width > (isSigned ? 64 : 63))
+      fail('Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.');
+    const offset = bitOffset(position, width);
+    operations.push({
+      name,
+      isSigned,
+      width,
+      offset,
+      operand: name === 'get' ? 0n : int64(operand),
+      overflow,
+    });
+  }
+  return operations;
+}
+
+function bitfield(db: Database, args: Args, isReadOnly: boolean): Reply {
+  const operations = fieldOperations(args);
+  const writes = operations.filter(({ name }) => name !== 'get');
+  if (isReadOnly && writes.length > 0) fail('BITFIELD_RO only supports the GET subcommand');
+  const old = db.string(args[1]) ?? '';
+  const bytes = writes.reduce(
+    (most, { offset, width }) => Math.max(most, Math.ceil((offset + width) / 8)),
+    0,
+  );
+  let value = bytes > old.length ? overwritten(db, old, bytes, '') : old;
+  const replies = operations.map(({ name, isSigned, width, offset, operand, overflow }) => {
+    db.work.charge(300 + (value.length >>> 4));
+    const wrapped = (field: bigint): bigint =>
+      isSigned ? BigInt.asIntN(width, field) : BigInt.asUintN(width, field);
+    const { bits, after } = around(value, offset, width);
+    const current = wrapped(bits >> after);
+    if (name === 'get') return current;
+    const exact = name === 'incrby' ? current + operand : isSigned ? operand : BigInt.asUintN(64, operand);
+    let next = wrapped(exact);
+    if (next !== exact && overflow === 'fail') return null;
+    const max = (1n << BigInt(isSigned ? width - 1 : width)) - 1n;
+    if (next !== exact && overflow === 'sat') next = exact > max ? max : isSigned ? -max - 1n : 0n;
+    value = withField(db, value, offset, width, next);
+    return name === 'set' ? current : next;
+  });
+  if (value !== old) update(db, args[1], value, 'setbit');
+  return replies;
+}

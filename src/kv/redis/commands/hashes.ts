@@ -1,0 +1,88 @@
+/** Commands for hashes: dictionaries from fields to values. */
+import { arityError, fail, int64, option, type Args } from '../arguments.ts';
+import { Dictionary } from '../collection.ts';
+import { KEY, read, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { map, OK, type Reply } from '../reply.ts';
+import { randomEntries, scanDictionary } from './scanning.ts';
+import { floatSum, longDouble, sum } from './strings.ts';
+
+export const hashCommands: readonly Command[] = [
+  write('hset', -4, KEY, hset),
+  write('hmset', -4, KEY, (db, args) => (hset(db, args), OK)),
+  write('hsetnx', 4, KEY, (db, args) =>
+    hashAt(db, args[1]).get(args[2]) === undefined ? hset(db, args) : 0,
+  ),
+  read('hget', 3, KEY, (db, [, key, field]) => hashAt(db, key).get(field) ?? null),
+  read('hmget', -3, KEY, hmget),
+  read('hgetall', 2, KEY, (db, [, key]) => map(hashAt(db, key).entries().flat())),
+  read('hkeys', 2, KEY, (db, [, key]) =>
+    hashAt(db, key)
+      .entries()
+      .map(([field]) => field),
+  ),
+  read('hvals', 2, KEY, (db, [, key]) =>
+    hashAt(db, key)
+      .entries()
+      .map(([, value]) => value),
+  ),
+  read('hlen', 2, KEY, (db, [, key]) => hashAt(db, key).size),
+  read('hexists', 3, KEY, (db, [, key, field]) => Number(hashAt(db, key).get(field) !== undefined)),
+  read('hstrlen', 3, KEY, (db, [, key, field]) => hashAt(db, key).get(field)?.length ?? 0),
+  write('hdel', -3, KEY, hdel),
+  write('hincrby', 4, KEY, hincrby),
+  write('hincrbyfloat', 4, KEY, hincrbyfloat),
+  read('hrandfield', -2, KEY, (db, args) =>
+    randomEntries(db, args, 'withvalues', () => hashAt(db, args[1]), String),
+  ),
+  read('hscan', -3, KEY, (db, args) =>
+    scanDictionary(
+      db,
+      args,
+      () => hashAt(db, args[1]),
+      (entries) => entries.flat(),
+    ),
+  ),
+];
+
+export const hashAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'hash'));
+
+function hset(db: Database, args: Args): number {
+  if (args.length % 2 === 1) throw arityError(option(args[0]));
+  const hash = hashAt(db, args[1]);
+  const before = hash.size;
+  for (let at = 2; at < args.length; at += 2) hash.set(args[at] as string, args[at + 1] as string);
+  db.changed(args[1], 'hset');
+  return hash.size - before;
+}
+
+function hmget(db: Database, [, key, ...fields]: Args): Reply {
+  const hash = hashAt(db, key);
+  return fields.map((field) => hash.get(field) ?? null);
+}
+
+function hdel(db: Database, [, key, ...fields]: Args): Reply {
+  const hash = hashAt(db, key);
+  const removed = fields.filter((field) => hash.delete(field) !== undefined).length;
+  if (removed > 0) db.changed(key, 'hdel');
+  return removed;
+}
+
+function hincrby(db: Database, [, key, field, amount]: Args): Reply {
+  const by = int64(amount);
+  const hash = hashAt(db, key);
+  const total = sum(int64(hash.get(field) ?? '0', 'hash value is not an integer'), by);
+  hash.set(field, String(total));
+  db.changed(key, 'hincrby');
+  return total;
+}
+
+function hincrbyfloat(db: Database, [, key, field, amount]: Args): Reply {
+  const by = longDouble(db, amount);
+  if (by === 'infinite') fail('value is NaN or Infinity');
+  const hash = hashAt(db, key);
+  const total = floatSum(longDouble(db, hash.get(field) ?? '0', 'hash value is not a float'), by);
+  hash.set(field, total);
+  db.changed(key, 'hincrbyfloat');
+  return total;
+}

@@ -1,0 +1,232 @@
+/** Commands for keys of any type, for whole databases, and the few without keys that blocks and scripts may call. */
+import { arityError, choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { literalPrefix } from '../glob.ts';
+import { INT64_MAX, INT64_MIN } from '../numbers.ts';
+import { OK, status, type Reply } from '../reply.ts';
+import { DATABASES } from '../request.ts';
+import { matches, scanOptions } from './scanning.ts';
+
+/** RANDOMKEY chooses among this many of the first keys, because the store cannot find a key by its position. */
+const RANDOM_KEY_CANDIDATES = 1_000;
+/** The approximate size of a record's header, for MEMORY USAGE. */
+const RECORD_BYTES = 56;
+
+export const keyCommands: readonly Command[] = [
+  write('del', -2, ALL_KEYS, del),
+  write('unlink', -2, ALL_KEYS, del),
+  read('exists', -2, ALL_KEYS, exists),
+  read('touch', -2, ALL_KEYS, exists),
+  read('type', 2, KEY, (db, [, key]) => status(db.typeOf(key) ?? 'none')),
+  write('rename', 3, TWO_KEYS, (db, args) => (rename(db, args, true), OK)),
+  write('renamenx', 3, TWO_KEYS, (db, args) => Number(rename(db, args, false))),
+  write('copy', -3, { ...TWO_KEYS, destination: 1 }, copy),
+  write('move', 3, KEY, move),
+  write('expire', -3, KEY, (db, args) => expire(db, args, 1_000n, db.nowMs)),
+  write('pexpire', -3, KEY, (db, args) => expire(db, args, 1n, db.nowMs)),
+  write('expireat', -3, KEY, (db, args) => expire(db, args, 1_000n, 0)),
+  write('pexpireat', -3, KEY, (db, args) => expire(db, args, 1n, 0)),
+  write('persist', 2, KEY, (db, [, key]) => Number(persist(db, key))),
+  read('ttl', 2, KEY, (db, [, key]) => ttl(db, key, 1_000, db.nowMs)),
+  read('pttl', 2, KEY, (db, [, key]) => ttl(db, key, 1, db.nowMs)),
+  read('expiretime', 2, KEY, (db, [, key]) => ttl(db, key, 1_000, 0)),
+  read('pexpiretime', 2, KEY, (db, [, key]) => ttl(db, key, 1, 0)),
+  read('memory|usage', -3, keysAt(2, 2), memoryUsage),
+  read('keys', 2, NO_KEYS, (db, [, pattern]) => allKeys(db, pattern)),
+  read('scan', -2, NO_KEYS, scan),
+  read('randomkey', 1, NO_KEYS, randomKey),
+  read('dbsize', 1, NO_KEYS, (db) => (db.requireAll('read'), db.size)),
+  write('flushdb', -1, NO_KEYS, (db, args) => flush(db, args, [db.index])),
+  write('flushall', -1, NO_KEYS, (db, args) => flush(db, args, [...new Array<0>(DATABASES).keys()])),
+  read('select', 2, NO_KEYS, (db, [, index]) => ((db.index = databaseIndex(index)), OK)),
+  read('ping', -1, NO_KEYS, ping),
+  read('echo', 2, NO_KEYS, (_db, [, message]) => message),
+  read('time', 1, NO_KEYS, ({ nowMs }) => [
+    String(Math.floor(nowMs / 1_000)),
+    String((nowMs % 1_000) * 1_000),
+  ]),
+];
+
+function del(db: Database, [, ...keys]: Args): Reply {
+  return keys.filter((key) => db.delete(key, 'del')).length;
+}
+
+function exists(db: Database, [, ...keys]: Args): Reply {
+  return keys.filter((key) => db.typeOf(key) !== null).length;
+}
+
+export function databaseIndex(text: string | undefined): number {
+  const index = integer(text);
+  if (index < -(2 ** 31) || index >= 2 ** 31)
+    fail('value is out of range, value must between -2147483648 and 2147483647');
+  return index < 0 || index >= DATABASES ? fail('DB index is out of range') : index;
+}
+
+/** Gives the value and expiry of an existing key to a key of any database. */
+function transfer(db: Database, from: string, index: number, to: string, isCopy: boolean): void {
+  const value = db.value(from) ?? '';
+  const expiry = db.expiry(from);
+  if (!isCopy) db.delete(from, null);
+  db.within(index, () => {
+    db.delete(to, null);
+    db.set(to, isCopy && typeof value !== 'string' ? value.copy() : value);
+    db.setExpiry(to, expiry);
+  });
+}
+
+function rename(db: Database, [, from, to]: Args, replaces: boolean): boolean {
+  if (db.typeOf(from) === null) fail('no such key');
+  const isTaken = db.typeOf(to) !== null;
+  if (from === to || (isTaken && !replaces)) return false;
+  transfer(db, from, db.index, to, false);
+  db.notify('g', 'rename_from', from);
+  db.notify('g', 'rename_to', to);
+  return true;
+}
+
+const SAME_OBJECTS = 'source and destination objects are the same';
+
+/** Whether the key exists in another database, where the user must be allowed to write it. */
+const existsIn = (db: Database, index: number, key: string): boolean =>
+  db.within(index, () => (db.require('write', key), db.typeOf(key) !== null));
+
+function copy(db: Database, args: Args): Reply {
+  const [, from, to] = args;
+  let index = db.index;
+  let replaces = false;
+  for (let at = 3; at < args.length; at++) {
+    if (choice(args[at], 'replace', 'db') === 0) replaces = true;
+    else index = databaseIndex(args[++at]);
+  }
+  if (from === to && index === db.index) fail(SAME_OBJECTS);
+  if ((existsIn(db, index, to) && !replaces) || db.typeOf(from) === null) return 0;
+  transfer(db, from, index, to, true);
+  db.within(index, () => db.notify('g', 'copy_to', to));
+  return 1;
+}
+
+function move(db: Database, [, key, target]: Args): Reply {
+  const index = databaseIndex(target);
+  if (index === db.index) fail(SAME_OBJECTS);
+  if (existsIn(db, index, key) || db.typeOf(key) === null) return 0;
+  transfer(db, key, index, key, false);
+  db.notify('g', 'move_from', key);
+  db.within(index, () => db.notify('g', 'move_to', key));
+  return 1;
+}
+
+/** Converts an amount of `unitMs` after `baseMs` to a wall-clock time. Null if that does not fit in 64 bits. */
+export function expiryTime(amount: bigint, unitMs: bigint, baseMs: number): number | null {
+  const atMs = amount * unitMs + BigInt(baseMs);
+  return atMs > INT64_MAX || amount * unitMs < INT64_MIN ? null : Number(atMs);
+}
+
+function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply {
+  const [name, key, amount, ...rest] = args;
+  const flags = rest.map((flag) => {
+    return ['nx', 'xx', 'gt', 'lt'].includes(option(flag))
+      ? option(flag)
+      : fail(`Unsupported option ${flag}`);
+  });
+  if (flags.includes('nx') && flags.some((flag) => flag !== 'nx'))
+    fail('NX and XX, GT or LT options at the same time are not compatible');
+  if (flags.includes('gt') && flags.includes('lt'))
+    fail('GT and LT options at the same time are not compatible');
+  const atMs =
+    expiryTime(int64(amount), unitMs, baseMs) ?? fail(`invalid expire time in '${option(name)}' command`);
+  if (db.typeOf(key) === null) return 0;
+  const current = db.expiry(key) ?? Infinity;
+  const capped = Math.min(atMs, Number.MAX_SAFE_INTEGER);
+  const holds = {
+    nx: current === Infinity,
+    xx: current !== Infinity,
+    gt: capped > current,
+    lt: capped < current,
+  };
+  if (!flags.every((flag) => holds[flag as keyof typeof holds])) return 0;
+  expireAt(db, key, atMs);
+  return 1;
+}
+
+/** Sets the expiry of an existing key, or deletes it if the time has passed. */
+export function expireAt(db: Database, key: string, atMs: number): void {
+  if (atMs <= db.nowMs) return void db.delete(key, 'del');
+  db.setExpiry(key, atMs);
+  db.notify('g', 'expire', key);
+}
+
+export function persist(db: Database, key: string): boolean {
+  if (db.expiry(key) === null) return false;
+  db.setExpiry(key, null);
+  db.notify('g', 'persist', key);
+  return true;
+}
+
+function ttl(db: Database, key: string, unitMs: number, baseMs: number): Reply {
+  if (db.typeOf(key) === null) return -2;
+  const expiry = db.expiry(key);
+  return expiry === null ? -1 : Math.round(Math.max(0, expiry - baseMs) / unitMs);
+}
+
+function memoryUsage(db: Database, args: Args): Reply {
+  for (let at = 3; at < args.length; at += 2) {
+    choice(args[at], 'samples');
+    if (integer(args[at + 1]) < 0) syntaxError();
+  }
+  const value = db.value(args[2]);
+  if (value === undefined) return null;
+  return RECORD_BYTES + args[2].length + (typeof value === 'string' ? value.length : value.bytes);
+}
+
+function allKeys(db: Database, pattern: string): string[] {
+  const keys: string[] = [];
+  db.scan(literalPrefix(pattern), '', (key) => {
+    if (matches(db, pattern, key)) keys.push(key);
+    return true;
+  });
+  return keys;
+}
+
+/**
+ * A cursor is `1` and three digits for each byte of the next key, so it means the same on every replica. Many clients need cursors that
+ * fit into 64 bits: the protocol gives them short ones instead.
+ */
+const CURSOR = /^1(?:[01]\d\d|2[0-4]\d|25[0-5])*$/;
+const CURSOR_CHARS_MAX = 8_192;
+
+function scan(db: Database, args: Args): Reply {
+  const [, cursor] = args;
+  if (cursor !== '0' && (cursor.length > CURSOR_CHARS_MAX || !CURSOR.test(cursor))) fail('invalid cursor');
+  const { pattern, count, type } = scanOptions(args, 2, true);
+  const from = cursor.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
+  const keys: string[] = [];
+  let left = count;
+  let next = '0';
+  db.scan(literalPrefix(pattern), from, (key, found) => {
+    if (left-- === 0) next = `1${key.replace(/./gs, (char) => String(char.charCodeAt(0)).padStart(3, '0'))}`;
+    else if ((type ?? found) === found && matches(db, pattern, key)) keys.push(key);
+    return left >= 0;
+  });
+  return [next, keys];
+}
+
+function randomKey(db: Database): Reply {
+  const keys: string[] = [];
+  db.scan('', '', (key) => keys.push(key) < RANDOM_KEY_CANDIDATES);
+  return keys.length === 0 ? null : (keys[db.random.below(keys.length)] as string);
+}
+
+function flush(db: Database, args: Args, indexes: readonly number[]): Reply {
+  if (args.length > 2) syntaxError();
+  if (args.length === 2) choice(args[1], 'sync', 'async');
+  for (const index of indexes) db.within(index, () => db.requireAll('write'));
+  for (const index of indexes)
+    db.within(index, () => allKeys(db, '*').forEach((key) => db.delete(key, null)));
+  return OK;
+}
+
+function ping(_db: Database, args: Args): Reply {
+  if (args.length > 2) throw arityError('ping');
+  return args.length === 2 ? args[1] : status('PONG');
+}

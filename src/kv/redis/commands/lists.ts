@@ -1,0 +1,225 @@
+/** Commands for lists: trees whose keys are empty. */
+import {
+  arityError,
+  atLeast,
+  choice,
+  count,
+  fail,
+  indexRange,
+  integer,
+  multiPop,
+  option,
+} from '../arguments.ts';
+import { signedCount, timeoutMs, type Args } from '../arguments.ts';
+import { blockingWrite, countedKeys, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { NULL_ARRAY, OK, type Reply } from '../reply.ts';
+import type { Tree } from '../tree.ts';
+
+type End = 'l' | 'r';
+
+export const listCommands: readonly Command[] = [
+  ...(['l', 'r'] as const).flatMap((end) => [
+    write(`${end}push`, -3, KEY, (db, [, key, ...values]) => push(db, key, end, values)),
+    write(
+      `${end}pushx`,
+      -3,
+      KEY,
+      (db, [, key, ...values]) => listAt(db, key).count && push(db, key, end, values),
+    ),
+    write(`${end}pop`, -2, KEY, (db, args) => popCommand(db, args, end)),
+    blockingWrite(`b${end}pop`, -3, keysAt(1, -2), (db, args) => blockingPop(db, args, end)),
+  ]),
+  write(
+    'lmpop',
+    -4,
+    countedKeys(1),
+    (db, args) => popFirst(db, multiPop(args, 1, 'left', 'right')) ?? NULL_ARRAY,
+  ),
+  blockingWrite('blmpop', -5, countedKeys(2), blmpop),
+  write('lmove', 5, TWO_KEYS, (db, args) => move(db, args, endOf(args[3]), endOf(args[4]))),
+  write('rpoplpush', 3, TWO_KEYS, (db, args) => move(db, args, 'r', 'l')),
+  blockingWrite('blmove', 6, TWO_KEYS, (db, args) => blockingMove(db, args, endOf(args[3]), endOf(args[4]))),
+  blockingWrite('brpoplpush', 4, TWO_KEYS, (db, args) => blockingMove(db, args, 'r', 'l')),
+  read('llen', 2, KEY, (db, [, key]) => listAt(db, key).count),
+  read('lindex', 3, KEY, lindex),
+  read('lrange', 4, KEY, lrange),
+  read('lpos', -3, KEY, lpos),
+  write('lset', 4, KEY, lset),
+  write('linsert', 5, KEY, linsert),
+  write('lrem', 4, KEY, lrem),
+  write('ltrim', 4, KEY, ltrim),
+];
+
+export const listAt = (db: Database, key: string): Tree => db.collection(key, 'list').trees[0];
+
+const endOf = (text: string): End => (choice(text, 'left', 'right') === 0 ? 'l' : 'r');
+
+export function valuesOf(list: Tree, from: number, to: number, isReverse = false): string[] {
+  const values: string[] = [];
+  list.scan(from, to, isReverse, (_key, value) => values.push(value));
+  return values;
+}
+
+function push(db: Database, key: string, end: End, values: readonly string[]): number {
+  const list = listAt(db, key);
+  for (const value of values) list.insertAt(end === 'l' ? 0 : list.count, '', value);
+  db.changed(key, `${end}push`);
+  return list.count;
+}
+
+/** The caller reports the change. */
+function take(list: Tree, end: End, wanted: number): string[] {
+  const taken = Math.min(wanted, list.count);
+  const from = end === 'l' ? 0 : list.count - taken;
+  const values = valuesOf(list, from, from + taken, end === 'r');
+  list.remove(from, from + taken);
+  return values;
+}
+
+function pop(db: Database, key: string, end: End, wanted: number): string[] {
+  const values = take(listAt(db, key), end, wanted);
+  if (values.length > 0) db.changed(key, `${end}pop`);
+  return values;
+}
+
+function popCommand(db: Database, args: Args, end: End): Reply {
+  if (args.length > 3) throw arityError(option(args[0]));
+  if (args.length === 2) return pop(db, args[1], end, 1)[0] ?? null;
+  const wanted = count(args[2]);
+  return listAt(db, args[1]).count === 0 ? NULL_ARRAY : pop(db, args[1], end, wanted);
+}
+
+/** Pops from the first of the lists that exists. */
+function popFirst(
+  db: Database,
+  { keys, end, count }: ReturnType<typeof multiPop>,
+): [string, string[]] | null {
+  const key = keys.find((key) => listAt(db, key).count > 0);
+  return key === undefined ? null : [key, pop(db, key, end === 0 ? 'l' : 'r', count)];
+}
+
+function blockingPop(db: Database, args: Args, end: End): Reply {
+  const waitMs = timeoutMs(args.at(-1));
+  const keys = args.slice(1, -1);
+  return popFirst(db, { keys, end: end === 'l' ? 0 : 1, count: 1 })?.flat() ?? db.block(keys, waitMs);
+}
+
+function blmpop(db: Database, args: Args): Reply {
+  const request = multiPop(args, 2, 'left', 'right');
+  const waitMs = timeoutMs(args[1]);
+  return popFirst(db, request) ?? db.block(request.keys, waitMs);
+}
+
+function move(db: Database, [, from, to]: Args, fromEnd: End, toEnd: End): string | null {
+  const source = listAt(db, from);
+  if (source.count === 0) return null;
+  listAt(db, to);
+  const values = take(source, fromEnd, 1);
+  push(db, to, toEnd, values);
+  db.changed(from, `${fromEnd}pop`);
+  return values[0] as string;
+}
+
+function blockingMove(db: Database, args: Args, fromEnd: End, toEnd: End): Reply {
+  const waitMs = timeoutMs(args.at(-1));
+  return move(db, args, fromEnd, toEnd) ?? (db.block([args[1]], waitMs), null);
+}
+
+/** Null if the index, which counts from the end if negative, is outside the list. */
+function positionIn({ count }: Tree, text: string): number | null {
+  const index = integer(text);
+  return index < -count || index >= count ? null : index < 0 ? count + index : index;
+}
+
+function lindex(db: Database, [, key, index]: Args): Reply {
+  const list = listAt(db, key);
+  const position = list.count === 0 ? null : positionIn(list, index);
+  return position === null ? null : list.valueAt(position);
+}
+
+function lset(db: Database, [, key, index, value]: Args): Reply {
+  const list = listAt(db, key);
+  if (list.count === 0) fail('no such key');
+  list.replaceAt(positionIn(list, index) ?? fail('index out of range'), value);
+  db.changed(key, 'lset');
+  return OK;
+}
+
+function lrange(db: Database, args: Args): Reply {
+  const [start, stop] = [integer(args[2]), integer(args[3])];
+  const list = listAt(db, args[1]);
+  return valuesOf(list, ...indexRange(start, stop, list.count));
+}
+
+function ltrim(db: Database, args: Args): Reply {
+  const [start, stop] = [integer(args[2]), integer(args[3])];
+  const list = listAt(db, args[1]);
+  if (list.count === 0) return OK;
+  const [from, to] = indexRange(start, stop, list.count);
+  if (from < to) {
+    list.remove(to, list.count);
+    list.remove(0, from);
+    db.changed(args[1], 'ltrim');
+  } else {
+    db.notify('l', 'ltrim', args[1]);
+    db.delete(args[1], 'del');
+  }
+  return OK;
+}
+
+/** The indexes of the first `wanted` occurrences of a value among the first `examined` elements, seen from either end. */
+function find(list: Tree, value: string, isReverse: boolean, wanted: number, examined = Infinity): number[] {
+  const length = Math.min(examined, list.count);
+  const found: number[] = [];
+  let seen = 0;
+  list.scan(
+    isReverse ? list.count - length : 0,
+    isReverse ? list.count : length,
+    isReverse,
+    (_key, other) => {
+      if (other === value) found.push(isReverse ? list.count - 1 - seen : seen);
+      seen++;
+      return found.length < wanted;
+    },
+  );
+  return found;
+}
+
+function linsert(db: Database, [, key, where, pivot, value]: Args): Reply {
+  const after = choice(where, 'before', 'after');
+  const list = listAt(db, key);
+  const [index] = find(list, pivot, false, 1);
+  if (index === undefined) return list.count === 0 ? 0 : -1;
+  list.insertAt(index + after, '', value);
+  db.changed(key, 'linsert');
+  return list.count;
+}
+
+function lrem(db: Database, [, key, amount, value]: Args): Reply {
+  const wanted = integer(amount);
+  const list = listAt(db, key);
+  const found = find(list, value, wanted < 0, Math.abs(wanted) || Infinity);
+  for (const index of wanted < 0 ? found : found.reverse()) list.remove(index, index + 1);
+  if (found.length > 0) db.changed(key, 'lrem');
+  return found.length;
+}
+
+function lpos(db: Database, args: Args): Reply {
+  let rank = 1;
+  let wanted: number | null = null;
+  let examined = 0;
+  for (let at = 3; at < args.length; at += 2) {
+    const name = choice(args[at], 'rank', 'count', 'maxlen');
+    if (name === 0) rank = signedCount(args[at + 1]) || fail(ZERO_RANK);
+    else if (name === 1) wanted = atLeast(0, args[at + 1], "COUNT can't be negative");
+    else examined = atLeast(0, args[at + 1], "MAXLEN can't be negative");
+  }
+  const skipped = Math.abs(rank) - 1;
+  const list = listAt(db, args[1]);
+  const found = find(list, args[2], rank < 0, skipped + ((wanted ?? 1) || Infinity), examined || Infinity);
+  return wanted === null ? (found[skipped] ?? null) : found.slice(skipped);
+}
+
+const ZERO_RANK =
+  "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";

@@ -1,0 +1,93 @@
+/** What several types have in common: cursors and random samples. */
+import { fail, integer, option, signedCount, syntaxError, type Args } from '../arguments.ts';
+import type { Dictionary } from '../collection.ts';
+import type { Database } from '../database.ts';
+import { matchesGlob } from '../glob.ts';
+import type { Reply } from '../reply.ts';
+import { COST } from '../work.ts';
+
+export interface ScanOptions {
+  pattern: string;
+  count: number;
+  /** The TYPE option, which only SCAN has. */
+  type: string | null;
+}
+
+export function scanOptions(args: Args, from: number, hasType: boolean): ScanOptions {
+  const options: ScanOptions = { pattern: '*', count: 10, type: null };
+  for (let at = from; at < args.length; at += 2) {
+    const name = option(args[at]);
+    const value = args[at + 1] ?? syntaxError();
+    if (name === 'count') options.count = integer(value);
+    else if (name === 'match') options.pattern = value;
+    else if (name === 'type' && hasType) options.type = option(value);
+    else syntaxError();
+    if (options.count < 1) syntaxError();
+  }
+  return options;
+}
+
+export function matches(db: Database, pattern: string, text: string): boolean {
+  if (pattern === '*') return true;
+  db.work.charge(pattern.length);
+  // As in Redis, only a lone `*` matches empty text.
+  return text === '' ? pattern === '' : matchesGlob(pattern, text, (steps) => db.work.charge(steps));
+}
+
+/** HSCAN, SSCAN and ZSCAN. `open` returns the key's dictionary, and `items` the reply's items for its entries. */
+export function scanDictionary(
+  db: Database,
+  args: Args,
+  open: () => Dictionary,
+  items: (entries: [string, string][], dictionary: Dictionary) => string[],
+): Reply {
+  const isValid = /^[+-]?\d+$|^$/.test(args[2]) && Math.abs(Number(args[2])) <= 2 ** 64;
+  if (!isValid) fail('invalid cursor');
+  const dictionary = open();
+  if (dictionary.size === 0) return ['0', []];
+  const { pattern, count } = scanOptions(args, 3, false);
+  const { entries, cursor } = dictionary.page(Math.abs(Number(args[2])), count);
+  const matching = entries.filter(([key]) => matches(db, pattern, key));
+  return [String(cursor), items(matching, dictionary)];
+}
+
+/** Returns random entries: up to `count` distinct ones or, for a negative count, exactly that many with repetition. */
+export function sample(db: Database, dictionary: Dictionary, count: number): [string, string][] {
+  const { size } = dictionary;
+  if (size === 0 || count >= size) return dictionary.entries();
+  const wanted = Math.abs(count);
+  db.work.charge(COST.element * wanted);
+  // A partial Fisher–Yates shuffle of the indexes, in which only the moved ones are stored.
+  const moved = new Map<number, number>();
+  return Array.from({ length: wanted }, (_, taken) => {
+    const drawn = count < 0 ? db.random.below(size) : taken + db.random.below(size - taken);
+    const index = moved.get(drawn) ?? drawn;
+    if (count > 0) moved.set(drawn, moved.get(taken) ?? taken);
+    return dictionary.entries(index, index + 1)[0] as [string, string];
+  });
+}
+
+/** HRANDFIELD and ZRANDMEMBER. `keyword` asks for values too, and `valueOf` converts them. */
+export function randomEntries(
+  db: Database,
+  args: Args,
+  keyword: string,
+  open: () => Dictionary,
+  valueOf: (stored: string) => Reply,
+): Reply {
+  if (args.length === 2) return sample(db, open(), 1)[0]?.[0] ?? null;
+  const count = signedCount(args[2]);
+  const withValues = args.length > 3;
+  if (args.length > 4 || (withValues && option(args[3]) !== keyword)) syntaxError();
+  if (withValues && Math.abs(count) >= 2 ** 62) fail('value is out of range');
+  const entries = sample(db, open(), count);
+  if (!withValues) return entries.map(([key]) => key);
+  return pairs(
+    db,
+    entries.map(([key, value]) => [key, valueOf(value)]),
+  );
+}
+
+/** RESP3 nests pairs, and RESP2 flattens them. */
+export const pairs = (db: Database, entries: readonly (readonly [Reply, Reply])[]): Reply =>
+  db.resp === 3 ? entries : ((entries as readonly unknown[]).flat() as Reply[]);

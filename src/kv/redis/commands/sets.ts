@@ -1,0 +1,130 @@
+/** Commands for sets: dictionaries whose values are empty. */
+import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } from '../arguments.ts';
+import { Dictionary } from '../collection.ts';
+import { ALL_KEYS, countedKeys, KEY, read, STORE_KEYS, TWO_KEYS, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { parseInt64 } from '../numbers.ts';
+import { set, type Reply } from '../reply.ts';
+import { sample, scanDictionary } from './scanning.ts';
+
+export const setCommands: readonly Command[] = [
+  write('sadd', -3, KEY, (db, [, key, ...members]) => add(db, key, members)),
+  write('srem', -3, KEY, (db, [, key, ...members]) => remove(db, key, members, 'srem')),
+  read('scard', 2, KEY, (db, [, key]) => setAt(db, key).size),
+  read('sismember', 3, KEY, (db, [, key, member]) => Number(has(setAt(db, key), member))),
+  read('smismember', -3, KEY, (db, [, key, ...members]) =>
+    members.map((member) => Number(has(setAt(db, key), member))),
+  ),
+  read('smembers', 2, KEY, (db, [, key]) => set(membersOf(setAt(db, key)))),
+  write('smove', 4, TWO_KEYS, smove),
+  write('spop', -2, KEY, spop),
+  read('srandmember', -2, KEY, srandmember),
+  read('sscan', -3, KEY, (db, args) =>
+    scanDictionary(
+      db,
+      args,
+      () => setAt(db, args[1]),
+      (entries, members) => membersOf(members, entries),
+    ),
+  ),
+  read('sintercard', -3, countedKeys(1), sintercard),
+  ...Object.entries({ sinter: intersection, sunion: union, sdiff: difference }).flatMap(([name, combine]) => [
+    read(name, -2, ALL_KEYS, (db, [, ...keys]) => set(combine(setsAt(db, keys)))),
+    write(`${name}store`, -3, STORE_KEYS, (db, [, destination, ...keys]) => {
+      const result = new Dictionary(db.newCollection('set'));
+      for (const member of combine(setsAt(db, keys))) result.set(member, '');
+      return db.store(destination, result.collection, `${name}store`);
+    }),
+  ]),
+];
+
+export const setAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'set'));
+
+const setsAt = (db: Database, keys: readonly string[]): Dictionary[] => keys.map((key) => setAt(db, key));
+
+const has = (members: Dictionary, member: string): boolean => members.get(member) !== undefined;
+
+/** Redis keeps a small set of integers in numeric order, and programs have come to rely on that. */
+export function membersOf(dictionary: Dictionary, entries = dictionary.entries()): string[] {
+  const members = entries.map(([member]) => member);
+  if (dictionary.isHashed || members.some((member) => parseInt64(member) === null)) return members;
+  return members.sort((a, b) => (BigInt(a) < BigInt(b) ? -1 : 1));
+}
+
+function add(db: Database, key: string, members: readonly string[]): number {
+  const target = setAt(db, key);
+  const added = members.filter((member) => target.set(member, '') === undefined).length;
+  if (added > 0) db.changed(key, 'sadd');
+  return added;
+}
+
+function remove(db: Database, key: string, members: readonly string[], event: string): number {
+  const target = setAt(db, key);
+  const removed = members.filter((member) => target.delete(member) !== undefined).length;
+  if (removed > 0) db.changed(key, event);
+  return removed;
+}
+
+function smove(db: Database, [, from, to, member]: Args): Reply {
+  if (db.typeOf(from) === null) return 0;
+  const source = setAt(db, from);
+  setAt(db, to);
+  if (from === to || !has(source, member)) return Number(has(source, member));
+  remove(db, from, [member], 'srem');
+  add(db, to, [member]);
+  return 1;
+}
+
+function spop(db: Database, args: Args): Reply {
+  if (args.length > 3) syntaxError();
+  const wanted = args.length === 2 ? 1 : count(args[2]);
+  const members = sample(db, setAt(db, args[1]), wanted).map(([member]) => member);
+  remove(db, args[1], members, 'spop');
+  return args.length === 2 ? (members[0] ?? null) : set(members);
+}
+
+function srandmember(db: Database, args: Args): Reply {
+  if (args.length > 3) syntaxError();
+  const wanted = args.length === 2 ? 1 : signedCount(args[2]);
+  const members = sample(db, setAt(db, args[1]), wanted).map(([member]) => member);
+  return args.length === 2 ? (members[0] ?? null) : members;
+}
+
+function intersection(sets: readonly Dictionary[]): string[] {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size) as [Dictionary, ...Dictionary[]];
+  return membersOf(smallest).filter((member) => others.every((other) => has(other, member)));
+}
+
+function union(sets: readonly Dictionary[]): string[] {
+  return [...new Set(sets.flatMap((members) => membersOf(members)))];
+}
+
+function difference([first, ...others]: readonly Dictionary[]): string[] {
+  return membersOf(first as Dictionary).filter((member) => !others.some((other) => has(other, member)));
+}
+
+/** Counts the entries of `smallest` that `isShared` accepts, up to a limit unless that is 0. */
+export function countShared(
+  smallest: Dictionary,
+  limit: number,
+  isShared: (member: string) => boolean,
+): number {
+  let shared = 0;
+  for (let at = 0; at < smallest.size && (limit === 0 || shared < limit); at += 64)
+    shared += smallest
+      .entries(at, Math.min(at + 64, smallest.size))
+      .filter(([member]) => isShared(member)).length;
+  return Math.min(shared, limit || Infinity);
+}
+
+function sintercard(db: Database, args: Args): Reply {
+  const end = 2 + atLeast(1, args[1], 'numkeys should be greater than 0');
+  if (end > args.length) fail("Number of keys can't be greater than number of args");
+  let limit = 0;
+  for (let at = end; at < args.length; at += 2) {
+    choice(args[at], 'limit');
+    limit = atLeast(0, args[at + 1], "LIMIT can't be negative");
+  }
+  const [smallest, ...others] = setsAt(db, args.slice(2, end)).sort((a, b) => a.size - b.size);
+  return countShared(smallest as Dictionary, limit, (member) => others.every((other) => has(other, member)));
+}

@@ -1,0 +1,119 @@
+/** Unions, intersections and differences of sorted sets. A plain set takes part with the score 1. */
+import { atLeast, choice, fail, float, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { Dictionary } from '../collection.ts';
+import { countedKeys, KEY, read, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { decodeScore, type Scored } from '../sorted-set.ts';
+import { COST } from '../work.ts';
+import { countShared } from './sets.ts';
+import { byScore, scoredReply, storeSorted } from './sorted-sets.ts';
+
+interface Input {
+  readonly members: Dictionary;
+  weight: number;
+}
+
+interface Query {
+  readonly inputs: readonly [Input, ...Input[]];
+  aggregate: (a: number, b: number) => number;
+  withScores: boolean;
+  limit: number;
+}
+
+const operations = { zunion: union, zinter: intersection, zdiff: difference };
+
+export const sortedSetAlgebraCommands: readonly Command[] = [
+  ...Object.entries(operations).flatMap(([name, combine]) => {
+    const options = name === 'zdiff' ? [] : ['weights', 'aggregate'];
+    return [
+      read(name, -3, countedKeys(1), (db, args) => {
+        const query = queryOf(db, args, 1, [...options, 'withscores']);
+        return scoredReply(db, sorted(db, combine(query)), query.withScores);
+      }),
+      write(`${name}store`, -4, countedKeys(2, { ...KEY, destination: 0 }), (db, args) =>
+        storeSorted(db, args[1], sorted(db, combine(queryOf(db, args, 2, options))), `${name}store`),
+      ),
+    ];
+  }),
+  read('zintercard', -3, countedKeys(1), (db, args) => {
+    const { inputs, limit } = queryOf(db, args, 1, ['limit']);
+    const [{ members }, ...others] = bySize(inputs);
+    return countShared(members, limit, (member) => others.every((other) => has(other, member)));
+  }),
+];
+
+/** Infinite scores can cancel out, which Redis counts as 0. */
+const orZero = (score: number): number => (Number.isNaN(score) ? 0 : score);
+
+const sum: Query['aggregate'] = (a, b) => orZero(a + b);
+const AGGREGATES: readonly Query['aggregate'][] = [sum, (a, b) => (b < a ? b : a), (a, b) => (b > a ? b : a)];
+
+/** Parses the number of keys at index `countAt`, the keys, and any of these options. */
+function queryOf(db: Database, args: Args, countAt: number, options: readonly string[]): Query {
+  const count = integer(args[countAt]);
+  if (count < 1) fail(`at least 1 input key is needed for '${option(args[0])}' command`);
+  let at = countAt + 1 + count;
+  if (at > args.length) syntaxError();
+  const inputs = args.slice(countAt + 1, at).map((key) => {
+    return {
+      members: new Dictionary(db.collection(key, db.typeOf(key) === 'set' ? 'set' : 'zset')),
+      weight: 1,
+    };
+  });
+  const query: Query = { inputs: inputs as [Input, ...Input[]], aggregate: sum, withScores: false, limit: 0 };
+  while (at < args.length) {
+    const name = options[choice(args[at++], ...options)];
+    if (name === 'withscores') query.withScores = true;
+    else if (name === 'limit') query.limit = atLeast(0, args[at++], "LIMIT can't be negative");
+    else if (name === 'aggregate')
+      query.aggregate = AGGREGATES[choice(args[at++], 'sum', 'min', 'max')] ?? sum;
+    else if (at + count > args.length) syntaxError();
+    else for (const input of inputs) input.weight = float(args[at++], 'weight value is not a float');
+  }
+  return query;
+}
+
+const weighted = ({ weight }: Input, stored: string): number =>
+  weight * (stored === '' ? 1 : decodeScore(stored));
+
+const scoresOf = (input: Input): Scored[] =>
+  input.members.entries().map(([member, stored]) => [member, orZero(weighted(input, stored))]);
+
+const has = ({ members }: Input, member: string): boolean => members.get(member) !== undefined;
+
+/** The order also decides how sums are rounded, and is that of Redis. */
+const bySize = (inputs: Query['inputs']): Query['inputs'] =>
+  inputs.toSorted((a, b) => a.members.size - b.members.size) as [Input, ...Input[]];
+
+function sorted(db: Database, members: Scored[]): Scored[] {
+  db.work.charge(5 * COST.element * members.length);
+  return members.sort(byScore);
+}
+
+function union({ inputs, aggregate }: Query): Scored[] {
+  const scores = new Map<string, number>();
+  for (const input of bySize(inputs)) {
+    for (const [member, score] of scoresOf(input)) {
+      const before = scores.get(member);
+      scores.set(member, before === undefined ? score : aggregate(before, score));
+    }
+  }
+  return [...scores];
+}
+
+function intersection({ inputs, aggregate }: Query): Scored[] {
+  const [smallest, ...others] = bySize(inputs);
+  return scoresOf(smallest).flatMap(([member, first]): Scored[] => {
+    let score = first;
+    for (const other of others) {
+      const stored = other.members.get(member);
+      if (stored === undefined) return [];
+      score = aggregate(score, weighted(other, stored));
+    }
+    return [[member, score]];
+  });
+}
+
+function difference({ inputs: [first, ...others] }: Query): Scored[] {
+  return scoresOf(first).filter(([member]) => !others.some((other) => has(other, member)));
+}

@@ -1,0 +1,283 @@
+/** Commands for one sorted set. Every kind of range is first converted to ranks, which takes O(log n). */
+import { count, fail, float, indexRange, integer, multiPop, option, syntaxError } from '../arguments.ts';
+import { arityError, timeoutMs, type Args } from '../arguments.ts';
+import { blockingWrite, countedKeys, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { formatDouble, parseDouble } from '../numbers.ts';
+import { double, NULL_ARRAY, type Reply } from '../reply.ts';
+import { decodeScore, SortedSet, type Scored } from '../sorted-set.ts';
+import { pairs, randomEntries, scanDictionary } from './scanning.ts';
+
+type By = 'rank' | 'score' | 'lex';
+
+export const sortedSetCommands: readonly Command[] = [
+  write('zadd', -4, KEY, (db, args) => zadd(db, args, new Set())),
+  write('zincrby', 4, KEY, (db, args) => zadd(db, args, new Set(['incr']))),
+  write('zrem', -3, KEY, zrem),
+  read('zcard', 2, KEY, (db, [, key]) => sortedSetAt(db, key).size),
+  read('zscore', 3, KEY, (db, [, key, member]) => scoreReply(db, key, member)),
+  read('zmscore', -3, KEY, (db, [, key, ...members]) => members.map((member) => scoreReply(db, key, member))),
+  read('zrank', -3, KEY, (db, args) => zrank(db, args, false)),
+  read('zrevrank', -3, KEY, (db, args) => zrank(db, args, true)),
+  read('zcount', 4, KEY, (db, args) => countRange(db, args, 'score')),
+  read('zlexcount', 4, KEY, (db, args) => countRange(db, args, 'lex')),
+  read('zrange', -4, KEY, (db, args) => zrange(db, args, null, null)),
+  read('zrevrange', -4, KEY, (db, args) => zrange(db, args, 'rank', true)),
+  ...(['score', 'lex'] as const).flatMap((by) => [
+    read(`zrangeby${by}`, -4, KEY, (db, args) => zrange(db, args, by, false)),
+    read(`zrevrangeby${by}`, -4, KEY, (db, args) => zrange(db, args, by, true)),
+  ]),
+  write('zrangestore', -5, { ...TWO_KEYS, destination: 0 }, (db, args) =>
+    storeSorted(
+      db,
+      args[1],
+      select(db, args.slice(1) as unknown as Args, null, null, false).found,
+      'zrangestore',
+    ),
+  ),
+  ...(['rank', 'score', 'lex'] as const).map((by) =>
+    write(`zremrangeby${by}`, 4, KEY, (db, args) => removeRange(db, args, by)),
+  ),
+  ...['min', 'max'].flatMap((name, end) => [
+    write(`zpop${name}`, -2, KEY, (db, args) => zpop(db, args, end)),
+    blockingWrite(`bzpop${name}`, -3, keysAt(1, -2), (db, args) => bzpop(db, args, end)),
+  ]),
+  write(
+    'zmpop',
+    -4,
+    countedKeys(1),
+    (db, args) => popFirst(db, multiPop(args, 1, 'min', 'max')) ?? NULL_ARRAY,
+  ),
+  blockingWrite('bzmpop', -5, countedKeys(2), bzmpop),
+  read('zrandmember', -2, KEY, (db, args) =>
+    randomEntries(
+      db,
+      args,
+      'withscores',
+      () => sortedSetAt(db, args[1]).members,
+      (score) => double(decodeScore(score)),
+    ),
+  ),
+  read('zscan', -3, KEY, zscan),
+];
+
+export const sortedSetAt = (db: Database, key: string): SortedSet =>
+  new SortedSet(db.collection(key, 'zset'));
+
+export const byScore = ([a, aScore]: Scored, [b, bScore]: Scored): number =>
+  aScore === bScore ? (a < b ? -1 : 1) : aScore - bScore;
+
+const withScore = ([member, score]: Scored): [Reply, Reply] => [member, double(score)];
+
+export const scoredReply = (db: Database, found: readonly Scored[], withScores: boolean): Reply =>
+  withScores ? pairs(db, found.map(withScore)) : found.map(([member]) => member);
+
+export function storeSorted(db: Database, key: string, members: readonly Scored[], event: string): number {
+  const collection = db.newCollection('zset');
+  const sorted = new SortedSet(collection);
+  for (const [member, score] of members) sorted.set(member, score);
+  return db.store(key, collection, event);
+}
+
+const ZADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
+
+function zadd(db: Database, args: Args, flags: Set<string>): Reply {
+  let at = 2;
+  while (ZADD_OPTIONS.includes(option(args[at]))) flags.add(option(args[at++]));
+  const [nx, xx, gt, lt, ch, incr] = ZADD_OPTIONS.map((name) => flags.has(name));
+  if (at === args.length || (args.length - at) % 2 === 1) syntaxError();
+  if (nx && xx) fail('XX and NX options at the same time are not compatible');
+  if ((nx && (gt || lt)) || (gt && lt)) fail('GT, LT, and/or NX options at the same time are not compatible');
+  if (incr && args.length > at + 2) fail('INCR option supports a single increment-element pair');
+  const given: Scored[] = [];
+  for (; at < args.length; at += 2) given.push([args[at + 1] as string, float(args[at])]);
+  const sorted = sortedSetAt(db, args[1]);
+  const before = sorted.size;
+  let changes = 0;
+  let last: Reply = null;
+  for (const [member, amount] of given) {
+    const old = sorted.score(member);
+    if (old === undefined ? xx : nx) continue;
+    const score = incr && old !== undefined ? old + amount : amount;
+    if (Number.isNaN(score)) fail('resulting score is not a number (NaN)');
+    if (old !== undefined && ((gt && score <= old) || (lt && score >= old))) continue;
+    last = double(score);
+    if (score === old) continue;
+    sorted.set(member, score);
+    changes++;
+  }
+  if (changes > 0) db.changed(args[1], incr ? 'zincr' : 'zadd');
+  return incr ? last : ch ? changes : sorted.size - before;
+}
+
+function zrem(db: Database, [, key, ...members]: Args): Reply {
+  const sorted = sortedSetAt(db, key);
+  const removed = members.filter((member) => sorted.delete(member)).length;
+  if (removed > 0) db.changed(key, 'zrem');
+  return removed;
+}
+
+function scoreReply(db: Database, key: string, member: string): Reply {
+  const score = sortedSetAt(db, key).score(member);
+  return score === undefined ? null : double(score);
+}
+
+function zrank(db: Database, args: Args, isReverse: boolean): Reply {
+  if (args.length > 4) throw arityError(option(args[0]));
+  const withScore = args.length === 4;
+  if (withScore && option(args[3]) !== 'withscore') syntaxError();
+  const sorted = sortedSetAt(db, args[1]);
+  const score = sorted.score(args[2]);
+  if (score === undefined) return withScore ? NULL_ARRAY : null;
+  const below = sorted.rank(args[2], score);
+  const rank = isReverse ? sorted.size - 1 - below : below;
+  return withScore ? [rank, double(score)] : rank;
+}
+
+/** Parses one end of a range, and returns a function that finds its rank. */
+function bound(by: 'score' | 'lex', text: string, isMax: boolean): (sorted: SortedSet) => number {
+  const isExclusive = text.startsWith('(');
+  const orEqual = isExclusive !== isMax;
+  if (by === 'score') {
+    // Redis uses `strtod` directly here, which skips leading blanks and reads empty text as 0.
+    const digits = isExclusive ? text.slice(1) : text;
+    const score =
+      digits === ''
+        ? 0
+        : (parseDouble(digits.replace(/^[ \t-\r]+/, ''), true) ?? fail('min or max is not a float'));
+    return (sorted) => sorted.countBelow(score, orEqual);
+  }
+  if (text === '-' || text === '+') return ({ size }) => (text === '-' ? 0 : size);
+  if (!isExclusive && !text.startsWith('[')) fail('min or max not valid string range item');
+  // These ranges are defined only if all scores are equal.
+  return (sorted) =>
+    sorted.size && sorted.rank(text.slice(1) + (orEqual ? '\0' : ''), (sorted.range(0, 1)[0] as Scored)[1]);
+}
+
+/** Parses a range, and then opens the key. Returns the ranks, from the lowest up to but not including `to`. */
+function ranks(
+  db: Database,
+  key: string,
+  by: By,
+  min: string,
+  max: string,
+): [SortedSet, from: number, to: number] {
+  if (by === 'rank') {
+    const [start, stop] = [integer(min), integer(max)];
+    const sorted = sortedSetAt(db, key);
+    return [sorted, ...indexRange(start, stop, sorted.size)];
+  }
+  const [low, high] = [bound(by, min, false), bound(by, max, true)];
+  const sorted = sortedSetAt(db, key);
+  const from = low(sorted);
+  return [sorted, from, Math.max(from, high(sorted))];
+}
+
+function countRange(db: Database, [, key, min, max]: Args, by: By): Reply {
+  const [, from, to] = ranks(db, key, by, min, max);
+  return to - from;
+}
+
+function removeRange(db: Database, [, key, min, max]: Args, by: By): Reply {
+  const [sorted, from, to] = ranks(db, key, by, min, max);
+  if (from === to) return 0;
+  if (to - from < sorted.size) {
+    sorted.remove(from, to);
+    db.changed(key, `zremrangeby${by}`);
+  } else {
+    db.notify('z', `zremrangeby${by}`, key);
+    db.delete(key, 'del');
+  }
+  return to - from;
+}
+
+function zrange(db: Database, args: Args, by: By | null, isReverse: boolean | null): Reply {
+  const { found, withScores } = select(db, args, by, isReverse, true);
+  return scoredReply(db, found, withScores);
+}
+
+/** Runs the query of ZRANGE. `fixedBy` and `fixedReverse` are null where options may choose them. */
+function select(
+  db: Database,
+  args: Args,
+  fixedBy: By | null,
+  fixedReverse: boolean | null,
+  mayHaveScores: boolean,
+): { found: Scored[]; withScores: boolean } {
+  let [by, isReverse, withScores, offset, limit] = [fixedBy, fixedReverse, false, 0, -1];
+  for (let at = 4; at < args.length; at++) {
+    const name = option(args[at]);
+    if (name === 'withscores' && mayHaveScores) withScores = true;
+    else if (name === 'limit' && at + 2 < args.length)
+      [offset, limit] = [integer(args[++at]), integer(args[++at])];
+    else if (name === 'rev' && isReverse === null) isReverse = true;
+    else if ((name === 'byscore' || name === 'bylex') && by === null) by = name === 'bylex' ? 'lex' : 'score';
+    else syntaxError();
+  }
+  by ??= 'rank';
+  if (limit !== -1 && by === 'rank')
+    fail('syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
+  if (withScores && by === 'lex') fail('syntax error, WITHSCORES not supported in combination with BYLEX');
+  const [min, max] = isReverse && by !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
+  const [sorted, from, to] = ranks(db, args[1], by, min, max);
+  const { size } = sorted;
+  if (by === 'rank')
+    return {
+      found: isReverse ? sorted.range(size - to, size - from, true) : sorted.range(from, to),
+      withScores,
+    };
+  const length = offset < 0 ? 0 : Math.min(to - from - offset, limit < 0 ? Infinity : limit);
+  const first = isReverse ? to - offset - length : from + offset;
+  return { found: length > 0 ? sorted.range(first, first + length, isReverse === true) : [], withScores };
+}
+
+/** `end` is 0 for the lowest scores, and 1 for the highest. */
+function pop(db: Database, key: string, end: number, wanted: number): Scored[] {
+  const sorted = sortedSetAt(db, key);
+  const taken = Math.min(wanted, sorted.size);
+  const from = end === 0 ? 0 : sorted.size - taken;
+  const removed = sorted.remove(from, from + taken, end === 1);
+  if (taken > 0) db.changed(key, end === 0 ? 'zpopmin' : 'zpopmax');
+  return removed;
+}
+
+function zpop(db: Database, args: Args, end: number): Reply {
+  if (args.length > 3) syntaxError();
+  if (args.length === 2) return pop(db, args[1], end, 1).flatMap(withScore);
+  return scoredReply(db, pop(db, args[1], end, count(args[2])), true);
+}
+
+/** Pops from the first of the sorted sets that exists. */
+function popFirst(
+  db: Database,
+  { keys, end, count }: ReturnType<typeof multiPop>,
+): [string, Reply[][]] | null {
+  const key = keys.find((key) => sortedSetAt(db, key).size > 0);
+  return key === undefined ? null : [key, pop(db, key, end, count).map(withScore)];
+}
+
+function bzpop(db: Database, args: Args, end: number): Reply {
+  const waitMs = timeoutMs(args.at(-1));
+  const keys = args.slice(1, -1);
+  const popped = popFirst(db, { keys, end, count: 1 });
+  return popped === null ? db.block(keys, waitMs) : [popped[0], ...(popped[1][0] as Reply[])];
+}
+
+function bzmpop(db: Database, args: Args): Reply {
+  const request = multiPop(args, 2, 'min', 'max');
+  const waitMs = timeoutMs(args[1]);
+  return popFirst(db, request) ?? db.block(request.keys, waitMs);
+}
+
+function zscan(db: Database, args: Args): Reply {
+  return scanDictionary(
+    db,
+    args,
+    () => sortedSetAt(db, args[1]).members,
+    (entries) =>
+      entries
+        .map(([member, score]): Scored => [member, decodeScore(score)])
+        .sort(byScore)
+        .flatMap(([member, score]) => [member, formatDouble(score)]),
+  );
+}

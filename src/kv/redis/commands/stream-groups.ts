@@ -1,0 +1,270 @@
+/** Commands that change the consumer groups of streams. */
+import { atLeast, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { blockingWrite, KEY, keysAt, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { OK, RedisError, type Reply } from '../reply.ts';
+import { boundId, entryReply, formatId, ID_MAX, looseId, parseId, strictId } from '../stream.ts';
+import type { Consumer, Entry, Group, Stream, StreamId } from '../stream.ts';
+import { readOptionsOf, readReply, STREAM_KEYS, streamAt, type ReadOptions } from './streams.ts';
+
+const GROUP_KEY = keysAt(2, 2);
+
+export const streamGroupCommands: readonly Command[] = [
+  write('xgroup|create', -5, GROUP_KEY, createGroup),
+  write('xgroup|setid', -5, GROUP_KEY, setGroupId),
+  write('xgroup|destroy', 4, GROUP_KEY, destroyGroup),
+  write('xgroup|createconsumer', 5, GROUP_KEY, createConsumer),
+  write('xgroup|delconsumer', 5, GROUP_KEY, deleteConsumer),
+  blockingWrite('xreadgroup', -7, STREAM_KEYS, xreadgroup),
+  write('xack', -4, KEY, xack),
+  write('xclaim', -6, KEY, xclaim),
+  write('xautoclaim', -6, KEY, xautoclaim),
+];
+
+export function groupAt(db: Database, key: string, name: string, context = ''): [Stream, Group] {
+  const stream = streamAt(db, key);
+  const group = stream.group(name);
+  if (group === undefined)
+    throw new RedisError(`NOGROUP No such key '${key}' or consumer group '${name}'${context}`);
+  return [stream, group];
+}
+
+export function namedGroup(stream: Stream, [, , key, name]: Args): Group {
+  const group = stream.group(name);
+  if (group === undefined)
+    throw new RedisError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
+  return group;
+}
+
+export const subcommandSyntaxError = ([container, name]: Args): never =>
+  fail(`unknown subcommand or wrong number of arguments for '${name}'. Try ${container.toUpperCase()} HELP.`);
+
+function streamOfGroups(db: Database, key: string): Stream {
+  if (db.typeOf(key) !== null) return streamAt(db, key);
+  return fail(
+    'The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
+  );
+}
+
+function groupOptions(args: Args, mayCreate: boolean): { creates: boolean; entriesRead: number } {
+  const options = { creates: false, entriesRead: -1 };
+  for (let at = 5; at < args.length; at++) {
+    const name = option(args[at]);
+    if (name === 'mkstream' && mayCreate) options.creates = true;
+    else if (name !== 'entriesread' || at + 1 === args.length) subcommandSyntaxError(args);
+    else if ((options.entriesRead = integer(args[++at])) < -1)
+      fail('value for ENTRIESREAD must be positive or -1');
+  }
+  return options;
+}
+
+function createGroup(db: Database, args: Args): Reply {
+  const [, , key, name, id] = args;
+  const { creates, entriesRead } = groupOptions(args, true);
+  const stream = creates ? streamAt(db, key) : streamOfGroups(db, key);
+  if (args.length > 8) subcommandSyntaxError(args);
+  const lastId = id === '$' ? stream.lastId : strictId(id);
+  if (stream.group(name) !== undefined) throw new RedisError('BUSYGROUP Consumer Group name already exists');
+  stream.saveGroup({ name, number: stream.nextNumber(), lastId, entriesRead });
+  db.changed(key, 'xgroup-create');
+  return OK;
+}
+
+function setGroupId(db: Database, args: Args): Reply {
+  const { entriesRead } = groupOptions(args, false);
+  const stream = streamOfGroups(db, args[2]);
+  const group = namedGroup(stream, args);
+  if (args.length > 7) subcommandSyntaxError(args);
+  stream.saveGroup({ ...group, lastId: args[4] === '$' ? stream.lastId : looseId(args[4]), entriesRead });
+  db.changed(args[2], 'xgroup-setid');
+  return OK;
+}
+
+function destroyGroup(db: Database, [, , key, name]: Args): Reply {
+  const stream = streamOfGroups(db, key);
+  const group = stream.group(name);
+  if (group === undefined) return 0;
+  stream.deleteGroup(group);
+  db.changed(key, 'xgroup-destroy');
+  return 1;
+}
+
+/** Returns the consumer, which is created if needed. */
+function consumerOf(db: Database, key: string, stream: Stream, group: Group, name: string): Consumer {
+  const existing = stream.consumer(group, name);
+  if (existing !== undefined) return existing;
+  const consumer = { name, number: stream.nextNumber(), seenMs: db.nowMs, activeMs: -1 };
+  stream.saveConsumer(group, consumer);
+  db.changed(key, 'xgroup-createconsumer');
+  return consumer;
+}
+
+/** Saves the group, and records that the consumer was seen and whether it got entries. */
+function finish(
+  db: Database,
+  key: string,
+  stream: Stream,
+  group: Group,
+  consumer: Consumer,
+  isActive: boolean,
+): void {
+  stream.saveGroup(group);
+  stream.saveConsumer(group, {
+    ...consumer,
+    seenMs: db.nowMs,
+    activeMs: isActive ? db.nowMs : consumer.activeMs,
+  });
+  db.touch(key);
+}
+
+function createConsumer(db: Database, args: Args): Reply {
+  const stream = streamOfGroups(db, args[2]);
+  const group = namedGroup(stream, args);
+  const isNew = stream.consumer(group, args[4]) === undefined;
+  consumerOf(db, args[2], stream, group, args[4]);
+  return Number(isNew);
+}
+
+function deleteConsumer(db: Database, args: Args): Reply {
+  const stream = streamOfGroups(db, args[2]);
+  const group = namedGroup(stream, args);
+  const consumer = stream.consumer(group, args[4]);
+  if (consumer === undefined) return 0;
+  const pending = stream.pendingCount(group, consumer);
+  stream.deleteConsumer(group, consumer);
+  db.changed(args[2], 'xgroup-delconsumer');
+  return pending;
+}
+
+function xreadgroup(db: Database, args: Args): Reply {
+  const options = readOptionsOf(args, true);
+  const { keys, ids, blockMs, count } = options;
+  const [groupName, consumerName] = options.group ?? fail('Missing GROUP option for XREADGROUP');
+  const starts = keys.map((key, at) => {
+    groupAt(db, key, groupName, ' in XREADGROUP with GROUP option');
+    return ids[at] === '>' ? null : ids[at] === '$' ? fail(NO_LAST_ID) : strictId(ids[at]);
+  });
+  const found: [string, Entry[]][] = [];
+  for (const [at, key] of keys.entries()) {
+    const [stream, group] = groupAt(db, key, groupName);
+    const consumer = consumerOf(db, key, stream, group, consumerName);
+    const after = starts[at] ?? null;
+    const isNew = after === null || after === ID_MAX;
+    const entries = isNew
+      ? deliverNew(db, stream, group, consumer, options)
+      : stream.pending(group, consumer, after + 1n, ID_MAX, count).map((delivery) => {
+          const entry = stream.entry(delivery.id);
+          if (entry.fields !== null) stream.deliver(group, consumer, entry.id, db.nowMs, delivery.count + 1);
+          return entry;
+        });
+    const isServed = !isNew || entries.length > 0;
+    if (isServed) found.push([key, entries]);
+    // A waiting consumer must not change the key, because every change wakes the waiting consumers.
+    if (isServed || blockMs === null)
+      finish(db, key, stream, group, consumer, isNew && isServed && !options.isAcknowledged);
+  }
+  return found.length > 0 || blockMs === null ? readReply(db, found) : db.block(keys, blockMs);
+}
+
+const NO_LAST_ID =
+  'The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.';
+
+function deliverNew(
+  db: Database,
+  stream: Stream,
+  group: Group,
+  consumer: Consumer,
+  options: ReadOptions,
+): Entry[] {
+  const entries = stream.range(group.lastId + 1n, ID_MAX, options.count);
+  for (const { id } of entries) {
+    const isCounted = group.entriesRead >= 0 && !stream.hasGapsFrom(id);
+    group.entriesRead = isCounted ? group.entriesRead + 1 : stream.addedThrough(id);
+    group.lastId = id;
+    if (!options.isAcknowledged) stream.deliver(group, consumer, id, db.nowMs, 1);
+  }
+  return entries;
+}
+
+function xack(db: Database, [, key, name, ...ids]: Args): Reply {
+  const stream = streamAt(db, key);
+  const group = stream.group(name);
+  if (group === undefined) return 0;
+  const acknowledged = ids.map(strictId).filter((id) => stream.acknowledge(group, id)).length;
+  if (acknowledged > 0) db.touch(key);
+  return acknowledged;
+}
+
+function xclaim(db: Database, args: Args): Reply {
+  const [, key, name, consumerName] = args;
+  const [stream, group] = groupAt(db, key, name);
+  const idleMsMin = integer(args[4], 'Invalid min-idle-time argument for XCLAIM');
+  const ids: StreamId[] = [];
+  for (let id = parseId(args[5]); id !== null; id = parseId(args[5 + ids.length])) ids.push(id);
+  const flags = new Set<string>();
+  let [atMs, retries, lastId] = [-1, -1, 0n];
+  for (let at = 5 + ids.length; at < args.length; at++) {
+    const name = option(args[at]);
+    const number = (): number =>
+      integer(args[++at], `Invalid ${name.toUpperCase()} option argument for XCLAIM`);
+    const hasValue = at + 1 < args.length;
+    if (name === 'force' || name === 'justid') flags.add(name);
+    else if (name === 'idle' && hasValue) atMs = db.nowMs - number();
+    else if (name === 'time' && hasValue) atMs = number();
+    else if (name === 'retrycount' && hasValue) retries = number();
+    else if (name === 'lastid' && hasValue) lastId = strictId(args[++at]);
+    else fail(`Unrecognized XCLAIM option '${args[at]}'`);
+  }
+  if (lastId > group.lastId) group.lastId = lastId;
+  const consumer = consumerOf(db, key, stream, group, consumerName);
+  const claimed = ids.flatMap((id) => {
+    const entry = stream.entry(id);
+    if (entry.fields === null) return (stream.acknowledge(group, id), []);
+    const delivery = stream.delivery(group, id);
+    if (delivery === undefined ? !flags.has('force') : idleMsMin > 0 && db.nowMs - delivery.atMs < idleMsMin)
+      return [];
+    const count = retries >= 0 ? retries : (delivery?.count ?? 1) + Number(!flags.has('justid'));
+    stream.deliver(group, consumer, id, atMs < 0 || atMs > db.nowMs ? db.nowMs : atMs, count);
+    return [entry];
+  });
+  finish(db, key, stream, group, consumer, claimed.length > 0);
+  return claimedReply(claimed, flags.has('justid'));
+}
+
+const claimedReply = (entries: readonly Entry[], isIdOnly: boolean): Reply =>
+  entries.map((entry) => (isIdOnly ? formatId(entry.id) : entryReply(entry)));
+
+/** XAUTOCLAIM examines at most this many pending entries for each one that it may claim. */
+const ATTEMPTS_PER_CLAIM = 10;
+
+function xautoclaim(db: Database, args: Args): Reply {
+  const [, key, name, consumerName] = args;
+  const idleMsMin = integer(args[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
+  let next = boundId(args[5], 'start');
+  let count = 100;
+  let isIdOnly = false;
+  for (let at = 6; at < args.length; at++) {
+    if (choice(args[at], 'justid', 'count') === 0) isIdOnly = true;
+    else if ((count = atLeast(1, args[++at] ?? syntaxError(), 'COUNT must be > 0')) >= 2 ** 59)
+      fail('COUNT must be > 0');
+  }
+  const [stream, group] = groupAt(db, key, name);
+  const consumer = consumerOf(db, key, stream, group, consumerName);
+  const claimed: Entry[] = [];
+  const deleted: string[] = [];
+  for (let attempts = count * ATTEMPTS_PER_CLAIM; ; attempts--) {
+    const [delivery] = stream.pending(group, undefined, next, ID_MAX, 1);
+    next = delivery?.id ?? 0n;
+    if (delivery === undefined || attempts === 0 || claimed.length + deleted.length === count) break;
+    const entry = stream.entry(next++);
+    if (entry.fields === null) {
+      stream.acknowledge(group, entry.id);
+      deleted.push(formatId(entry.id));
+    } else if (idleMsMin <= 0 || db.nowMs - delivery.atMs >= idleMsMin) {
+      stream.deliver(group, consumer, entry.id, db.nowMs, delivery.count + Number(!isIdOnly));
+      claimed.push(entry);
+    }
+  }
+  finish(db, key, stream, group, consumer, claimed.length > 0);
+  return [formatId(next), claimedReply(claimed, isIdOnly), deleted];
+}

@@ -1,0 +1,253 @@
+/** Commands that add, read and remove the entries of streams. */
+import { arityError, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { blockingRead, KEY, NO_KEYS, read, write, type Command, type KeySpec } from '../command.ts';
+import type { Database } from '../database.ts';
+import { map, NULL_ARRAY, OK, type Reply } from '../reply.ts';
+import { boundId, entryReply, formatId, ID_MAX, PART_MAX, Stream, strictId } from '../stream.ts';
+import type { Entry, StreamId } from '../stream.ts';
+
+/** Redis trims with `~` by whole nodes of this many entries, and at most a hundred of them at once. */
+const TRIMMED_TOGETHER = 100;
+const TRIMMED_MAX = 100 * TRIMMED_TOGETHER;
+
+/** The first half of the arguments after STREAMS. */
+export const STREAM_KEYS: KeySpec = {
+  ...NO_KEYS,
+  find(args) {
+    let at = 1;
+    while (at < args.length && option(args[at]) !== 'streams')
+      at += OPTION_LENGTHS.get(option(args[at])) ?? 1;
+    return args.slice(at + 1, at + 1 + Math.floor((args.length - at - 1) / 2));
+  },
+};
+
+const OPTION_LENGTHS = new Map(Object.entries({ block: 2, count: 2, group: 3 }));
+
+export const streamCommands: readonly Command[] = [
+  write('xadd', -5, KEY, xadd),
+  write('xtrim', -4, KEY, xtrim),
+  write('xdel', -3, KEY, xdel),
+  write('xsetid', -3, KEY, xsetid),
+  read('xlen', 2, KEY, (db, [, key]) => streamAt(db, key).length),
+  read('xrange', -4, KEY, (db, args) => xrange(db, args, false)),
+  read('xrevrange', -4, KEY, (db, args) => xrange(db, args, true)),
+  blockingRead('xread', -4, STREAM_KEYS, xread),
+];
+
+export const streamAt = (db: Database, key: string): Stream => new Stream(db.collection(key, 'stream'));
+
+export function existingStream(db: Database, key: string): Stream {
+  return db.typeOf(key) === null ? fail('no such key') : streamAt(db, key);
+}
+
+interface Trimming {
+  lengthMax: number | null;
+  idMin: StreamId | null;
+  isApproximate: boolean;
+  limit: number | null;
+  creates: boolean;
+  /** The index of the first argument that is not an option. */
+  end: number;
+}
+
+function trimmingOf(args: Args, isAdd: boolean): Trimming {
+  const options: Trimming = {
+    lengthMax: null,
+    idMin: null,
+    isApproximate: false,
+    limit: null,
+    creates: true,
+    end: 2,
+  };
+  let at = 2;
+  for (; at < args.length; at++) {
+    const name = option(args[at]);
+    const left = args.length - 1 - at;
+    if ((name === 'maxlen' || name === 'minid') && left > 0) {
+      if ((options.lengthMax ?? options.idMin) !== null)
+        fail('syntax error, MAXLEN and MINID options at the same time are not compatible');
+      if (left > 1 && (args[at + 1] === '~' || args[at + 1] === '='))
+        options.isApproximate = args[++at] === '~';
+      if (name === 'minid') options.idMin = strictId(args[++at]);
+      else if ((options.lengthMax = integer(args[++at])) < 0) fail('The MAXLEN argument must be >= 0.');
+    } else if (name === 'limit' && left > 0) {
+      if ((options.limit = integer(args[++at])) < 0) fail('The LIMIT argument must be >= 0.');
+    } else if (!isAdd) syntaxError();
+    else if (name === 'nomkstream') options.creates = false;
+    else break;
+  }
+  if (isAdd && at < args.length && args[at] !== '*') givenId(args[at] as string);
+  const hasStrategy = (options.lengthMax ?? options.idMin) !== null;
+  if ((options.limit ?? 0) > 0 && !hasStrategy)
+    fail('syntax error, LIMIT cannot be used without specifying a trimming strategy');
+  if (!isAdd && !hasStrategy) fail('syntax error, XTRIM must be called with a trimming strategy');
+  if (options.limit !== null && !options.isApproximate)
+    fail('syntax error, LIMIT cannot be used without the special ~ option');
+  options.end = at;
+  return options;
+}
+
+function trim(
+  db: Database,
+  key: string,
+  stream: Stream,
+  { lengthMax, idMin, isApproximate, limit }: Trimming,
+): number {
+  let count =
+    idMin === null ? Math.max(0, stream.length - (lengthMax ?? Infinity)) : stream.countBelow(idMin);
+  if (isApproximate) {
+    count = Math.min(count, (limit ?? TRIMMED_MAX) || Infinity);
+    if (count < stream.length) count -= count % TRIMMED_TOGETHER;
+  }
+  stream.removeOldest(count);
+  if (count > 0) db.changed(key, 'xtrim');
+  return count;
+}
+
+/** An id whose sequence number is `*` has 0 in its place. */
+const givenId = (text: string): StreamId => strictId(text.endsWith('-*') ? `${text.slice(0, -1)}0` : text);
+
+function xadd(db: Database, args: Args): Reply {
+  const options = trimmingOf(args, true);
+  const [text = '*', ...fields] = args.slice(options.end);
+  if (fields.length < 2 || fields.length % 2 === 1) throw arityError('xadd');
+  let id = text === '*' ? BigInt(db.nowMs) << 64n : givenId(text);
+  if (id === 0n && !text.endsWith('*')) fail('The ID specified in XADD must be greater than 0-0');
+  const stream = streamAt(db, args[1]);
+  if (!options.creates && db.typeOf(args[1]) === null) return null;
+  const { lastId } = stream;
+  if (lastId === ID_MAX) fail('The stream has exhausted the last possible ID, unable to add more items');
+  const continues = text.endsWith('-*') && id >> 64n === lastId >> 64n && (lastId & PART_MAX) !== PART_MAX;
+  if (id <= lastId && (text === '*' || continues)) id = lastId + 1n;
+  if (id <= lastId) fail('The ID specified in XADD is equal or smaller than the target stream top item');
+  stream.add(id, fields);
+  db.changed(args[1], 'xadd');
+  trim(db, args[1], stream, options);
+  return formatId(id);
+}
+
+function xtrim(db: Database, args: Args): Reply {
+  const options = trimmingOf(args, false);
+  return trim(db, args[1], streamAt(db, args[1]), options);
+}
+
+function xdel(db: Database, [, key, ...ids]: Args): Reply {
+  if (db.typeOf(key) === null) return 0;
+  const stream = streamAt(db, key);
+  const deleted = ids.map(strictId).filter((id) => stream.delete(id)).length;
+  if (deleted > 0) db.changed(key, 'xdel');
+  return deleted;
+}
+
+function xsetid(db: Database, args: Args): Reply {
+  const id = strictId(args[2]);
+  let entriesAdded: number | null = null;
+  let maxDeletedId = 0n;
+  for (let at = 3; at < args.length; at += 2) {
+    const value = args[at + 1] ?? syntaxError();
+    if (choice(args[at], 'entriesadded', 'maxdeletedid') === 0) {
+      if ((entriesAdded = integer(value)) < 0) fail('entries_added must be positive');
+    } else if (id < (maxDeletedId = strictId(value)))
+      fail('The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
+  }
+  const stream = existingStream(db, args[1]);
+  if (id < stream.maxDeletedId)
+    fail('The ID specified in XSETID is smaller than current max_deleted_entry_id');
+  if (id < stream.idAt(stream.length - 1))
+    fail('The ID specified in XSETID is smaller than the target stream top item');
+  if ((entriesAdded ?? Infinity) < stream.length)
+    fail('The entries_added specified in XSETID is smaller than the target stream length');
+  stream.lastId = id;
+  stream.entriesAdded = entriesAdded ?? stream.entriesAdded;
+  stream.maxDeletedId = maxDeletedId || stream.maxDeletedId;
+  stream.save();
+  db.changed(args[1], 'xsetid');
+  return OK;
+}
+
+function xrange(db: Database, args: Args, isReverse: boolean): Reply {
+  const first = boundId(args[isReverse ? 3 : 2], 'start');
+  const last = boundId(args[isReverse ? 2 : 3], 'end');
+  let count = Infinity;
+  for (let at = 4; at < args.length; at += 2) {
+    choice(args[at], 'count');
+    count = integer(args[at + 1]);
+  }
+  const stream = streamAt(db, args[1]);
+  if (count <= 0) return db.typeOf(args[1]) === null ? [] : NULL_ARRAY;
+  return stream.range(first, last, count, isReverse).map(entryReply);
+}
+
+export interface ReadOptions {
+  /** Null if the command does not block. */
+  blockMs: number | null;
+  count: number;
+  group: readonly [group: string, consumer: string] | null;
+  isAcknowledged: boolean;
+  keys: readonly string[];
+  ids: readonly string[];
+}
+
+/** The arguments of XREAD or XREADGROUP. */
+export function readOptionsOf(args: Args, hasGroup: boolean): ReadOptions {
+  const options: ReadOptions = {
+    blockMs: null,
+    count: Infinity,
+    group: null,
+    isAcknowledged: false,
+    keys: [],
+    ids: [],
+  };
+  for (let at = 1; options.keys.length === 0; at++) {
+    const name = option(args[at]);
+    const left = args.length - 1 - at;
+    if (name === 'block' && left > 0) {
+      options.blockMs = integer(args[++at], 'timeout is not an integer or out of range');
+      if (options.blockMs < 0) fail('timeout is negative');
+      if (options.blockMs > 9.22e18) fail('timeout is out of range');
+    } else if (name === 'count' && left > 0) options.count = Math.max(0, integer(args[++at])) || Infinity;
+    else if (name === 'streams' && left > 0) {
+      if (left % 2 === 1)
+        fail(
+          `Unbalanced '${option(args[0])}' list of streams: for each stream key an ID or '${hasGroup ? '>' : '$'}' must be specified.`,
+        );
+      options.keys = args.slice(at + 1, at + 1 + left / 2);
+      options.ids = args.slice(at + 1 + left / 2);
+    } else if (name !== 'noack' && (name !== 'group' || left < 2)) syntaxError();
+    else if (!hasGroup)
+      fail(`The ${name.toUpperCase()} option is only supported by XREADGROUP. You called XREAD instead.`);
+    else if (name === 'noack') options.isAcknowledged = true;
+    else options.group = [args[++at] as string, args[++at] as string];
+  }
+  return options;
+}
+
+export function readReply(
+  db: Database,
+  found: readonly (readonly [key: string, entries: readonly Entry[]])[],
+): Reply {
+  if (found.length === 0) return NULL_ARRAY;
+  const items = found.map(([key, entries]): Reply[] => [key, entries.map(entryReply)]);
+  return db.resp === 3 ? map(items.flatMap((pair) => pair)) : items;
+}
+
+function xread(db: Database, args: Args): Reply {
+  const { blockMs, count, keys, ids } = readOptionsOf(args, false);
+  const sources = keys.map((key, at) => {
+    const stream = streamAt(db, key);
+    if (ids[at] === '>')
+      fail(
+        'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+      );
+    return { key, stream, after: ids[at] === '$' ? stream.lastId : strictId(ids[at]) };
+  });
+  const found = sources
+    .map(({ key, stream, after }) => [key, stream.range(after + 1n, ID_MAX, count)] as const)
+    .filter(([, entries]) => entries.length > 0);
+  if (found.length > 0 || blockMs === null) return readReply(db, found);
+  // `$` must keep the meaning that it has now.
+  return db.block(keys, blockMs, [
+    ...args.slice(0, -ids.length),
+    ...sources.map(({ after }) => formatId(after)),
+  ]);
+}

@@ -1,0 +1,231 @@
+/** Commands for strings, which are ordinary keys to the other protocols. */
+import {
+  arityError,
+  fail,
+  int64,
+  integer,
+  NOT_A_FLOAT,
+  option,
+  syntaxError,
+  type Args,
+} from '../arguments.ts';
+import { ALL_KEYS, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { formatSum, INT64_MAX, INT64_MIN, parseLongDouble, type LongDouble } from '../numbers.ts';
+import { map, OK, type Reply } from '../reply.ts';
+import { expireAt, expiryTime, persist } from './keys.ts';
+
+export const stringCommands: readonly Command[] = [
+  read('get', 2, KEY, (db, [, key]) => db.string(key) ?? null),
+  write('set', -3, KEY, (db, args) =>
+    set(db, args[1], args[2], args.length === 3 ? PLAIN : optionsOf(db, args, 3)),
+  ),
+  write('setnx', 3, KEY, (db, [, key, value]) =>
+    Number(set(db, key, value, { ...PLAIN, when: 'nx' }) !== null),
+  ),
+  write('setex', 4, KEY, (db, args) => set(db, args[1], args[3], expiring(db, args[0], 'ex', args[2]))),
+  write('psetex', 4, KEY, (db, args) => set(db, args[1], args[3], expiring(db, args[0], 'px', args[2]))),
+  write('getset', 3, KEY, (db, [, key, value]) => set(db, key, value, { ...PLAIN, returnsOld: true })),
+  write('getdel', 2, KEY, getdel),
+  write('getex', -2, KEY, getex),
+  read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => stringOrNull(db, key))),
+  write('mset', -3, keysAt(1, -1, 2), (db, args) => (mset(db, args, true), OK)),
+  write('msetnx', -3, keysAt(1, -1, 2), (db, args) => Number(mset(db, args, false))),
+  read('strlen', 2, KEY, (db, [, key]) => db.string(key)?.length ?? 0),
+  write(
+    'append',
+    3,
+    KEY,
+    (db, [, key, tail]) => update(db, key, (db.string(key) ?? '') + tail, 'append').length,
+  ),
+  read('getrange', 4, KEY, getrange),
+  read('substr', 4, KEY, getrange),
+  write('setrange', 4, KEY, setrange),
+  write('incr', 2, KEY, (db, [, key]) => increment(db, key, 1n)),
+  write('decr', 2, KEY, (db, [, key]) => increment(db, key, -1n)),
+  write('incrby', 3, KEY, (db, [, key, by]) => increment(db, key, int64(by))),
+  write('decrby', 3, KEY, (db, [, key, by]) =>
+    increment(db, key, int64(by) === INT64_MIN ? fail('decrement would overflow') : -int64(by)),
+  ),
+  write('incrbyfloat', 3, KEY, incrementFloat),
+  read('lcs', -3, TWO_KEYS, lcs),
+];
+
+export const stringOrNull = (db: Database, key: string): string | null =>
+  db.typeOf(key) === 'string' ? (db.string(key) ?? null) : null;
+
+/** Changes a string, and keeps its expiry. */
+export function update(db: Database, key: string, value: string, event: string): string {
+  db.set(key, value, true);
+  db.notify('$', event, key);
+  return value;
+}
+
+interface SetOptions {
+  readonly when: string;
+  readonly returnsOld: boolean;
+  /** `keepttl`, `persist`, a wall-clock time, or empty. */
+  readonly expiry: string | number;
+}
+
+const PLAIN: SetOptions = { when: '', returnsOld: false, expiry: '' };
+const EXPIRY_OPTIONS = ['ex', 'px', 'exat', 'pxat'];
+
+/** Parses the options of SET, which start at index 3, or of GETEX. `beforeExpiry` runs between the checks of syntax and of the time. */
+function optionsOf(db: Database, args: Args, from: number, beforeExpiry = (): boolean => true): SetOptions {
+  const isSet = from === 3;
+  let { when, returnsOld } = PLAIN;
+  let unit = '';
+  let amount: string | undefined;
+  for (let at = from; at < args.length; at++) {
+    const name = option(args[at]);
+    if (isSet && (name === 'nx' || name === 'xx') && (when || name) === name) when = name;
+    else if (isSet && name === 'get') returnsOld = true;
+    else if ((unit || name) !== name) syntaxError();
+    else if (name === (isSet ? 'keepttl' : 'persist')) unit = name;
+    else if (EXPIRY_OPTIONS.includes(name)) [unit, amount] = [name, args[++at] ?? syntaxError()];
+    else syntaxError();
+  }
+  const isTimed = beforeExpiry() && amount !== undefined;
+  return { when, returnsOld, expiry: isTimed ? expiring(db, args[0], unit, amount).expiry : unit };
+}
+
+function expiring(db: Database, name: string, unit: string, text: string | undefined): SetOptions {
+  const amount = int64(text);
+  const atMs = expiryTime(amount, unit.startsWith('e') ? 1_000n : 1n, unit.endsWith('at') ? 0 : db.nowMs);
+  if (amount <= 0n || atMs === null) fail(`invalid expire time in '${option(name)}' command`);
+  return { when: '', returnsOld: false, expiry: atMs };
+}
+
+function set(db: Database, key: string, value: string, { when, returnsOld, expiry }: SetOptions): Reply {
+  const old = returnsOld ? (db.string(key) ?? null) : null;
+  if (when !== '' && (db.typeOf(key) === null) !== (when === 'nx')) return old;
+  db.set(key, value, expiry === 'keepttl');
+  db.notify('$', 'set', key);
+  if (typeof expiry === 'number') expireAt(db, key, expiry);
+  return returnsOld ? old : OK;
+}
+
+function getdel(db: Database, [, key]: Args): Reply {
+  const value = db.string(key) ?? null;
+  db.delete(key, 'del');
+  return value;
+}
+
+function getex(db: Database, args: Args): Reply {
+  const [, key] = args;
+  const { expiry } = optionsOf(db, args, 2, () => db.string(key) !== undefined);
+  const value = db.string(key) ?? null;
+  if (typeof expiry === 'number') expireAt(db, key, expiry);
+  else if (expiry === 'persist') persist(db, key);
+  return value;
+}
+
+function mset(db: Database, args: Args, replaces: boolean): boolean {
+  if (args.length % 2 === 0) throw arityError(option(args[0]));
+  if (!replaces && args.some((key, at) => at % 2 === 1 && db.typeOf(key) !== null)) return false;
+  for (let at = 1; at < args.length; at += 2) set(db, args[at] as string, args[at + 1] as string, PLAIN);
+  return true;
+}
+
+/** Unlike the ranges of lists, one that ends before the start of the string still has its first byte. */
+export function byteRange(start: number, end: number, length: number): [from: number, to: number] {
+  const from = Math.max(0, start < 0 ? length + start : start);
+  const to = Math.min(length, Math.max(0, end < 0 ? length + end : end) + 1);
+  return from < to ? [from, to] : [0, 0];
+}
+
+function getrange(db: Database, args: Args): Reply {
+  const [start, end] = [integer(args[2]), integer(args[3])];
+  const value = db.string(args[1]) ?? '';
+  return end < 0 && start < 0 && int64(args[2]) > int64(args[3])
+    ? ''
+    : value.slice(...byteRange(start, end, value.length));
+}
+
+/** Overwrites part of a string, which is padded with zero bytes as needed. */
+export function overwritten(db: Database, value: string, offset: number, part: string): string {
+  db.checkSize(offset + part.length);
+  return value.slice(0, offset).padEnd(offset, '\0') + part + value.slice(offset + part.length);
+}
+
+function setrange(db: Database, [, key, at, part]: Args): Reply {
+  const offset = integer(at);
+  if (offset < 0) fail('offset is out of range');
+  const value = db.string(key) ?? '';
+  return (part === '' ? value : update(db, key, overwritten(db, value, offset, part), 'setrange')).length;
+}
+
+export function sum(a: bigint, b: bigint): bigint {
+  const total = a + b;
+  return total > INT64_MAX || total < INT64_MIN ? fail('increment or decrement would overflow') : total;
+}
+
+function increment(db: Database, key: string, by: bigint): Reply {
+  const total = sum(int64(db.string(key) ?? '0'), by);
+  update(db, key, String(total), 'incrby');
+  return total;
+}
+
+export function longDouble(db: Database, text: string, message = NOT_A_FLOAT): LongDouble {
+  const value = parseLongDouble(text) ?? fail(message);
+  db.work.charge(500 + (value === 'infinite' ? 0 : 10 * (text.length + Math.abs(value.exponent))));
+  return value;
+}
+
+export const floatSum = (a: LongDouble, b: LongDouble): string =>
+  formatSum(a, b) ?? fail('increment would produce NaN or Infinity');
+
+function incrementFloat(db: Database, [, key, by]: Args): Reply {
+  return update(db, key, floatSum(longDouble(db, db.string(key) ?? '0'), longDouble(db, by)), 'incrbyfloat');
+}
+
+function lcs(db: Database, args: Args): Reply {
+  const keys = args.slice(1, 3);
+  if (keys.some((key) => (db.typeOf(key) ?? 'string') !== 'string'))
+    fail('The specified keys must contain string values');
+  const [a = '', b = ''] = keys.map((key) => db.string(key));
+  const flags = new Set<string>();
+  let lengthMin = 0;
+  for (let at = 3; at < args.length; at++) {
+    const name = option(args[at]);
+    if (name === 'minmatchlen') lengthMin = integer(args[++at]);
+    else flags.add(['idx', 'len', 'withmatchlen'].includes(name) ? name : syntaxError());
+  }
+  if (flags.has('idx') && flags.has('len'))
+    fail('If you want both the length and indexes, please just use IDX.');
+  db.work.charge(3 * (a.length + 1) * (b.length + 1));
+  const runs = commonRuns(a, b);
+  const text = runs
+    .map(({ inA, length }) => a.slice(inA, inA + length))
+    .reverse()
+    .join('');
+  if (!flags.has('idx')) return flags.has('len') ? text.length : text;
+  const matches = runs
+    .filter(({ length }) => length >= lengthMin)
+    .map(({ inA, inB, length }): Reply => {
+      const ranges: Reply[] = [inA, inB].map((start) => [start, start + length - 1]);
+      return flags.has('withmatchlen') ? [...ranges, length] : ranges;
+    });
+  return map(['matches', matches, 'len', text.length]);
+}
+
+/** The contiguous parts of a longest common subsequence, last first. */
+function commonRuns(a: string, b: string): { inA: number; inB: number; length: number }[] {
+  const width = b.length + 1;
+  const lengths = new Uint32Array((a.length + 1) * width);
+  const at = (i: number, j: number): number => lengths[i * width + j] as number;
+  for (let i = 1; i <= a.length; i++)
+    for (let j = 1; j <= b.length; j++)
+      lengths[i * width + j] =
+        a[i - 1] === b[j - 1] ? at(i - 1, j - 1) + 1 : Math.max(at(i - 1, j), at(i, j - 1));
+  const runs = [];
+  for (let i = a.length, j = b.length; i > 0 && j > 0;) {
+    const end = i;
+    while (i > 0 && j > 0 && a[i - 1] === b[j - 1]) [i, j] = [i - 1, j - 1];
+    if (i < end) runs.push({ inA: i, inB: j, length: end - i });
+    else if (at(i - 1, j) > at(i, j - 1)) i--;
+    else j--;
+  }
+  return runs;
+}

@@ -1,0 +1,332 @@
+/**
+ * The keys as the commands of one Redis request see them: decoded once, checked against the user's permissions, and written back
+ * through the transaction when the request ends. Commands name keys without their database's prefix.
+ */
+import { limits } from '../../base/limits.ts';
+import { createPrng, type Prng } from '../../base/prng.ts';
+import { rangeOf, type Permissions } from '../access/permissions.ts';
+import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../records.ts';
+import type { CollectionType } from '../records.ts';
+import { isInRange, type KeyRange } from '../transactions/transaction.ts';
+import { fail } from './arguments.ts';
+import { Collection } from './collection.ts';
+import { textOf } from './encoding.ts';
+import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from './reply.ts';
+import { databasePrefix, type Blocked } from './request.ts';
+import type { RedisState } from './state.ts';
+import { COST, costOfBytes, type Work } from './work.ts';
+
+export type KeyType = CollectionType | 'string';
+
+/** A key with the changes of the request so far. */
+export interface Slot {
+  /** The record before the request. */
+  readonly record: Uint8Array | undefined;
+  /** Null if the key does not exist. */
+  type: KeyType | null;
+  /** Undefined until the record is decoded. */
+  value: string | Collection | undefined;
+  /** In log time; 0 for never. */
+  expiresAtMs: number;
+  /** Set through other protocols, and kept until the key is overwritten. */
+  flags: number;
+  lease: number;
+  isChanged: boolean;
+}
+
+/** What a request runs on. */
+export interface Context {
+  readonly state: RedisState;
+  readonly work: Work;
+  /** The log time of the request. */
+  readonly stampMs: number;
+  /** The wall-clock time at log time 0. */
+  readonly epochMs: number;
+  readonly valueBytesMax: number;
+  /** Null if everything is allowed. */
+  readonly permissions: Permissions | null;
+  readonly user: string;
+  /** The same on all replicas for a request in the log. */
+  readonly seed: number;
+  /** The record of a key that has not expired. */
+  record(key: string): Uint8Array | undefined;
+  /** The keys in a range that have not expired, in order. */
+  scan(range: KeyRange): Iterable<readonly [key: string, record: Uint8Array]>;
+  /** Checks and runs a command. Throws a `RedisError`. */
+  dispatch(db: Database, args: readonly string[]): Reply;
+}
+
+export const wrongType = (): RedisError =>
+  new RedisError('WRONGTYPE Operation against a key holding the wrong kind of value');
+
+export class Database {
+  readonly context: Context;
+  readonly work: Work;
+  /** The selected database. */
+  index: number;
+  resp: RespVersion;
+  /** By the key in the store, in the order of first use. */
+  readonly slots = new Map<string, Slot>();
+  /** Changes to the rows of `RedisState`, where undefined removes one. */
+  readonly changedRows = new Map<string, string | undefined>();
+  /** Runs once the request's writes are committed. */
+  readonly afterCommit: (() => void)[] = [];
+  /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */
+  blocked: Blocked | null = null;
+  #prng: Prng | undefined;
+
+  constructor(context: Context, index: number, resp: RespVersion) {
+    this.context = context;
+    this.work = context.work;
+    this.index = index;
+    this.resp = resp;
+  }
+
+  get prefix(): string {
+    return databasePrefix(this.index);
+  }
+
+  /** The wall-clock time, which stands still during a request. */
+  get nowMs(): number {
+    return this.context.stampMs + this.context.epochMs;
+  }
+
+  get random(): Prng {
+    return (this.#prng ??= createPrng(this.context.seed));
+  }
+
+  /** Runs another command. Throws a `RedisError` for an error reply. */
+  call(args: readonly string[]): Reply {
+    return this.context.dispatch(this, args);
+  }
+
+  /** Runs `action` with another database selected. */
+  within<T>(index: number, action: () => T): T {
+    const own = this.index;
+    this.index = index;
+    try {
+      return action();
+    } finally {
+      this.index = own;
+    }
+  }
+
+  /** Throws unless the key is within the size limit and the user has the permission. */
+  require(right: 'read' | 'write', key: string): void {
+    const bytesMax = limits.keyBytesCeiling - this.prefix.length;
+    if (key.length > bytesMax) fail(`a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
+    const { permissions, user } = this.context;
+    if (permissions?.may(right, this.prefix + key) === false)
+      throw new RedisError(`NOPERM User ${user} has no permissions to access the '${key}' key`);
+  }
+
+  /** Throws unless the user has the permission on the whole database. */
+  requireAll(right: 'read' | 'write'): void {
+    const { permissions, user } = this.context;
+    const { start, end } = rangeOf(this.prefix);
+    if (permissions?.mayRange(right, start, end) === false)
+      throw new RedisError(
+        `NOPERM User ${user} has no permissions to access all keys of database ${this.index}`,
+      );
+  }
+
+  typeOf(key: string): KeyType | null {
+    return this.#slot(key).type;
+  }
+
+  /** The key's value of any type. */
+  value(key: string): string | Collection | undefined {
+    const slot = this.#slot(key);
+    const { type } = slot;
+    if (type === null || slot.record === undefined || slot.value !== undefined)
+      return type === null ? undefined : slot.value;
+    this.work.charge(costOfBytes(slot.record.length));
+    const { pages } = this.context.state;
+    slot.value =
+      type === 'string' ? textOf(rawValue(slot.record)) : new Collection(type, pages, this.work, slot.record);
+    return slot.value;
+  }
+
+  string(key: string): string | undefined {
+    return this.#typed(key, 'string') as string | undefined;
+  }
+
+  /** A missing key gives an empty collection. It becomes the key's value once it has elements and `changed` is called. */
+  collection(key: string, type: CollectionType): Collection {
+    const existing = this.#typed(key, type) as Collection | undefined;
+    if (existing !== undefined) return existing;
+    const collection = this.newCollection(type);
+    this.#slot(key).value = collection;
+    return collection;
+  }
+
+  newCollection(type: CollectionType): Collection {
+    return new Collection(type, this.context.state.pages, this.work);
+  }
+
+  /** Records a change to the key's collection, and its event. Deletes the key if that leaves it empty, unless it is a stream. */
+  changed(key: string, event: string): void {
+    const slot = this.#slot(key);
+    const { type, length } = slot.value as Collection;
+    this.#write(key, slot, type);
+    this.notify(EVENT_GROUPS[type], event, key);
+    if (length === 0 && type !== 'stream') this.delete(key, 'del');
+  }
+
+  /** Records a change to the key's collection that has no event. */
+  touch(key: string): void {
+    this.#slot(key).isChanged = true;
+  }
+
+  /** Replaces the key's value. With `isUpdate`, an existing key keeps its expiry. */
+  set(key: string, value: string | Collection, isUpdate = false): void {
+    if (typeof value === 'string') this.checkSize(value.length);
+    const slot = this.#slot(key);
+    if (!isUpdate) slot.expiresAtMs = slot.flags = slot.lease = 0;
+    slot.value = value;
+    this.#write(key, slot, typeof value === 'string' ? 'string' : value.type);
+  }
+
+  /** Replaces the key with a computed collection, or deletes it if that is empty. Returns the number of elements. */
+  store(key: string, collection: Collection, event: string): number {
+    if (collection.length === 0) this.delete(key, 'del');
+    else {
+      this.set(key, collection);
+      this.notify(EVENT_GROUPS[collection.type], event, key);
+    }
+    return collection.length;
+  }
+
+  /** Returns false if the key does not exist. */
+  delete(key: string, event: string | null): boolean {
+    const slot = this.#slot(key);
+    if (slot.type === null) return false;
+    slot.type = null;
+    slot.value = undefined;
+    slot.expiresAtMs = slot.flags = slot.lease = 0;
+    slot.isChanged = true;
+    if (event !== null) this.notify('g', event, key);
+    return true;
+  }
+
+  /** Throws if a string or an element of this size cannot be stored, and otherwise charges for it. */
+  checkSize(bytes: number): void {
+    const { valueBytesMax } = this.context;
+    if (bytes > valueBytesMax) fail(`string exceeds maximum allowed size (${valueBytesMax} bytes)`);
+    this.work.charge(costOfBytes(bytes));
+  }
+
+  /** The wall-clock time at which the key expires, or null. */
+  expiry(key: string): number | null {
+    const { expiresAtMs } = this.#slot(key);
+    return expiresAtMs === 0 ? null : expiresAtMs + this.context.epochMs;
+  }
+
+  /** Sets the wall-clock time at which an existing key expires. */
+  setExpiry(key: string, atMs: number | null): void {
+    const { epochMs } = this.context;
+    const slot = this.#slot(key);
+    // The record is rewritten from the decoded value.
+    this.value(key);
+    slot.expiresAtMs = atMs === null ? 0 : Math.max(1, Math.min(atMs, Number.MAX_SAFE_INTEGER) - epochMs);
+    slot.isChanged = true;
+  }
+
+  /**
+   * Visits the readable keys that have a prefix and are not below `from`, in order, until `visit` returns false. It must not use the
+   * database. Keys that the user cannot read are never examined, so they do not show in a cursor or in the work.
+   */
+  scan(prefix: string, from: string, visit: (key: string, type: KeyType) => boolean): void {
+    const own = this.prefix;
+    const range = { start: own + (from > prefix ? from : prefix), end: rangeOf(own + prefix).end };
+    if (range.end !== null && range.start >= range.end) return;
+    this.work.charge(COST.page + this.slots.size);
+    for (const part of this.context.permissions?.partsOf('read', range) ?? [range]) {
+      for (const [key, type] of this.#keysIn(part)) {
+        this.work.charge(COST.key);
+        if (!visit(key.slice(own.length), type)) return;
+      }
+    }
+  }
+
+  /** The number of keys in the selected database. Expired keys count until they are removed, as in Redis. */
+  get size(): number {
+    let size = this.context.state.keyCount(this.index);
+    if (size === null) {
+      size = 0;
+      for (const _ of this.context.scan(rangeOf(this.prefix))) size++;
+    }
+    for (const [key, { record, type }] of this.slots)
+      if (key.startsWith(this.prefix)) size += Number(type !== null) - Number(record !== undefined);
+    return size;
+  }
+
+  /** Replicated state that is not a key, such as the text of a script. */
+  row(name: string): string | undefined {
+    return this.changedRows.has(name) ? this.changedRows.get(name) : this.context.state.row(name);
+  }
+
+  notify(group: string, event: string, key: string): void {
+    const { onEvent } = this.context.state;
+    const database = this.index;
+    if (onEvent !== null) this.afterCommit.push(() => onEvent({ group, event, database, key }));
+  }
+
+  /** Notes what the command waits for, and returns the reply for a timeout. */
+  block(keys: readonly string[], timeoutMs: number, retry?: readonly string[]): Reply {
+    this.blocked = { keys: keys.map((key) => this.prefix + key), timeoutMs, retry };
+    return NULL_ARRAY;
+  }
+
+  *#keysIn(range: KeyRange): Generator<readonly [string, KeyType], undefined> {
+    const created: [string, KeyType][] = [];
+    for (const [key, { record, type }] of this.slots)
+      if (record === undefined && type !== null && isInRange(range, key)) created.push([key, type]);
+    created.sort(([a], [b]) => (a < b ? 1 : -1));
+    for (const [key, record] of this.context.scan(range)) {
+      while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
+        yield created.pop() as [string, KeyType];
+      const slot = this.slots.get(key);
+      const type = slot === undefined ? (collectionType(record) ?? 'string') : slot.type;
+      this.work.charge(costOfBytes(record.length) >>> 3);
+      if (type !== null) yield [key, type];
+    }
+    yield* created.reverse();
+    return undefined;
+  }
+
+  #typed(key: string, type: KeyType): string | Collection | undefined {
+    const found = this.typeOf(key);
+    if (found !== null && found !== type) throw wrongType();
+    return found === null ? undefined : this.value(key);
+  }
+
+  #write(key: string, slot: Slot, type: KeyType): void {
+    if (slot.type === null) this.notify('n', 'new', key);
+    if (!slot.isChanged) this.work.charge(4 * COST.key);
+    slot.type = type;
+    slot.isChanged = true;
+  }
+
+  #slot(key: string): Slot {
+    const stored = this.prefix + key;
+    const known = this.slots.get(stored);
+    if (known !== undefined) return known;
+    this.require('read', key);
+    const record = this.context.record(stored);
+    this.work.charge(COST.key + (record === undefined ? 0 : costOfBytes(record.length) >>> 3));
+    const slot: Slot = {
+      record,
+      type: record === undefined ? null : (collectionType(record) ?? 'string'),
+      value: undefined,
+      expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record),
+      flags: record === undefined ? 0 : recordFlags(record),
+      lease: record === undefined ? 0 : recordLease(record),
+      isChanged: false,
+    };
+    this.slots.set(stored, slot);
+    return slot;
+  }
+}
+
+const EVENT_GROUPS = { hash: 'h', list: 'l', set: 's', zset: 'z', stream: 't' } as const;

@@ -1,0 +1,76 @@
+/**
+ * The building blocks of Redis requests in the log and of collections in the store. Everything is text with one byte per character,
+ * because V8 slices, joins and compares such strings faster than buffers.
+ */
+import { bufferOf } from '../../base/buffer-of.ts';
+
+export const textOf = (bytes: Uint8Array, start = 0): string => bufferOf(bytes).toString('latin1', start);
+
+export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+/** An integer from 0 to 2^53 − 1, seven bits per byte, lowest first. The high bit means that more follow. */
+export const encodeNumber = (value: number): string =>
+  value < 128
+    ? String.fromCharCode(value)
+    : String.fromCharCode(128 + (value % 128)) + encodeNumber(Math.floor(value / 128));
+
+/** A length and the text. */
+export const encodeText = (text: string): string => encodeNumber(text.length) + text;
+
+/** Thrown for text that the encoders cannot have produced. */
+export class Malformed extends Error {}
+
+export class Reader {
+  readonly #text: string;
+  #at = 0;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#text.length;
+  }
+
+  number(): number {
+    let value = 0;
+    for (let scale = 1; this.#at < this.#text.length; scale *= 128) {
+      const byte = this.#text.charCodeAt(this.#at++);
+      value += (byte & 127) * scale;
+      if (!(value <= Number.MAX_SAFE_INTEGER)) break;
+      if (byte < 128) return value;
+    }
+    throw new Malformed();
+  }
+
+  text(): string {
+    const length = this.number();
+    const start = this.#at;
+    this.#at += length;
+    if (this.#at > this.#text.length) throw new Malformed();
+    return this.#text.slice(start, this.#at);
+  }
+
+  /** Reads a count and that many items. */
+  list<T>(item: () => T): T[] {
+    const items: T[] = [];
+    for (let left = this.number(); left > 0; left--) items.push(item());
+    return items;
+  }
+}
+
+/** Four bytes that sort like the unsigned number. */
+export const sortable32 = (value: number): string =>
+  String.fromCharCode(value >>> 24, (value >>> 16) & 255, (value >>> 8) & 255, value & 255);
+
+export const parseSortable32 = (text: string, at = 0): number =>
+  text.charCodeAt(at) * 0x100_0000 +
+  ((text.charCodeAt(at + 1) << 16) | (text.charCodeAt(at + 2) << 8) | text.charCodeAt(at + 3));
+
+/** FNV-1a with a final mix. Stored collections are ordered by it, so it must never change. */
+export function hashText(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  return (hash ^ (hash >>> 13)) >>> 0;
+}

@@ -1,0 +1,222 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { heldAt } from '../backup.test-support.ts';
+import { StateBackup } from '../backup.ts';
+import { append, cas, checkSaved, open, remove, run, set, textOf } from '../kv.test-support.ts';
+import type { Op } from '../ops.ts';
+import { assertError, EPOCH_MS, Redis, replyOf, type Parsed } from './redis.test-support.ts';
+
+const numbers = (count: number, width = 0): string[] =>
+  Array.from({ length: count }, (_, i) => String(i).padEnd(width, '.'));
+
+const removals: Record<string, (redis: Redis) => unknown> = {
+  DEL: (redis) => redis.call('del', 'a'),
+  SET: (redis) => redis.call('set', 'a', 'x'),
+  RENAME: (redis) => redis.block(['set b x', 'rename b a']),
+  'a rename and a delete in one block': (redis) => redis.block(['rename a b', 'rpush b x', 'del b']),
+  LTRIM: (redis) => redis.call('ltrim', 'a', 0, 1),
+  FLUSHDB: (redis) => redis.call('flushdb'),
+  expiry: (redis) => redis.call('pexpire', 'a', 10),
+  'a delete of another protocol': (redis) => redis.client.do(redis.nowMs, remove('redis/0/a')),
+  'a put of another protocol': (redis) => redis.client.do(redis.nowMs, set('redis/0/a', 'x')),
+  'a flush of all keys': (redis) => redis.client.do(redis.nowMs, { op: 'flush' }),
+};
+
+for (const [name, action] of Object.entries(removals)) {
+  test(`${name} leaves no page of a collection behind`, () => {
+    for (const size of [200, 3_000]) {
+      const redis = new Redis();
+      redis.call('rpush', 'a', ...numbers(size, 50));
+      assert(redis.pageCount > 1);
+      action(redis);
+      checkSaved(redis.opened);
+      redis.settle();
+      assert.equal(redis.pageCount, 0);
+      assert.equal(redis.call('dbsize'), redis.opened.machine.keyCount);
+      checkSaved(redis.opened);
+    }
+  });
+}
+
+test('a large collection is deleted in batches, also after a restart', () => {
+  const redis = new Redis();
+  redis.call('rpush', 'a', ...numbers(2_500, 3_000));
+  const pages = redis.pageCount;
+  assert.equal(redis.call('del', 'a'), 1);
+  assert.equal(redis.pageCount, pages);
+  checkSaved(redis.opened);
+  redis.opened.machine.load();
+  assert(redis.settle() >= 3);
+  assert.equal(redis.pageCount, 0);
+});
+
+test('renamed and swapped collections keep their pages, and a copy has its own', () => {
+  const redis = new Redis();
+  redis.call('rpush', 'a', ...numbers(300));
+  redis.call('sadd', 'b', ...numbers(400));
+  redis.block(['rename a t', 'rename b a', 'rename t b', 'copy b c', 'move a 3', 'del b']);
+  redis.settle();
+  assert.deepEqual(redis.call('lrange', 'c', 0, -1), numbers(300));
+  assert.deepEqual(redis.block(['dbsize', 'select 3', 'dbsize', 'sismember a 399']), [1, 'OK', 1, 1]);
+  checkSaved(redis.opened);
+});
+
+test('an error keeps the other writes of a block, and an exceeded limit discards them all', () => {
+  const redis = new Redis();
+  const replies = redis.block(['set a 1', 'lpush a x', 'incr a']) as unknown[];
+  assert.deepEqual([replies[0], replies[2], redis.call('get', 'a')], ['OK', 2, '2']);
+  const fill = `rpush b ${numbers(300).join(' ')}`;
+  assertError(redis.block(['incr a', fill, 'sadd s x', 'srandmember s -9000000']), /work limit/);
+  redis.call('setrange', 'big', 1_000_000, 'x');
+  assertError(redis.block(['incr a', fill, ...new Array<string>(70).fill('get big')]), /reply exceeds/);
+  const change = { action: 'set-quota', prefix: 'redis/0/b', bytes: 1_000_200 } as const;
+  redis.client.do(redis.nowMs, { op: 'access', change });
+  redis.settle();
+  assert.equal(
+    redis.send({ commands: [['incr', 'a'], fill.split(' ')], watched: [] }).status,
+    'quota-exceeded',
+  );
+  assert.deepEqual([redis.call('get', 'a'), redis.call('exists', 'b', 's'), redis.pageCount], ['2', 0, 0]);
+  checkSaved(redis.opened);
+});
+
+test('an entry that has done its share of work defers later requests', () => {
+  const redis = new Redis();
+  redis.call('setrange', 'a', 2_000, 'x');
+  const op = (...args: string[]): Op => ({
+    op: 'redis',
+    request: { database: 0, resp: 2, commands: [args] },
+  });
+  const results = redis.client.batch(redis.nowMs, [op('lcs', 'a', 'a', 'len'), op('incr', 'n')]);
+  assert.deepEqual(
+    results.map(({ status }) => status),
+    ['ok', 'deferred'],
+  );
+  assert.equal(redis.call('incr', 'n'), 1);
+});
+
+test('WATCH notices every change of its key, and no other', () => {
+  const changes: [before: string[], between: string[], isNoticed: boolean][] = [
+    [['set a 1'], ['set b 1', 'get a', 'setnx a 2'], false],
+    [[], ['set b 1', 'del a', 'flushall'], false],
+    [['set a 1'], ['set a 1'], true],
+    [['set a 1'], ['expire a 100'], true],
+    [['set a 1'], ['flushdb'], true],
+    [['set a 1 px 5'], [], true],
+    [[], ['set a 1', 'del a'], true],
+    [[], ['set a 1', 'flushdb'], true],
+  ];
+  for (const [before, between, isNoticed] of changes) {
+    const redis = new Redis();
+    redis.block(['ping', ...before]);
+    const { machine } = redis.opened;
+    const watched = { key: 'redis/0/a', version: machine.version, existed: before.length > 0 };
+    for (const line of between) redis.block([line]);
+    machine.save();
+    machine.load();
+    redis.nowMs += 10;
+    assert.deepEqual(redis.block(['incr n'], [watched]), isNoticed ? null : [1], between.join());
+  }
+});
+
+test('the state machine checks the permissions of every key that a command reaches', () => {
+  const redis = new Redis();
+  redis.block(['rpush own:list 1', 'set secret:1 x', 'set shared 1']);
+  const grants = { read: ['redis/0/shared'], write: ['redis/0/own:'], manage: [] };
+  for (const change of [
+    { action: 'set-role', role: 'r', grants },
+    { action: 'set-user', user: 'u', roles: ['r'] },
+    { action: 'set-user', user: 'root', roles: ['admin'] },
+    { action: 'switch', on: true },
+  ] as const)
+    redis.client.do(1, { op: 'access', change });
+  redis.user = 'u';
+  const call = (line: string): Parsed => redis.call(...line.split(' '));
+  assert.equal(call('copy shared own:copy'), 1);
+  assert.deepEqual(call('keys *'), ['own:copy', 'own:list', 'shared']);
+  assert.deepEqual(call('scan 0 count 3'), ['0', ['own:copy', 'own:list', 'shared']]);
+  for (const line of [
+    'incr shared',
+    'sort own:list get secret:*',
+    'move own:list 1',
+    'dbsize',
+    'flushdb',
+    'type secret:2',
+  ])
+    assertError(call(line), /^NOPERM/);
+});
+
+test('other protocols see the type and length of a collection, and cannot corrupt it', () => {
+  const redis = new Redis();
+  const { machine } = redis.opened;
+  const key = 'redis/0/a';
+  redis.call('sadd', 'a', ...numbers(200));
+  assert.equal(textOf(machine, key), '{"redis":"set","length":200}');
+  assert.equal(redis.client.do(1, append(key, 'x')).status, 'not-applied');
+  redis.client.do(1, { op: 'touch', key, ttlMs: 5_000 });
+  redis.client.do(1, { op: 'invalidate', key, version: 0, ttlMs: null });
+  assert.deepEqual(redis.block(['scard a', 'pttl a']), [200, 5_000]);
+  redis.client.do(1, { ...cas(key, 'text', 1), orOlder: true });
+  assert.deepEqual([redis.call('get', 'a'), redis.pageCount], ['text', 0]);
+  checkSaved(redis.opened);
+});
+
+test('keys that were stored before the first Redis request are counted', () => {
+  const redis = new Redis();
+  redis.client.batch(
+    1,
+    ['redis/0/a', 'redis/0/b', 'redis/00/c', 'redis/1/d', 'e'].map((key) => set(key, '')),
+  );
+  assert.equal(redis.call('dbsize'), 2);
+});
+
+test('wall-clock time follows the leader, and a follower only after an outage', () => {
+  const redis = new Redis();
+  const timeFrom = (aheadMs: number, isLeader: boolean): number => {
+    const origin = { user: '', epochMs: EPOCH_MS + aheadMs, isLeader };
+    const [seconds, micros] = replyOf(redis.send({ commands: [['time']], origin })) as string[];
+    return Number(seconds) * 1_000 + Number(micros) / 1_000 - EPOCH_MS - redis.nowMs;
+  };
+  assert.deepEqual(
+    [
+      timeFrom(0, false),
+      timeFrom(300, false),
+      timeFrom(5, true),
+      timeFrom(300, true),
+      timeFrom(9_000, false),
+    ],
+    [0, 0, 0, 300, 9_000],
+  );
+});
+
+test('a backup restores collections, and an abandoned restore leaves no pages', () => {
+  const source = new Redis();
+  source.call('zadd', 'z', ...numbers(500).flatMap((member) => [member, `m${member}`]));
+  source.call('rpush', 'short-lived', ...numbers(500));
+  source.call('pexpire', 'short-lived', 5);
+  source.call('hset', 'h', 'f', 'v');
+  const backup = new StateBackup(heldAt(source.opened, 1));
+  const blocks: Buffer[] = [];
+  for (let block = backup.next(1_000); block !== null; block = backup.next(1_000)) blocks.push(block);
+  for (const count of [2, blocks.length]) {
+    const target = new Redis();
+    const { machine } = target.opened;
+    const id = { backup: 'ab'.repeat(16) };
+    run(machine, { command: 'restore-begin', ...id, attempt: 1, version: 100, logTimeMs: 1 }, 1);
+    target.nowMs = 10;
+    for (const [number, block] of blocks.slice(0, count).entries())
+      assert.equal(run(machine, { command: 'restore-block', ...id, number, block }, 10).status, 'restoring');
+    const isWhole = count === blocks.length;
+    run(
+      machine,
+      isWhole ? { command: 'restore-end', ...id, blocks: count } : { command: 'restore-drop' },
+      10,
+    );
+    target.settle();
+    target.call('rpush', 'new', ...numbers(500));
+    const expected = isWhole ? [3, 499, 'v'] : [1, null, null];
+    assert.deepEqual(target.block(['dbsize', 'zrank z m499', 'hget h f']), expected);
+    checkSaved(target.opened);
+    assert.equal(open({}, target.opened.storage).machine.stateHash(), machine.stateHash());
+  }
+});

@@ -1,0 +1,229 @@
+/** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
+import { limits } from '../../base/limits.ts';
+import type { StateStorage } from '../../store/store.ts';
+import type { AccessView } from '../access/access.ts';
+import { rangeOf, type Permissions } from '../access/permissions.ts';
+import type { KeySpace } from '../key-space.ts';
+import { namespaces } from '../namespaces.ts';
+import { collectionId, encodeRecord, recordVersion } from '../records.ts';
+import { failed, type OpResult } from '../replies.ts';
+import type { Txn } from '../txn.ts';
+import type { Args } from './arguments.ts';
+import { Collection } from './collection.ts';
+import { keysOf, rightOf } from './command.ts';
+import { Database, type Context, type Slot } from './database.ts';
+import { bytesOf, Malformed } from './encoding.ts';
+import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
+import {
+  REDIS_PREFIX,
+  type Blocked,
+  type RedisRequest,
+  type RequestOrigin,
+  type WatchedKey,
+} from './request.ts';
+import type { RedisState } from './state.ts';
+import { findCommand, unknownCommand } from './table.ts';
+import { Aborted, COST, costOfBytes, Work } from './work.ts';
+
+/** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
+const ENTRY_WORK_MAX = 10_000_000;
+
+const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
+
+interface ExecutorParts {
+  readonly txn: Txn;
+  readonly keys: KeySpace;
+  readonly state: RedisState;
+  readonly access: AccessView;
+  readonly storage: StateStorage;
+}
+
+/** The reply to a read-only request. */
+export interface RedisAnswer {
+  readonly reply: Reply;
+  readonly blocked: Blocked | null;
+}
+
+export class RedisExecutor {
+  readonly #parts: ExecutorParts;
+  #entryWork = 0;
+  #reads = 0;
+
+  constructor(parts: ExecutorParts) {
+    this.#parts = parts;
+  }
+
+  /** Called at the start of each log entry. */
+  renewBudget(): void {
+    this.#entryWork = 0;
+  }
+
+  /**
+   * Executes a request of the log. The result's value is the encoded reply, and its status one of:
+   *
+   * - `ok`, also for an error reply.
+   * - `not-found`: a blocking command found nothing. `blocked` says what to wait for, unless the result is a recorded one.
+   * - `quota-exceeded` or `deferred`, without a reply: nothing was changed.
+   */
+  run(request: RedisRequest): OpResult {
+    const { txn, keys, state, access } = this.#parts;
+    if (this.#entryWork > ENTRY_WORK_MAX) return failed('deferred');
+    if (!state.isOn) state.turnOn(keys.state, keys.unflushedIn(rangeOf(REDIS_PREFIX)));
+    const { origin = NO_ORIGIN, watched } = request;
+    const db = this.#open(request, {
+      stampMs: txn.stampMs,
+      user: origin.user,
+      epochMs: state.adoptEpoch(origin),
+      permissions: access.isOn ? access.permissionsOf(origin.user) : null,
+      seed: (txn.stampMs % 2 ** 21) * 2 ** 32 + ((keys.version * 65_599 + this.#entryWork) % 2 ** 32),
+      record: this.#current,
+      scan: this.#scanCurrent,
+    });
+    const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
+    const reply = isChanged ? NULL_ARRAY : execute(db, request);
+    this.#entryWork += db.work.used + COST.command;
+    const isAborted = reply instanceof Aborted;
+    const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
+    if (!txn.fitsReply(value.length)) return failed('deferred');
+    const blocked = isAborted ? null : blockedOf(db, request);
+    const result = this.#commit(isAborted ? null : db, { status: 'ok', version: 0, value, flags: 0 });
+    return blocked === null || result.status !== 'ok' ? result : { ...result, status: 'not-found', blocked };
+  }
+
+  /** Answers a request whose commands are all read-only, at a log time that a read barrier has confirmed. */
+  read(
+    request: RedisRequest,
+    origin: RequestOrigin,
+    stampMs: number,
+    permissions: Permissions | null,
+  ): RedisAnswer {
+    const { state } = this.#parts;
+    const db = this.#open(request, {
+      stampMs,
+      user: origin.user,
+      epochMs: state.epochFor(origin),
+      permissions,
+      seed: stampMs + 65_599 * ++this.#reads,
+      record: this.#visible,
+      scan: this.#scanVisible,
+    });
+    const reply = execute(db, request);
+    if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null };
+    return { reply, blocked: blockedOf(db, request) };
+  }
+
+  /** Each lookup in the storage lets the replica send a heartbeat that is due. */
+  readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
+  readonly #visible: Context['record'] = (key) => this.#parts.keys.visible(key);
+  readonly #scanVisible: Context['scan'] = (range) => this.#parts.keys.visibleIn(range);
+  readonly #current: Context['record'] = (key) => this.#parts.txn.removeIfExpired(key);
+  readonly #scanCurrent: Context['scan'] = (range) => {
+    this.#parts.txn.hideExpired();
+    return this.#scanVisible(range);
+  };
+
+  #open(
+    { database, resp }: RedisRequest,
+    source: Pick<Context, 'stampMs' | 'user' | 'epochMs' | 'permissions' | 'seed' | 'record' | 'scan'>,
+  ): Database {
+    const { state, txn } = this.#parts;
+    const { stampMs, user, epochMs, permissions, seed, record, scan } = source;
+    const { valueBytesMax } = txn.options;
+    const work = new Work(this.#pulse);
+    const context = {
+      state,
+      work,
+      stampMs,
+      epochMs,
+      valueBytesMax,
+      permissions,
+      user,
+      seed,
+      record,
+      scan,
+      dispatch,
+    };
+    return new Database(context, database, resp);
+  }
+
+  #hasChanged({ key, version, existed }: WatchedKey): boolean {
+    const record = this.#current(key);
+    if (record !== undefined) return !existed || recordVersion(record) > version;
+    return existed || this.#parts.state.mayBeCreatedAfter(key, version);
+  }
+
+  /** Writes each changed key once, and then the pages, which nothing refers to before that. */
+  #commit(db: Database | null, success: OpResult): OpResult {
+    const { txn, state } = this.#parts;
+    const changed: [string, Slot][] = [];
+    for (const entry of db?.slots ?? []) {
+      const { isChanged, type, record } = entry[1];
+      if (isChanged && (type !== null || record !== undefined)) changed.push(entry);
+    }
+    txn.begin('steps', [], changed.length > 1);
+    for (const [key, { type, value, expiresAtMs, flags, lease, record: old }] of changed) {
+      if (type === null || value === undefined) {
+        txn.delete(key);
+        continue;
+      }
+      const isString = typeof value === 'string';
+      const view = { version: txn.version + 1, flags, expiresAtMs, lease };
+      const content = isString ? { value: bytesOf(value) } : { value: value.encode(), type: value.type };
+      txn.put(key, encodeRecord(Object.assign(view, content), old, txn.recordOptions));
+      if (!isString && value.id !== 0 && (old === undefined || collectionId(old) !== value.id))
+        state.movedIds.add(value.id);
+    }
+    const result = txn.commit(success);
+    if (state.movedIds.size > 0) state.movedIds.clear();
+    if (db === null || result.status !== 'ok') return result;
+    for (const [, { type, value }] of changed)
+      if (type !== null && value instanceof Collection) value.writePages();
+    for (const [name, text] of db.changedRows) state.setRow(name, text);
+    for (const action of db.afterCommit) action();
+    return result;
+  }
+}
+
+const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
+  watched === undefined ? db.blocked : null;
+
+/** Returns the reply, or the reason why the writes must be discarded. */
+function execute(db: Database, { commands, watched }: RedisRequest): Reply | Aborted {
+  try {
+    const replies = commands.map((args) => attempt(db, args));
+    const reply = watched === undefined ? (replies[0] as Reply) : replies;
+    const bytesMax = limits.redisReplyBytesMax;
+    if (replyBytes(reply, bytesMax) <= bytesMax) return reply;
+    return new Aborted(
+      `ERR the reply exceeds the limit of ${bytesMax} bytes, so the request was not executed`,
+    );
+  } catch (error) {
+    if (error instanceof Aborted) return error;
+    // A backup can hold any bytes in a collection. They are the same on all replicas, and must not stop them all.
+    if (error instanceof Malformed || error instanceof TypeError)
+      return new Aborted('ERR internal error: a collection is damaged, so the request was not executed');
+    throw error;
+  }
+}
+
+function attempt(db: Database, args: readonly string[]): Reply {
+  try {
+    return dispatch(db, args);
+  } catch (error) {
+    if (error instanceof RedisError) return error;
+    throw error;
+  }
+}
+
+function dispatch(db: Database, args: readonly string[]): Reply {
+  const command = findCommand(args) ?? unknownCommand(args);
+  if (command instanceof RedisError) throw command;
+  db.work.charge(COST.command + args.length);
+  keysOf(command, args).forEach((key, position) => db.require(rightOf(command, position), key));
+  // Checked up front, so that a command never fails after it has stored some of its arguments.
+  if (command.access === 'write') for (const { length } of args) db.checkSize(length);
+  const reply = command.run(db, args as Args);
+  // A block or a script can read one large value many times.
+  if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
+  return reply;
+}

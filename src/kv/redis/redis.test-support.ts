@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { RELEASE } from '../../base/releases.ts';
+import { Client, expire, open, type Opened } from '../kv.test-support.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
+import type { OpResult } from '../replies.ts';
+import { textOf } from './encoding.ts';
+import type { RedisRequest } from './request.ts';
+
+export const EPOCH_MS = 1_800_000_000_000;
+
+export type Parsed = null | number | string | Error | Parsed[];
+
+/** A state machine with one Redis client, whose requests all go through the log. */
+export class Redis {
+  readonly opened: Opened;
+  readonly client: Client;
+  nowMs = 1;
+  user = '';
+
+  constructor(options: Partial<KvOptions> = {}) {
+    this.opened = open(options);
+    this.opened.machine.upgrade(RELEASE, 0);
+    this.client = new Client(this.opened.machine);
+  }
+
+  send(request: Pick<RedisRequest, 'commands'> & Partial<RedisRequest>): OpResult {
+    const origin = { user: this.user, epochMs: EPOCH_MS, isLeader: true };
+    return this.client.do(this.nowMs, { op: 'redis', request: { database: 0, resp: 2, origin, ...request } });
+  }
+
+  call(...args: readonly (string | number)[]): Parsed {
+    return replyOf(this.send({ commands: [args.map(String)] }));
+  }
+
+  /** Runs a MULTI block. Each command is a line of words. */
+  block(lines: readonly string[], watched: RedisRequest['watched'] = []): Parsed {
+    return replyOf(this.send({ commands: lines.map((line) => line.split(' ')), watched }));
+  }
+
+  /** Applies expire commands until nothing is due within a second. Returns their number. */
+  settle(): number {
+    const { machine } = this.opened;
+    for (let count = 0; ; count++) {
+      const dueMs = machine.nextDeadlineMs() ?? Infinity;
+      if (dueMs > this.nowMs + 1_000) return count;
+      this.nowMs = Math.max(this.nowMs, dueMs);
+      expire(machine, this.nowMs);
+    }
+  }
+
+  get pageCount(): number {
+    return [...this.opened.storage.range(prefixRange(namespaces.page))].length;
+  }
+}
+
+/** Parses the RESP2 reply in a result. */
+export function replyOf({ status, value }: OpResult): Parsed {
+  assert(value !== undefined, status);
+  const text = textOf(value);
+  let at = 0;
+  const next = (): Parsed => {
+    const [type, line] = [text[at], text.slice(at + 1, text.indexOf('\r\n', at))];
+    at += line.length + 3;
+    if (type === '+' || type === '-') return type === '+' ? line : new Error(line);
+    const number = Number(line);
+    if (type === ':' || number < 0) return type === ':' ? number : null;
+    return type === '*' ? Array.from({ length: number }, next) : text.slice(at, (at += number + 2) - 2);
+  };
+  return next();
+}
+
+export function assertError(reply: Parsed | undefined, pattern: RegExp): void {
+  assert(reply instanceof Error, `expected an error, got ${JSON.stringify(reply)}`);
+  assert.match(reply.message, pattern);
+}

@@ -1,0 +1,93 @@
+/** The replies of Redis commands, and their encoding in RESP2 and RESP3. Strings hold one byte per character. */
+import { formatDouble } from './numbers.ts';
+
+/** An error reply. The message starts with a code such as `ERR`. Commands throw it, and a MULTI block returns it in place. */
+export class RedisError extends Error {
+  readonly type = 'error';
+}
+
+/** A number or a bigint is an integer, and a string is a bulk string. */
+export type Reply = null | number | bigint | string | readonly Reply[] | TypedReply;
+
+export type TypedReply =
+  | RedisError
+  | { readonly type: 'status'; readonly text: string }
+  | { readonly type: 'double'; readonly value: number }
+  /** The items of a map are its keys and values in turn. */
+  | { readonly type: 'map' | 'set' | 'push'; readonly items: readonly Reply[] }
+  | { readonly type: 'null-array' }
+  | { readonly type: 'boolean'; readonly value: boolean }
+  | { readonly type: 'big-number'; readonly digits: string }
+  | { readonly type: 'verbatim'; readonly format: string; readonly text: string };
+
+export type RespVersion = 2 | 3;
+
+export const status = (text: string): Reply => ({ type: 'status', text });
+export const double = (value: number): Reply => ({ type: 'double', value });
+export const map = (items: readonly Reply[]): Reply => ({ type: 'map', items });
+export const set = (items: readonly Reply[]): Reply => ({ type: 'set', items });
+
+export const OK = status('OK');
+export const NULL_ARRAY: Reply = { type: 'null-array' };
+
+export const isList = (reply: Reply): reply is readonly Reply[] => Array.isArray(reply);
+
+export function encodeReply(reply: Reply, resp: RespVersion): string {
+  if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
+  if (reply === null) return resp === 3 ? '_\r\n' : '$-1\r\n';
+  if (typeof reply !== 'object') return `:${reply}\r\n`;
+  if (isList(reply)) return encodeItems(`*${reply.length}\r\n`, reply, resp);
+  switch (reply.type) {
+    case 'status':
+      return `+${oneLine(reply.text)}\r\n`;
+    case 'error':
+      return `-${oneLine(reply.message)}\r\n`;
+    case 'double':
+      return resp === 3 ? `,${formatDouble(reply.value)}\r\n` : encodeReply(formatDouble(reply.value), resp);
+    case 'map':
+    case 'set':
+    case 'push': {
+      const { type, items } = reply;
+      if (resp === 2) return encodeReply(items, resp);
+      const head = type === 'map' ? `%${items.length / 2}` : `${type === 'set' ? '~' : '>'}${items.length}`;
+      return encodeItems(`${head}\r\n`, items, resp);
+    }
+    case 'null-array':
+      return resp === 3 ? '_\r\n' : '*-1\r\n';
+    case 'boolean':
+      return resp === 3 ? `#${reply.value ? 't' : 'f'}\r\n` : encodeReply(Number(reply.value), resp);
+    case 'big-number':
+      return resp === 3 ? `(${oneLine(reply.digits)}\r\n` : encodeReply(reply.digits, resp);
+    case 'verbatim': {
+      const text = `${reply.format.slice(0, 3).padEnd(3)}:${reply.text}`;
+      return resp === 3 ? `=${text.length}\r\n${text}\r\n` : encodeReply(reply.text, resp);
+    }
+  }
+}
+
+function encodeItems(head: string, items: readonly Reply[], resp: RespVersion): string {
+  let text = head;
+  for (const item of items) text += encodeReply(item, resp);
+  return text;
+}
+
+/** Errors quote the client's arguments, in which a line break would end the reply. */
+const oneLine = (text: string): string => text.replace(/[\r\n]/g, ' ');
+
+/** The approximate size of the encoded reply. Stops counting once it exceeds `bytesMax`. */
+export function replyBytes(reply: Reply, bytesMax: number): number {
+  if (typeof reply === 'string') return ITEM_BYTES + reply.length;
+  if (reply === null || typeof reply !== 'object') return ITEM_BYTES;
+  if (!isList(reply) && !('items' in reply)) {
+    const text = 'text' in reply ? reply.text : 'digits' in reply ? reply.digits : '';
+    return ITEM_BYTES + (reply.type === 'error' ? reply.message : text).length;
+  }
+  let bytes = ITEM_BYTES;
+  for (const item of isList(reply) ? reply : reply.items) {
+    bytes += replyBytes(item, bytesMax - bytes);
+    if (bytes > bytesMax) break;
+  }
+  return bytes;
+}
+
+const ITEM_BYTES = 8;

@@ -1,0 +1,112 @@
+/** A Redis command or MULTI block, as it travels from a connection to the state machine. */
+import { bytesOf, encodeNumber, encodeText, Malformed, Reader, textOf } from './encoding.ts';
+import type { RespVersion } from './reply.ts';
+
+export const DATABASES = 16;
+
+/** All Redis keys have this prefix in the store. */
+export const REDIS_PREFIX = 'redis/';
+
+const PREFIXES = Array.from({ length: DATABASES }, (_, index) => `${REDIS_PREFIX}${index}/`);
+
+export const databasePrefix = (database: number): string => PREFIXES[database] as string;
+
+/** The database that a key of the store belongs to, or null. */
+export function databaseOf(key: string): number | null {
+  if (!key.startsWith(REDIS_PREFIX)) return null;
+  const database = PREFIXES.findIndex((prefix) => key.startsWith(prefix));
+  return database < 0 ? null : database;
+}
+
+/** The state of a key when WATCH was called. */
+export interface WatchedKey {
+  /** The key in the store, with its database's prefix. */
+  readonly key: string;
+  /** The version of the store. */
+  readonly version: number;
+  readonly existed: boolean;
+}
+
+export interface RedisRequest {
+  readonly database: number;
+  readonly resp: RespVersion;
+  /** The name and arguments of each command. There is exactly one, unless `watched` is present. */
+  readonly commands: readonly (readonly string[])[];
+  /** Present for a MULTI block, which runs only if these keys are unchanged. */
+  readonly watched?: readonly WatchedKey[] | undefined;
+  /** Filled in by the service. */
+  readonly origin?: RequestOrigin | undefined;
+}
+
+export interface RequestOrigin {
+  /** The user whose permissions apply; empty while authentication is off. */
+  readonly user: string;
+  /** The wall-clock time at log time 0, by the proposing server's clocks. */
+  readonly epochMs: number;
+  readonly isLeader: boolean;
+}
+
+const FLAG = { resp3: 1, isBlock: 2, isLeader: 4 } as const;
+
+export function encodeRequest({ database, resp, commands, watched, origin }: RedisRequest): Uint8Array {
+  const flags =
+    (resp === 3 ? FLAG.resp3 : 0) |
+    (watched === undefined ? 0 : FLAG.isBlock) |
+    (origin?.isLeader === true ? FLAG.isLeader : 0);
+  const user = origin?.user ? Buffer.from(origin.user).toString('latin1') : '';
+  let text = encodeNumber(flags) + encodeNumber(database) + encodeText(user);
+  text += encodeNumber(origin?.epochMs ?? 0) + encodeNumber(commands.length);
+  for (const args of commands) {
+    text += encodeNumber(args.length);
+    for (const arg of args) text += encodeText(arg);
+  }
+  if (watched !== undefined) text += encodeNumber(watched.length);
+  for (const { key, version, existed } of watched ?? [])
+    text += encodeText(key) + encodeNumber(version) + encodeNumber(Number(existed));
+  return bytesOf(text);
+}
+
+/** Returns null if the bytes are malformed. */
+export function decodeRequest(bytes: Uint8Array): RedisRequest | null {
+  const reader = new Reader(textOf(bytes));
+  const text = (): string => reader.text();
+  try {
+    const flags = reader.number();
+    const database = reader.number();
+    const user = text();
+    const origin = {
+      user: user && bytesOf(user).toString(),
+      epochMs: reader.number(),
+      isLeader: (flags & FLAG.isLeader) !== 0,
+    };
+    const commands = reader.list(() => reader.list(text));
+    const watched =
+      (flags & FLAG.isBlock) === 0
+        ? undefined
+        : reader.list(() => ({ key: text(), version: reader.number(), existed: reader.number() === 1 }));
+    if (!reader.isAtEnd || database >= DATABASES || (watched === undefined && commands.length !== 1))
+      return null;
+    return { database, resp: (flags & FLAG.resp3) === 0 ? 2 : 3, commands, watched, origin };
+  } catch (error) {
+    if (error instanceof Malformed) return null;
+    throw error;
+  }
+}
+
+/** The approximate size of the request in the log. */
+export function requestBytes({ commands, watched = [] }: RedisRequest): number {
+  let bytes = 16;
+  for (const args of commands) for (const arg of args) bytes += arg.length + 2;
+  for (const { key } of watched) bytes += key.length + 10;
+  return bytes;
+}
+
+/** What a blocking command waits for, having found nothing. */
+export interface Blocked {
+  /** With their database's prefix. */
+  readonly keys: readonly string[];
+  /** 0 for no timeout. */
+  readonly timeoutMs: number;
+  /** The command to run when one of the keys changes, if it differs from the original. */
+  readonly retry?: readonly string[] | undefined;
+}

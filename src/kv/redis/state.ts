@@ -1,0 +1,185 @@
+/**
+ * What the state machine keeps for Redis besides the keys. Nothing is kept, counted or hashed until the first Redis request reaches the
+ * log, so a cluster that does not use the port pays for one test per write.
+ */
+import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import { collectionId, contentBytes, recordVersion } from '../records.ts';
+import type { StateHash } from '../state-hash.ts';
+import { bytesOf, encodeNumber, hashText, Reader, textOf } from './encoding.ts';
+import { PageStore } from './pages.ts';
+import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from './request.ts';
+
+/** The counters in the order of `counters`, and then the versions of `#created`. */
+const HEADER_KEY: StateKey = `${namespaces.machine}redis`;
+
+const BUCKETS = 4_096;
+/** The pause between batches of discarded pages, in log time. */
+const REMOVAL_INTERVAL_MS = 20;
+
+/**
+ * How far a server's idea of the epoch must be from the replicated one to replace it. A follower's is off by the delay of the leader's
+ * messages, so it counts only after an outage, during which log time stood still.
+ */
+const EPOCH_TOLERANCE_MS = { leader: 20, follower: 1_000 } as const;
+
+export class RedisState {
+  readonly #storage: StateStorage;
+  readonly #hash: StateHash;
+  readonly pages: PageStore;
+  /** True once the state is maintained. */
+  isOn = false;
+  /** The wall-clock time at log time 0. It is replicated, so that TIME, EXPIREAT and stream ids are the same everywhere. */
+  #epochMs = 0;
+  #removalDueMs = 0;
+  /** Records up to version `flushedThrough` may still be stored, but are not among the `keys`. */
+  #databases: { keys: number; flushedThrough: number }[] = [];
+  /** The version at which a key was last created, by the key's hash. WATCH needs it for a key that came and went. */
+  #created = new Float64Array(0);
+  #createdSum = 0;
+  /** The collections that the request being committed has moved to other keys. */
+  readonly movedIds = new Set<number>();
+  /** Receives keyspace notifications; null while they are off. */
+  onEvent: ((event: KeyEvent) => void) | null = null;
+
+  constructor(storage: StateStorage, hash: StateHash) {
+    this.#storage = storage;
+    this.#hash = hash;
+    this.pages = new PageStore(storage, hash);
+  }
+
+  /** Starts maintaining the state, or starts again. `records` are the unflushed ones that are already stored under the Redis prefix. */
+  turnOn(
+    { version, flushedThrough }: { readonly version: number; readonly flushedThrough: number },
+    records: Iterable<readonly [key: string, record: Uint8Array]>,
+  ): void {
+    this.isOn = true;
+    this.#databases = Array.from({ length: DATABASES }, () => ({ keys: 0, flushedThrough }));
+    this.#created = new Float64Array(BUCKETS).fill(version);
+    this.#createdSum = 0;
+    for (const [key, record] of records) this.#count(key, undefined, record);
+  }
+
+  /** The epoch for a request from this origin. */
+  epochFor({ epochMs, isLeader }: RequestOrigin): number {
+    const toleranceMs = EPOCH_TOLERANCE_MS[isLeader ? 'leader' : 'follower'];
+    return epochMs !== 0 && Math.abs(epochMs - this.#epochMs) > toleranceMs ? epochMs : this.#epochMs;
+  }
+
+  adoptEpoch(origin: RequestOrigin): number {
+    return (this.#epochMs = this.epochFor(origin));
+  }
+
+  /** Null while the keys are not counted. */
+  keyCount(database: number): number | null {
+    return this.#databases[database]?.keys ?? null;
+  }
+
+  /** False if the key has certainly not been created after this version. */
+  mayBeCreatedAfter(key: string, version: number): boolean {
+    return (this.#created[hashText(key) % BUCKETS] as number) > version;
+  }
+
+  row(name: string): string | undefined {
+    const bytes = this.#storage.get(namespaces.redis + name);
+    return bytes && textOf(bytes);
+  }
+
+  setRow(name: string, text: string | undefined): void {
+    this.#hash.replaceEntry(
+      this.#storage,
+      namespaces.redis + name,
+      text === undefined ? text : bytesOf(text),
+    );
+  }
+
+  /** Called when a flush with this version removes all keys, or all keys of one database. */
+  flushed(version: number, only?: number): void {
+    for (const [index, database] of this.#databases.entries())
+      if ((only ?? index) === index) Object.assign(database, { keys: 0, flushedThrough: version });
+  }
+
+  expired(key: string): void {
+    const database = this.onEvent === null ? null : databaseOf(key);
+    if (database !== null)
+      this.onEvent?.({
+        group: 'x',
+        event: 'expired',
+        database,
+        key: key.slice(databasePrefix(database).length),
+      });
+  }
+
+  /** Called before any record is written or removed. Returns true if that left pages to remove. */
+  replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
+    this.#count(key, old, record);
+    const id = old === undefined ? 0 : collectionId(old);
+    if (id === 0 || this.movedIds.has(id) || (record !== undefined && collectionId(record) === id))
+      return false;
+    this.pages.discard(id, contentBytes(old as Uint8Array));
+    return this.pages.discardedCount > 0;
+  }
+
+  /** The log time of the next batch of discarded pages, or null. */
+  get nextMs(): number | null {
+    return this.pages.discardedCount === 0 ? null : this.#removalDueMs;
+  }
+
+  removeDiscarded(stampMs: number): void {
+    if ((this.nextMs ?? Infinity) > stampMs) return;
+    this.pages.removeDiscarded();
+    this.#removalDueMs = stampMs + REMOVAL_INTERVAL_MS;
+  }
+
+  /** The numbers that the state hash covers. */
+  get counters(): readonly number[] {
+    if (!this.isOn) return [];
+    const { lastId, discardedCount } = this.pages;
+    const databases = this.#databases.flatMap(({ keys, flushedThrough }) => [keys, flushedThrough]);
+    return [this.#epochMs, this.#removalDueMs, lastId, discardedCount, this.#createdSum, ...databases];
+  }
+
+  save(): void {
+    if (this.isOn)
+      this.#storage.put(HEADER_KEY, bytesOf([...this.counters, ...this.#created].map(encodeNumber).join('')));
+  }
+
+  load(): void {
+    const bytes = this.#storage.get(HEADER_KEY);
+    const reader = bytes && new Reader(textOf(bytes));
+    const next = (): number => reader?.number() ?? 0;
+    this.isOn = reader !== undefined;
+    this.#epochMs = next();
+    this.#removalDueMs = next();
+    this.pages.lastId = next();
+    this.pages.discardedCount = next();
+    this.#createdSum = next();
+    this.#databases = Array.from({ length: this.isOn ? DATABASES : 0 }, () => ({
+      keys: next(),
+      flushedThrough: next(),
+    }));
+    this.#created = Float64Array.from({ length: this.isOn ? BUCKETS : 0 }, next);
+  }
+
+  #count(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): void {
+    const database = this.#databases[databaseOf(key) ?? DATABASES];
+    if (database === undefined) return;
+    const wasCounted = old !== undefined && recordVersion(old) > database.flushedThrough;
+    database.keys += Number(record !== undefined) - Number(wasCounted);
+    if (wasCounted || record === undefined) return;
+    const bucket = hashText(key) % BUCKETS;
+    this.#created[bucket] = Math.max(this.#created[bucket] as number, recordVersion(record));
+    this.#createdSum = (Math.imul(this.#createdSum, 31) + bucket) >>> 0;
+  }
+}
+
+/** A keyspace notification. `group` is the letter of its class in `notify-keyspace-events`. */
+export interface KeyEvent {
+  readonly group: string;
+  readonly event: string;
+  readonly database: number;
+  readonly key: string;
+}
+
+export const redisRows = (state: SavedState): Iterable<[StateKey, Uint8Array]> =>
+  state.range(prefixRange(namespaces.redis));

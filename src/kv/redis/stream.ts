@@ -1,0 +1,347 @@
+/**
+ * A stream and its consumer groups, in five trees:
+ *
+ *     entries      id                     → the fields and values
+ *     groups       name                   → number, last delivered id, entries read + 1
+ *     consumers    group number, name     → number, time last seen, time last active + 1
+ *     pending      group number, id       → consumer name, delivery time, deliveries
+ *     owned        consumer number, id    → nothing
+ *
+ * `meta` holds the last id, the highest deleted id, the number of entries ever added, and the last number of a group or consumer.
+ */
+import { fail } from './arguments.ts';
+import type { Collection } from './collection.ts';
+import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from './encoding.ts';
+import type { Reply } from './reply.ts';
+import type { Tree } from './tree.ts';
+
+/** The milliseconds in the high 64 bits, and the sequence number in the low ones. */
+export type StreamId = bigint;
+
+export const PART_MAX = 2n ** 64n - 1n;
+export const ID_MAX = 2n ** 128n - 1n;
+export const INVALID_ID = 'Invalid stream ID specified as stream command argument';
+
+const ID = /^\+?(\d+)(?:-\+?(\d+))?$/;
+
+/** Returns null if the text is not an id. `sequence` is the default for its second part. */
+export function parseId(text: string | undefined, sequence = 0n): StreamId | null {
+  const [, first, second] = text !== undefined && text.length < 128 ? (ID.exec(text) ?? []) : [];
+  if (first === undefined) return null;
+  const [ms, low] = [BigInt(first), second === undefined ? sequence : BigInt(second)];
+  return ms > PART_MAX || low > PART_MAX ? null : (ms << 64n) | low;
+}
+
+export const strictId = (text: string | undefined): StreamId => parseId(text) ?? fail(INVALID_ID);
+
+/** Also accepts `-` and `+` for the lowest and the highest id. */
+export const looseId = (text: string | undefined, sequence = 0n): StreamId =>
+  text === '-' ? 0n : text === '+' ? ID_MAX : (parseId(text, sequence) ?? fail(INVALID_ID));
+
+/** One end of an inclusive range. A leading `(` excludes the id. */
+export function boundId(text: string | undefined, end: 'start' | 'end'): StreamId {
+  const sequence = end === 'end' ? PART_MAX : 0n;
+  if (text === undefined || text.length < 2 || !text.startsWith('(')) return looseId(text, sequence);
+  const id = (parseId(text.slice(1), sequence) ?? fail(INVALID_ID)) + (end === 'end' ? -1n : 1n);
+  return id < 0n || id > ID_MAX ? fail(`invalid ${end} ID for the interval`) : id;
+}
+
+export const formatId = (id: StreamId): string => `${id >> 64n}-${id & PART_MAX}`;
+
+const ID_BYTES = 16;
+const bits = new DataView(new ArrayBuffer(ID_BYTES));
+
+function encodeId(id: StreamId): string {
+  bits.setBigUint64(0, id >> 64n);
+  bits.setBigUint64(8, id);
+  let text = '';
+  for (let at = 0; at < ID_BYTES; at += 4) text += sortable32(bits.getUint32(at));
+  return text;
+}
+
+/** Decodes the id at the end of a key. */
+function decodeId(key: string): StreamId {
+  for (let at = 0; at < ID_BYTES; at += 4)
+    bits.setUint32(at, parseSortable32(key, key.length - ID_BYTES + at));
+  return (bits.getBigUint64(0) << 64n) | bits.getBigUint64(8);
+}
+
+/** The indexes of the keys from `prefix` + `first` to `prefix` + `last`, as a half-open range. */
+function span(tree: Tree, prefix: string, first: StreamId, last: StreamId): [from: number, to: number] {
+  if (first > last) return [0, 0];
+  return [tree.rank(prefix + encodeId(first)), tree.rank(`${prefix}${encodeId(last)}\0`)];
+}
+
+/** Times and counts from clients are capped at what `encodeNumber` holds. */
+const encodeCapped = (value: number): string => encodeNumber(Math.min(value, Number.MAX_SAFE_INTEGER));
+
+export interface Entry {
+  readonly id: StreamId;
+  /** Null for a pending entry that has been deleted. */
+  readonly fields: readonly string[] | null;
+}
+
+export const entryReply = ({ id, fields }: Entry): Reply => [formatId(id), fields ?? { type: 'null-array' }];
+
+export interface Group {
+  readonly name: string;
+  readonly number: number;
+  lastId: StreamId;
+  /** −1 if unknown. */
+  entriesRead: number;
+}
+
+export interface Consumer {
+  readonly name: string;
+  readonly number: number;
+  seenMs: number;
+  /** −1 if it has never read or claimed an entry. */
+  activeMs: number;
+}
+
+export interface Delivery {
+  readonly id: StreamId;
+  readonly consumer: string;
+  readonly atMs: number;
+  readonly count: number;
+}
+
+export class Stream {
+  lastId: StreamId = 0n;
+  maxDeletedId: StreamId = 0n;
+  entriesAdded = 0;
+  #lastNumber = 0;
+  readonly #collection: Collection;
+  readonly #entries: Tree;
+  readonly #groups: Tree;
+  readonly #consumers: Tree;
+  readonly #pending: Tree;
+  readonly #owned: Tree;
+
+  constructor(collection: Collection) {
+    this.#collection = collection;
+    const trees = collection.trees as [Tree, Tree, Tree, Tree, Tree];
+    [this.#entries, this.#groups, this.#consumers, this.#pending, this.#owned] = trees;
+    if (collection.meta === '') return;
+    const reader = new Reader(collection.meta);
+    this.lastId = decodeId(reader.text());
+    this.maxDeletedId = decodeId(reader.text());
+    this.entriesAdded = reader.number();
+    this.#lastNumber = reader.number();
+  }
+
+  /** Call this after changing the public fields. */
+  save(): void {
+    const ids = encodeText(encodeId(this.lastId)) + encodeText(encodeId(this.maxDeletedId));
+    this.#collection.meta = ids + encodeCapped(this.entriesAdded) + encodeNumber(this.#lastNumber);
+  }
+
+  get length(): number {
+    return this.#entries.count;
+  }
+
+  /** The id of the entry at an index; 0 if there is none. */
+  idAt(index: number): StreamId {
+    return index >= 0 && index < this.length ? decodeId(this.#entries.keyAt(index)) : 0n;
+  }
+
+  countBelow(id: StreamId): number {
+    return this.#entries.rank(encodeId(id));
+  }
+
+  add(id: StreamId, fields: readonly string[]): void {
+    let value = encodeNumber(fields.length);
+    for (const field of fields) value += encodeText(field);
+    this.#entries.insertAt(this.length, encodeId(id), value);
+    this.lastId = id;
+    this.entriesAdded++;
+    this.save();
+  }
+
+  entry(id: StreamId): Entry {
+    const value = this.#entries.get(encodeId(id));
+    return { id, fields: value === undefined ? null : fieldsOf(value) };
+  }
+
+  range(first: StreamId, last: StreamId, count: number, isReverse = false): Entry[] {
+    const [from, to] = span(this.#entries, '', first, last);
+    const length = Math.min(count, to - from);
+    const start = isReverse ? to - length : from;
+    const found: Entry[] = [];
+    this.#entries.scan(start, start + length, isReverse, (key, value) => {
+      const fields = fieldsOf(value);
+      this.#collection.work.charge(50 + 10 * fields.length);
+      found.push({ id: decodeId(key), fields });
+    });
+    return found;
+  }
+
+  delete(id: StreamId): boolean {
+    if (this.#entries.delete(encodeId(id)) === undefined) return false;
+    if (id > this.maxDeletedId) this.maxDeletedId = id;
+    this.save();
+    return true;
+  }
+
+  removeOldest(count: number): void {
+    this.#entries.remove(0, count);
+  }
+
+  /** Whether entries from this id on may have been deleted, so that counting the remaining ones is not enough. */
+  hasGapsFrom(id: StreamId): boolean {
+    return this.length > 0 && this.maxDeletedId >= this.idAt(0) && this.maxDeletedId >= id;
+  }
+
+  /** The number of entries ever added up to this id, or −1 if deletions have made that unknown. */
+  addedThrough(id: StreamId): number {
+    const { entriesAdded, length, lastId } = this;
+    if (entriesAdded === 0) return 0;
+    if (id > lastId) return -1;
+    if (id === lastId || length === 0) return entriesAdded;
+    const firstId = this.idAt(0);
+    if (this.maxDeletedId >= firstId || id > firstId) return -1;
+    return entriesAdded - length + Number(id === firstId);
+  }
+
+  get groupCount(): number {
+    return this.#groups.count;
+  }
+
+  groups(): Group[] {
+    const groups: Group[] = [];
+    this.#groups.scan(0, this.groupCount, false, (name, value) => groups.push(decodeGroup(name, value)));
+    return groups;
+  }
+
+  group(name: string): Group | undefined {
+    const value = this.#groups.get(name);
+    return value === undefined ? undefined : decodeGroup(name, value);
+  }
+
+  /** A number for a new group or consumer. */
+  nextNumber(): number {
+    this.#lastNumber++;
+    this.save();
+    return this.#lastNumber;
+  }
+
+  saveGroup({ name, number, lastId, entriesRead }: Group): void {
+    this.#groups.set(
+      name,
+      encodeNumber(number) + encodeText(encodeId(lastId)) + encodeCapped(entriesRead + 1),
+    );
+  }
+
+  deleteGroup(group: Group): void {
+    for (const consumer of this.consumers(group))
+      this.#owned.remove(...span(this.#owned, prefixOf(consumer), 0n, ID_MAX));
+    this.#consumers.remove(...this.#consumerSpan(group));
+    this.#pending.remove(...span(this.#pending, prefixOf(group), 0n, ID_MAX));
+    this.#groups.delete(group.name);
+  }
+
+  consumers(group: Group): Consumer[] {
+    const consumers: Consumer[] = [];
+    const { length } = prefixOf(group);
+    this.#consumers.scan(...this.#consumerSpan(group), false, (key, value) =>
+      consumers.push(decodeConsumer(key.slice(length), value)),
+    );
+    return consumers;
+  }
+
+  consumer(group: Group, name: string): Consumer | undefined {
+    const value = this.#consumers.get(prefixOf(group) + name);
+    return value === undefined ? undefined : decodeConsumer(name, value);
+  }
+
+  saveConsumer(group: Group, { name, number, seenMs, activeMs }: Consumer): void {
+    this.#consumers.set(
+      prefixOf(group) + name,
+      encodeNumber(number) + encodeCapped(seenMs) + encodeCapped(activeMs + 1),
+    );
+  }
+
+  deleteConsumer(group: Group, consumer: Consumer): void {
+    for (const { id } of this.pending(group, consumer, 0n, ID_MAX, Infinity)) this.acknowledge(group, id);
+    this.#consumers.delete(prefixOf(group) + consumer.name);
+  }
+
+  /** The number of unacknowledged entries of a group, or of one of its consumers. */
+  pendingCount(group: Group, consumer?: Consumer): number {
+    const [from, to] = span(consumer ? this.#owned : this.#pending, prefixOf(consumer ?? group), 0n, ID_MAX);
+    return to - from;
+  }
+
+  /** The highest unacknowledged id. The group must have one. */
+  lastPendingId(group: Group): StreamId {
+    return decodeId(this.#pending.keyAt(span(this.#pending, prefixOf(group), 0n, ID_MAX)[1] - 1));
+  }
+
+  /** Up to `count` unacknowledged entries of a group, or of one of its consumers, that were last delivered by `untilMs`. */
+  pending(
+    group: Group,
+    consumer: Consumer | undefined,
+    first: StreamId,
+    last: StreamId,
+    count: number,
+    untilMs = Infinity,
+  ): Delivery[] {
+    const tree = consumer ? this.#owned : this.#pending;
+    const found: Delivery[] = [];
+    tree.scan(...span(tree, prefixOf(consumer ?? group), first, last), false, (key) => {
+      const delivery = this.delivery(group, decodeId(key)) as Delivery;
+      return found.length < count && (delivery.atMs > untilMs || found.push(delivery) < count);
+    });
+    return found;
+  }
+
+  delivery(group: Group, id: StreamId): Delivery | undefined {
+    const value = this.#pending.get(prefixOf(group) + encodeId(id));
+    const reader = value === undefined ? undefined : new Reader(value);
+    return reader && { id, consumer: reader.text(), atMs: reader.number(), count: reader.number() };
+  }
+
+  /** Makes an entry pending for a consumer, whoever had it before. */
+  deliver(group: Group, consumer: Consumer, id: StreamId, atMs: number, count: number): void {
+    this.acknowledge(group, id);
+    this.#pending.set(
+      prefixOf(group) + encodeId(id),
+      encodeText(consumer.name) + encodeCapped(atMs) + encodeCapped(count),
+    );
+    this.#owned.set(prefixOf(consumer) + encodeId(id), '');
+  }
+
+  /** Returns false if the entry is not pending. */
+  acknowledge(group: Group, id: StreamId): boolean {
+    const value = this.#pending.delete(prefixOf(group) + encodeId(id));
+    if (value === undefined) return false;
+    const owner = this.consumer(group, new Reader(value).text()) as Consumer;
+    this.#owned.delete(prefixOf(owner) + encodeId(id));
+    return true;
+  }
+
+  #consumerSpan({ number }: Group): [from: number, to: number] {
+    return [
+      this.#consumers.rank(prefixOf({ number })),
+      this.#consumers.rank(prefixOf({ number: number + 1 })),
+    ];
+  }
+}
+
+const prefixOf = ({ number }: { readonly number: number }): string =>
+  sortable32(Math.floor(number / 0x1_0000_0000)).slice(2) + sortable32(number);
+
+function fieldsOf(value: string): string[] {
+  const reader = new Reader(value);
+  return reader.list(() => reader.text());
+}
+
+function decodeGroup(name: string, value: string): Group {
+  const reader = new Reader(value);
+  return { name, number: reader.number(), lastId: decodeId(reader.text()), entriesRead: reader.number() - 1 };
+}
+
+function decodeConsumer(name: string, value: string): Consumer {
+  const reader = new Reader(value);
+  return { name, number: reader.number(), seenMs: reader.number(), activeMs: reader.number() - 1 };
+}

@@ -1,0 +1,84 @@
+/** The table of the Redis commands that the state machine runs. The protocol has its own for those that concern a connection. */
+import { arityError, option } from './arguments.ts';
+import { hasArity, keysOf, rightOf, type Command } from './command.ts';
+import { bitCommands } from './commands/bits.ts';
+import { hashCommands } from './commands/hashes.ts';
+import { keyCommands } from './commands/keys.ts';
+import { listCommands } from './commands/lists.ts';
+import { setCommands } from './commands/sets.ts';
+import { sortCommands } from './commands/sort.ts';
+import { sortedSetAlgebraCommands } from './commands/sorted-set-algebra.ts';
+import { sortedSetCommands } from './commands/sorted-sets.ts';
+import { streamGroupCommands } from './commands/stream-groups.ts';
+import { streamInfoCommands } from './commands/stream-info.ts';
+import { streamCommands } from './commands/streams.ts';
+import { stringCommands } from './commands/strings.ts';
+import { parseInteger } from './numbers.ts';
+import { RedisError } from './reply.ts';
+import { DATABASES, databasePrefix, type RedisRequest } from './request.ts';
+
+/** By the group names of the Redis documentation. */
+export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
+  generic: [...keyCommands, ...sortCommands],
+  string: stringCommands,
+  bitmap: bitCommands,
+  hash: hashCommands,
+  list: listCommands,
+  set: setCommands,
+  'sorted-set': [...sortedSetCommands, ...sortedSetAlgebraCommands],
+  stream: [...streamCommands, ...streamGroupCommands, ...streamInfoCommands],
+};
+
+export const commands: readonly Command[] = Object.values(commandGroups).flat();
+
+/** Upper case is listed too, which spares most lookups a conversion. */
+const byName = new Map(
+  commands.flatMap((row) => [[row.name, row] as const, [row.name.toUpperCase(), row] as const]),
+);
+const containers = new Set(commands.flatMap(({ name }) => (name.includes('|') ? name.split('|', 1) : [])));
+
+/** Returns the row for a command, an error if its subcommand or number of arguments is wrong, or null if the name is unknown. */
+export function findCommand(args: readonly string[]): Command | RedisError | null {
+  const [name = '', subcommand] = args;
+  let command = byName.get(name) ?? byName.get(option(name));
+  if (command === undefined) {
+    const container = option(name);
+    if (!containers.has(container)) return null;
+    if (subcommand === undefined) return arityError(container);
+    command = byName.get(`${container}|${option(subcommand)}`);
+    if (command === undefined)
+      return new RedisError(
+        `ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${container.toUpperCase()} HELP.`,
+      );
+  } else if (name.includes('|')) return null;
+  return hasArity(command, args) ? command : arityError(command.name);
+}
+
+export function unknownCommand([name = '', ...args]: readonly string[]): RedisError {
+  let shown = '';
+  for (const arg of args) if (shown.length < 128) shown += `'${arg.slice(0, 128 - shown.length)}' `;
+  return new RedisError(`ERR unknown command '${name.slice(0, 128)}', with args beginning with: ${shown}`);
+}
+
+/** A key that a command names, with its database's prefix. */
+export interface NamedKey {
+  readonly command: string;
+  readonly right: 'read' | 'write';
+  readonly key: string;
+}
+
+/** The keys that a request names. Scripts, scans and SORT can reach others, which the state machine checks. */
+export function* namedKeys({ database, commands }: RedisRequest): Generator<NamedKey, undefined> {
+  let prefix = databasePrefix(database);
+  for (const args of commands) {
+    const command = findCommand(args);
+    if (command === null || command instanceof RedisError) continue;
+    if (command.name === 'select') {
+      const selected = parseInteger(args[1] as string) ?? -1;
+      if (selected >= 0 && selected < DATABASES) prefix = databasePrefix(selected);
+    }
+    for (const [position, key] of keysOf(command, args).entries())
+      yield { command: command.name, right: rightOf(command, position), key: prefix + key };
+  }
+  return undefined;
+}

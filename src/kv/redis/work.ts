@@ -1,0 +1,42 @@
+/**
+ * The work limit of one Redis request. A unit is about 10 ns of processor time. Costs are replicated behaviour, because they decide
+ * which requests fail: changing one needs a new release.
+ */
+import { limits } from '../../base/limits.ts';
+
+export const COST = { command: 100, key: 100, page: 400, lookup: 40, element: 15 } as const;
+
+/** The cost of copying or hashing this many bytes. */
+export const costOfBytes = (bytes: number): number => Math.floor(bytes / 4);
+
+/** Ends a whole request, including a MULTI block or a script, and discards its writes. The message is the error reply. */
+export class Aborted extends Error {}
+
+const PULSE_UNITS = 20_000;
+
+export class Work {
+  used = 0;
+  #pulseAt = PULSE_UNITS;
+  readonly #pulse: () => void;
+
+  /** `pulse` is called regularly, so that a leader can send heartbeats. */
+  constructor(pulse: () => void) {
+    this.#pulse = pulse;
+  }
+
+  get left(): number {
+    return limits.redisWorkMax - this.used;
+  }
+
+  /** Throws `Aborted` above the limit. */
+  charge(units: number): void {
+    this.used += units;
+    if (this.used < this.#pulseAt) return;
+    if (this.left < 0)
+      throw new Aborted(
+        `ERR the request exceeds the work limit of ${limits.redisWorkMax} units and was not executed: split it into smaller ones`,
+      );
+    this.#pulseAt = Math.min(this.used + PULSE_UNITS, limits.redisWorkMax + 1);
+    this.#pulse();
+  }
+}
