@@ -10,7 +10,7 @@ import type { Grants } from '../../kv/access/access-change.ts';
 import type { User } from '../../kv/access/access.ts';
 import type { BackupEntry } from '../../kv/backup-block.ts';
 import { namespaces } from '../../kv/namespaces.ts';
-import { decodeRecord, mark } from '../../kv/records.ts';
+import { decodeRecord } from '../../kv/records.ts';
 import { isHidden } from '../../wire/own-keys.ts';
 import { BackupFile } from '../backup/reader.ts';
 
@@ -34,7 +34,6 @@ export interface SavedSettings {
 }
 
 const CHUNK_BYTES = 1024 * 1024;
-const PLAIN_MARKS = mark.stale | mark.won;
 
 export class SavedState implements AsyncDisposable {
   /** When the backup began to arrive, from `performance.now`. TTLs count from then. */
@@ -104,9 +103,10 @@ export class SavedState implements AsyncDisposable {
 }
 
 function savedKey([key, record]: BackupEntry, logTimeMs: number): SavedKey {
-  const { value, flags, lease, expiresAtMs, marks = 0 } = decodeRecord(record);
+  const view = decodeRecord(record);
+  const { value, flags, lease, expiresAtMs } = view;
   const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - logTimeMs;
-  const isCollection = (marks & ~PLAIN_MARKS) !== 0;
+  const isCollection = 'collection' in view;
   return { key: Buffer.from(key.slice(1), 'latin1'), value, flags, lease, ttlMs, isCollection };
 }
 
