@@ -106,7 +106,7 @@ function savedKey([key, record]: BackupEntry, logTimeMs: number): SavedKey {
   const view = decodeRecord(record);
   const { value, flags, lease, expiresAtMs } = view;
   const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - logTimeMs;
-  const isCollection = 'collection' in view;
+  const isCollection = view.collection !== undefined;
   return { key: Buffer.from(key.slice(1), 'latin1'), value, flags, lease, ttlMs, isCollection };
 }
 
