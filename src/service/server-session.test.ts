@@ -7,6 +7,7 @@ import { append, remove } from '../kv/kv.test-support.ts';
 import { KvStateMachine } from '../kv/machine.ts';
 import { MemoryStorage } from '../kv/memory-storage.ts';
 import type { BatchCommand, Op, SetOp } from '../kv/ops.ts';
+import type { KvOptions } from '../kv/options.ts';
 import type { Reply } from '../kv/replies.ts';
 import type { ProposeOutcome, ReadOutcome, Replicator } from '../replica/replicator.ts';
 import type { ReadRecord, WriteOutcome } from './kv-service.ts';
@@ -24,15 +25,13 @@ class Bench implements Replicator<Reply> {
   nowMs = 0;
   readonly proposed: Proposed[] = [];
   readonly reads: ((outcome: ReadOutcome) => void)[] = [];
-  readonly machine = new KvStateMachine(new MemoryStorage(), {
-    longValueBytes: 100,
-    rewrittenBytesMax: 1_000,
-  });
+  readonly machine: KvStateMachine;
   readonly service: TestService;
   #deferred: (() => void)[] = [];
   #timers: { readonly atMs: number; readonly callback: () => void }[] = [];
 
-  constructor() {
+  constructor(options: Partial<KvOptions> = {}) {
+    this.machine = new KvStateMachine(new MemoryStorage(), { longValueBytes: 100, rewrittenBytesMax: 1_000, ...options });
     const clock: Clock = {
       monotonicMs: () => this.nowMs,
       wallMs: () => 0,
@@ -153,8 +152,8 @@ const set = (key: string): SetOp => ({
   when: 'always',
 });
 
-function opened(): Bench {
-  const bench = new Bench();
+function opened(options?: Partial<KvOptions>): Bench {
+  const bench = new Bench(options);
   bench.write('first');
   bench.turn();
   assert.equal(bench.execute().command, 'register');
@@ -495,4 +494,24 @@ test('a server that stops fails its waiting calls', () => {
   const [outcome] = outcomes;
   assert.ok(outcome !== undefined && !outcome.ok);
   assert.equal(outcome.error.code, 'STOPPED');
+});
+
+test('a batch is resent, and runs once, if the replies to earlier ones have filled the session', () => {
+  const bench = opened({ sessionReplyBytesMax: 1_000 });
+  bench.machine.upgrade(2, 0);
+  const outcomes: WriteOutcome[] = [];
+  const write = (op: Op): void => {
+    bench.service.write([op], 500, (outcome) => outcomes.push(outcome));
+    bench.pass(10);
+  };
+  write({ ...set('a'), value: Buffer.alloc(1_000) });
+  bench.execute();
+  write({ op: 'getset', key: 'a', value: Buffer.from('x') });
+  write(append('b', 'y'));
+  assert.equal(bench.proposed.length, 2);
+  bench.execute();
+  const refused = bench.nextBatch();
+  assert.deepEqual(bench.nextBatch(), { ...refused, lowest: refused.number });
+  assert.deepEqual(outcomes.map(({ ok }) => ok), [true, true, true]);
+  assert.deepEqual(bench.get('b')?.value.length, 1);
 });

@@ -1,10 +1,9 @@
-import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { RingQueue } from '../base/ring-queue.ts';
 import { SERVER, type Command } from '../kv/commands.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
-import { isKeyOp } from '../kv/ops.ts';
+import { isKeyOp, type BatchCommand } from '../kv/ops.ts';
 import type { Reply } from '../kv/replies.ts';
 import type { ProposeOutcome } from '../replica/replicator.ts';
 import { BatchPace } from './batch-pace.ts';
@@ -108,12 +107,17 @@ export class ServerSession {
    * refuse the older batch.
    */
   #hasCapacity(): boolean {
-    const [lowest = Infinity] = this.#inFlight;
     return (
-      this.#openNumber < lowest &&
+      this.#openNumber < this.#lowest &&
       this.#inFlight.size < BATCHES_IN_FLIGHT_MAX &&
       this.#opsInFlight < OPS_IN_FLIGHT_MAX
     );
+  }
+
+  /** The lowest number of a batch in flight. */
+  get #lowest(): number {
+    const [lowest = Infinity] = this.#inFlight;
+    return lowest;
   }
 
   #submit(session: number, batch: Batch): void {
@@ -121,17 +125,15 @@ export class ServerSession {
     const number = this.#nextNumber++;
     this.#inFlight.add(number);
     const sentMs = this.#clock.monotonicMs();
-    const [lowest] = this.#inFlight;
-    assert(lowest !== undefined, 'the batch itself is in flight');
     const ops = opsOf(calls);
     this.#opsInFlight += ops.length;
     const { version } = this.#machine.access;
     const { isAtomic = false, fence } = calls[0]?.terms ?? {};
-    const command: Command = {
+    const command: BatchCommand = {
       command: 'batch',
       session,
       number,
-      lowest,
+      lowest: this.#lowest,
       atomic: isAtomic,
       ops,
       ...(fence !== undefined && { fence }),
@@ -140,6 +142,9 @@ export class ServerSession {
     let deadlineMs = 0;
     for (const call of calls) deadlineMs = Math.max(deadlineMs, call.deadlineMs);
     const ended = (outcome: ProposeOutcome<Reply>): void => {
+      // The large replies to earlier batches have filled the session. Acknowledge them, and keep the number, which is still undecided.
+      if (outcome.ok && outcome.result.status === 'window-full')
+        return this.#host.propose({ ...command, lowest: this.#lowest }, deadlineMs, ended);
       this.#inFlight.delete(number);
       this.#opsInFlight -= ops.length;
       if (!outcome.ok && outcome.error.outcome === 'unknown')
