@@ -40,6 +40,8 @@ export interface StateMachine<Result = unknown> {
   describe?(command: Uint8Array): CommandDescription | null;
   /** Whether any local client is waiting for changes and needs to learn of commits promptly. Default: false. */
   readonly isWatched?: boolean;
+  /** An estimate of the time that the commands since the last `save` took beyond what their size suggests. Default: 0. */
+  readonly replayMs?: number;
   /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */
   load(): void;
   /** Digest of the whole state, as 16 hexadecimal digits; equal on all replicas at the same index. */

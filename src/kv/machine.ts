@@ -300,11 +300,16 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.known.safeFrom;
   }
 
+  get replayMs(): number {
+    return this.#parts.redisExecutor.spentMs;
+  }
+
   save(bytesMax = Infinity): boolean {
     if (!this.#parts.changes.save(bytesMax)) return false;
     this.#parts.sessions.save();
     this.#parts.quotas.save();
     this.#parts.redis.save();
+    this.#parts.redisExecutor.spentMs = 0;
     this.#parts.history.save();
     saveHeader(this.#parts.storage, this.#header());
     return true;

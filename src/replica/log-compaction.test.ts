@@ -3,13 +3,14 @@ import { test } from 'node:test';
 import { createPrng } from '../base/prng.ts';
 import { LogCompaction } from './log-compaction.ts';
 
-test("a checkpoint is forced when the store's dirty bytes exceed the replica's limit", () => {
+test("a checkpoint is forced when the store's dirty bytes exceed the replica's limit, or a restart would take long", () => {
   let checkpoints = 0;
   const checkpoint = (): number => ++checkpoints;
-  const at = (dirtyBytes: number): ConstructorParameters<typeof LogCompaction>[0] =>
+  const at = (dirtyBytes: number, replayMs = 0): ConstructorParameters<typeof LogCompaction>[0] =>
     ({
       node: { logBytes: 0, indexFromEnd: () => 2 },
       store: { dirtyBytes, checkpoint, position: { index: 1 }, durablePosition: { index: 0 } },
+      machine: { replayMs },
       prng: createPrng(1),
       options: { logBytesMax: 100, dirtyBytesMax: 100 },
     }) as unknown as ConstructorParameters<typeof LogCompaction>[0];
@@ -17,6 +18,10 @@ test("a checkpoint is forced when the store's dirty bytes exceed the replica's l
   assert.equal(checkpoints, 0);
   new LogCompaction(at(101)).run(Infinity);
   assert.equal(checkpoints, 1);
+  const busy = new LogCompaction(at(0, 60_000));
+  assert(busy.isDue);
+  busy.run(Infinity);
+  assert.equal(checkpoints, 2);
 });
 
 test('an idle server compacts a log that it would keep under load', () => {
@@ -39,13 +44,18 @@ test('an idle server compacts a log that it would keep under load', () => {
         durablePosition: { index: logBytes },
       },
       wal: { compact: () => undefined },
+      machine: {},
       prng: createPrng(1),
       options: { logBytesMax: 100, dirtyBytesMax: 100 },
     }) as unknown as ConstructorParameters<typeof LogCompaction>[0];
   new LogCompaction(at(70, 1)).run(Infinity);
   new LogCompaction(at(25, 0)).run(Infinity);
   assert.deepEqual(cuts, []);
-  assert.equal(new LogCompaction(at(0, 0)).bytesMin, 25, 'a smaller log needs no compaction check');
+  assert.deepEqual(
+    [25, 26].map((bytes) => new LogCompaction(at(bytes, 0)).isDue),
+    [false, true],
+    'a smaller log needs no compaction check',
+  );
   new LogCompaction(at(70, 0)).run(Infinity);
   assert.deepEqual(cuts, [57.5], 'the last 12.5 are kept');
 });
@@ -70,6 +80,7 @@ test("an idle or nearly idle server limits its log to a share of the state's siz
         durablePosition: { index: logBytes - dirtyBytes },
       },
       wal: { compact: () => undefined },
+      machine: {},
       prng: createPrng(1),
       options: { logBytesMax: 192 * MIB, dirtyBytesMax: 100 },
     } as unknown as ConstructorParameters<typeof LogCompaction>[0]).run(Infinity);
@@ -102,6 +113,7 @@ test('the compaction threshold varies randomly but never exceeds the limit', () 
     node,
     store: { dirtyBytes: 1, bytesOnDisk: 0, position: { index: 0 }, durablePosition: { index: Infinity } },
     wal: { compact: () => undefined },
+    machine: {},
     prng: createPrng(1),
     options: { logBytesMax: 1_000, dirtyBytesMax: 100 },
   } as unknown as ConstructorParameters<typeof LogCompaction>[0]);

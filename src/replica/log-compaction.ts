@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
+import type { StateMachine } from '../base/state-machine.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
@@ -15,6 +16,7 @@ export type LogNode = Pick<
 interface CompactionParts {
   readonly node: LogNode;
   readonly store: Store;
+  readonly machine: Pick<StateMachine, 'replayMs'>;
   readonly wal: Wal;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
@@ -38,11 +40,14 @@ const IDLE_CUT_BYTES_MIN = 4 * 1024 * 1024;
  */
 const IDLE_SHARE_MAX = 1 / 256;
 
-/** Checkpoints the store when it has too many dirty bytes, and compacts the log when it is too large. */
+/** Scripts can do much work and change little. A restart should not have to repeat more of it than this. */
+const REPLAY_MS_MAX = 5_000;
+
+/** Checkpoints the store when it has too many dirty bytes or too much to replay, and compacts the log when it is too large. */
 export class LogCompaction {
   readonly #parts: CompactionParts;
   /** A log of up to this size is never compacted. */
-  readonly bytesMin: number;
+  readonly #bytesMin: number;
   /**
    * The compaction threshold as a share of `logBytesMax`, redrawn at random after each compaction. Otherwise
    * all servers would checkpoint at the same moment and be slow together; this way a majority stays fast.
@@ -55,15 +60,25 @@ export class LogCompaction {
 
   constructor(parts: CompactionParts) {
     this.#parts = parts;
-    this.bytesMin = Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * parts.options.logBytesMax);
+    this.#bytesMin = Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * parts.options.logBytesMax);
     this.#cutShare = drawCutShare(parts.prng);
+  }
+
+  /** False if `run` would do nothing. */
+  get isDue(): boolean {
+    return this.#parts.node.logBytes > this.#bytesMin || this.#needsCheckpoint;
+  }
+
+  /** The store's own checkpoint threshold may be above the limit at which the replica stops applying entries. */
+  get #needsCheckpoint(): boolean {
+    const { store, machine, options } = this.#parts;
+    return store.dirtyBytes > options.dirtyBytesMax || (machine.replayMs ?? 0) > REPLAY_MS_MAX;
   }
 
   /** Checkpoints and compacts as needed. `heldIndex` is the lowest index of a snapshot in transfer. */
   run(heldIndex: number): void {
     const { node, store, wal, prng, options } = this.#parts;
-    // The store's own checkpoint threshold may be above the limit at which the replica stops applying entries.
-    if (store.dirtyBytes > options.dirtyBytesMax) store.checkpoint();
+    if (this.#needsCheckpoint) store.checkpoint();
     const cutAboveBytes = this.#isIdle() ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
     let neededIndex = Infinity;

@@ -317,7 +317,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #turn = (): void => {
     this.#turnIsDue = false;
     if (this.#stopped) return;
-    const { node, store, options } = this.#parts;
+    const { node } = this.#parts;
     this.#watchLeadership();
     this.engine.beginTurn();
     this.#requests.send(this.#parts.space.refusal);
@@ -331,8 +331,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.applied();
     this.#notifyApplied();
     if (this.#holds.waiting.length > 0) this.#holds.turn();
-    if (node.logBytes > this.#compaction.bytesMin || store.dirtyBytes > options.dirtyBytesMax)
-      this.#compaction.run(this.#snapshots.heldIndex);
+    if (this.#compaction.isDue) this.#compaction.run(this.#snapshots.heldIndex);
     this.#requests.next();
   };
 

@@ -31,7 +31,11 @@ class Bench implements Replicator<Reply> {
   #timers: { readonly atMs: number; readonly callback: () => void }[] = [];
 
   constructor(options: Partial<KvOptions> = {}) {
-    this.machine = new KvStateMachine(new MemoryStorage(), { longValueBytes: 100, rewrittenBytesMax: 1_000, ...options });
+    this.machine = new KvStateMachine(new MemoryStorage(), {
+      longValueBytes: 100,
+      rewrittenBytesMax: 1_000,
+      ...options,
+    });
     const clock: Clock = {
       monotonicMs: () => this.nowMs,
       wallMs: () => 0,
@@ -512,6 +516,9 @@ test('a batch is resent, and runs once, if the replies to earlier ones have fill
   bench.execute();
   const refused = bench.nextBatch();
   assert.deepEqual(bench.nextBatch(), { ...refused, lowest: refused.number });
-  assert.deepEqual(outcomes.map(({ ok }) => ok), [true, true, true]);
+  assert.deepEqual(
+    outcomes.map(({ ok }) => ok),
+    [true, true, true],
+  );
   assert.deepEqual(bench.get('b')?.value.length, 1);
 });

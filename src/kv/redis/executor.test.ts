@@ -93,6 +93,10 @@ test('an entry that has done its share of work defers later requests', () => {
     ['ok', 'deferred'],
   );
   assert.equal(redis.call('incr', 'n'), 1);
+  const { machine } = redis.opened;
+  assert(machine.replayMs > 100);
+  machine.save();
+  assert.equal(machine.replayMs, 0);
 });
 
 test('WATCH notices every change of its key, and no other', () => {

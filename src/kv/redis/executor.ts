@@ -23,7 +23,7 @@ import {
 } from './request.ts';
 import type { RedisState } from './state.ts';
 import { findCommand, unknownCommand } from './table.ts';
-import { Aborted, COST, costOfBytes, Work } from './work.ts';
+import { Aborted, COST, costOfBytes, UNITS_PER_MS, Work } from './work.ts';
 
 /** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
 const ENTRY_WORK_MAX = 10_000_000;
@@ -48,6 +48,8 @@ export class RedisExecutor {
   readonly #parts: ExecutorParts;
   #entryWork = 0;
   #reads = 0;
+  /** The estimated duration of the requests since the machine last reset this. */
+  spentMs = 0;
 
   constructor(parts: ExecutorParts) {
     this.#parts = parts;
@@ -82,6 +84,7 @@ export class RedisExecutor {
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
     const reply = isChanged ? NULL_ARRAY : execute(db, request);
     this.#entryWork += db.work.used + COST.command;
+    this.spentMs += db.work.used / UNITS_PER_MS;
     const isAborted = reply instanceof Aborted;
     const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
     if (!txn.fitsReply(value.length)) return failed('deferred');

@@ -4,6 +4,8 @@
  */
 import { limits } from '../../base/limits.ts';
 
+export const UNITS_PER_MS = 100_000;
+
 export const COST = { command: 100, key: 100, page: 400, lookup: 40, element: 15 } as const;
 
 /** The cost of copying or hashing this many bytes. */
