@@ -39,7 +39,16 @@ const uses = {
   embedded: ['base', 'wire', 'service', 'listeners', 'protocols', 'client', 'server'],
   library: ['base', 'tls', 'raft', 'wal', 'store', 'net', 'replica', 'client', 'server'],
   adapters: ['base', 'client', 'protocols/rpc/wire'],
-  testing: ['base', 'kv', 'client', 'verification/sim', 'verification/linearizability'],
+  testing: [
+    'base',
+    'kv',
+    'service',
+    'listeners',
+    'protocols',
+    'client',
+    'verification/sim',
+    'verification/linearizability',
+  ],
   'verification/invariants': ['base', 'raft', 'primary-backup'],
   'verification/linearizability': ['base'],
   'verification/tester': ['base', 'tls', 'wire', 'protocols/text/wire', 'verification/linearizability'],
@@ -97,11 +106,12 @@ const openToProtocols = {
     ...['counting', 'expiry', 'history/changes', 'transactions/transaction', 'transactions/select-keys'],
     ...['key-sizes', 'access/access', 'access/access-change', 'access/permissions'],
     ...['redis/request', 'redis/reply', 'redis/table', 'redis/command', 'redis/arguments'],
-    ...['redis/numbers', 'redis/glob', 'redis/encoding'],
+    ...['redis/numbers', 'redis/glob', 'redis/encoding', 'redis/pubsub'],
   ],
   service: [
     ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
     ...['watch/watch', 'watch/pages', 'watch/read-scope'],
+    ...['redis/clients', 'redis/subscriptions', 'redis/waiters'],
   ],
 };
 

@@ -89,6 +89,15 @@ export const limits = {
   /** The work of one Redis command, MULTI block or script (`kv/redis/work.ts`), and its reply. The state machine enforces these. */
   redisWorkMax: 50_000_000,
   redisReplyBytesMax: 64 * MIB,
+  /** The size of a Redis channel name or pattern. The state machine enforces this too. */
+  redisChannelBytesMax: 1_024,
+  /** The size of a Redis command or MULTI block, counting 32 bytes more for each argument. */
+  redisCommandBytesMax: 16 * MIB + 32 * KIB,
+  /** The replies and messages that a Redis client can leave unread. Many clients send a whole pipeline before they read. */
+  redisUnsentBytesMax: 32 * MIB,
+  /** The distinct patterns that the clients of a server subscribe to, and the size of all distinct channel names and patterns. */
+  redisPatternsMax: 1_024,
+  redisTopicBytesMax: 4 * MIB,
   /** The history from which watches can resume. A few large values may take several times this size. */
   changeLogBytesMax: 16 * MIB,
   /** The size and age of the retained key history. Older versions are compacted. */

@@ -40,5 +40,6 @@ async function greet(config: ClusterConfig, server: RunningServer): Promise<void
   export KVRAFT_SERVERS=localhost:${portOf('text')}${ca === undefined ? '' : ` KVRAFT_CA=${ca}`}
   npx kvraft put greeting hello
   curl ${ca === undefined ? 'http' : `--cacert ${ca} https`}://localhost:${portOf('http')}/v1/keys/greeting
-or open ${ca === undefined ? 'http' : 'https'}://localhost:${portOf('http')} in a browser. Ctrl-C stops it.`);
+or open ${ca === undefined ? 'http' : 'https'}://localhost:${portOf('http')} in a browser.
+Redis clients connect to ${ca === undefined ? 'redis' : 'rediss'}://localhost:${portOf('redis')}. Ctrl-C stops it.`);
 }

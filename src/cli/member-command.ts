@@ -102,6 +102,7 @@ function addPortOptions(command: Command): Command {
     .option('--memcached-port <port>', 'port for memcached clients', parsePort)
     .option('--http-port <port>', 'port for HTTP clients', parsePort)
     .option('--etcd-port <port>', 'port for etcd clients', parsePort)
+    .option('--redis-port <port>', 'port for Redis clients', parsePort)
     .addOption(listen);
 }
 

@@ -48,6 +48,7 @@ export function checkState(storage: StateStorage): StateCheck {
   for (const [key, bytes] of accessEntries(storage)) hash.addEntry(key, bytes);
   for (const [key, bytes] of notes(storage)) hash.addEntry(key, bytes);
   for (const [key, bytes] of redisRows(storage)) hash.addEntry(key, bytes);
+  for (const [key, bytes] of storage.range(prefixRange(namespaces.pubsub))) hash.addEntry(key, bytes);
   const redis = new RedisState(storage, hash);
   redis.load();
   loadChanges(new ChangeLog(storage, Infinity), header);

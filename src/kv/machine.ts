@@ -27,6 +27,7 @@ import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
 import type { RecordView } from './records.ts';
 import { decodeRecord, decodeWithHistory } from './records.ts';
 import type { RedisExecutor } from './redis/executor.ts';
+import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from './replies.ts';
 import { runBatch } from './batch.ts';
 import type { SessionVerdict } from './sessions.ts';
@@ -58,7 +59,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly holdings: Holdings;
   /** Answers read-only Redis requests. */
-  readonly redis: Pick<RedisExecutor, 'read'>;
+  readonly redis: Pick<RedisExecutor, 'read' | 'peek'>;
+  readonly pubsub: PubSubView;
   /** The number of keys read on this server, for statistics. */
   readCount = 0;
 
@@ -73,6 +75,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.quotas = parts.quotas;
     this.redis = parts.redisExecutor;
     this.holdings = new Holdings(storage, parts.leases, parts.sessions);
+    this.pubsub = parts.redis.pubsub;
   }
 
   apply(bytes: Uint8Array, stampMs: number, beginsEntry = true): Reply {

@@ -15,6 +15,7 @@ export const namespaces: Omit<typeof all, 'store' | 'replica' | 'file'> = {
   page: 'p',
   discarded: 'd',
   redis: 'R',
+  pubsub: 'P',
   machine: 'v',
 };
 

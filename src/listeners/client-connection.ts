@@ -26,6 +26,8 @@ export interface ConnectionStream {
  * `Admission` and delivers its events.
  */
 export interface ClientConnection extends AdmittedConnection {
+  /** Called once the connection is admitted, before any input. `closed` will follow. */
+  opened?(): void;
   /** Delivers a chunk of input. The connection takes ownership of the buffer. */
   received(chunk: Buffer): void;
   /** Replaces `received`, `ended` and `drained` for an HTTP/1.1 client (`ClientPortOptions.http1`). */

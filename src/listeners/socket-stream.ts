@@ -45,7 +45,8 @@ export class SocketStream implements ClientStream {
   }
 
   get peer(): Peer {
-    return { address: this.#socket.remoteAddress ?? '', certificate: certificateName(this.#socket) };
+    const { remoteAddress: address = '', remotePort: port = 0 } = this.#socket;
+    return { address, port, certificate: certificateName(this.#socket) };
   }
 
   get unsentBytes(): number {

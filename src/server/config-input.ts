@@ -16,6 +16,7 @@ export interface ServerInput {
   readonly memcachedPort?: number;
   readonly httpPort?: number;
   readonly etcdPort?: number;
+  readonly redisPort?: number;
   readonly dialect?: TextDialectName;
   /** Additional client ports, each as `<dialect or protocol>:<port>`. */
   readonly listen?: readonly string[];
@@ -74,6 +75,8 @@ export interface ConfigInput {
   readonly historyBytesMax?: number;
   /** If `false`, compaction requests from etcd clients discard no history. */
   readonly etcdCompacts?: boolean;
+  /** The master name under which Redis Sentinel clients find the cluster. Default: `kvraft`. */
+  readonly redisMasterName?: string;
   /**
    * Which servers must be in contact to bootstrap a new cluster: `all`, or a `majority` after waiting five
    * seconds for the rest. With `all`, servers that have lost their data can never bootstrap a second cluster

@@ -10,7 +10,7 @@ import {
 import type { ConfigFields } from './config-fields.ts';
 
 /** The client protocols that a server supports. */
-export type Protocol = 'text' | 'rpc' | 'memcached' | 'http' | 'etcd';
+export type Protocol = 'text' | 'rpc' | 'memcached' | 'http' | 'etcd' | 'redis';
 
 /** One port that a server opens for clients. */
 export type ListenerConfig =
@@ -23,6 +23,7 @@ const portFields = {
   MemcachedPort: 'memcached',
   HttpPort: 'http',
   EtcdPort: 'etcd',
+  RedisPort: 'redis',
 } as const satisfies Record<string, Protocol>;
 
 const LISTENERS_MAX = 16;

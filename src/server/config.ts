@@ -54,6 +54,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly history: HistoryLimits;
   /** Whether a compaction request from an etcd client discards history, which affects all clients. */
   readonly etcdCompacts: boolean;
+  /** The master name under which Redis Sentinel clients find the cluster. */
+  readonly redisMasterName: string;
   readonly replica: ReplicaOptions;
   /** Null if TLS is disabled. */
   readonly tls: TlsConfig | null;
@@ -66,6 +68,7 @@ export interface ClusterConfig extends EngineConfig {
 }
 
 export const SERVER_ID_MAX = 65_535;
+export const REDIS_MASTER_NAME = 'kvraft';
 const DEFAULT_PATH = './data';
 const REQUEST_TIMEOUT_MS = 30_000;
 const HTTP_HOSTS_MAX = 100;
@@ -157,6 +160,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
       bytesMax: top.integer('historyBytesMax', 16 * MIB, 1_048_576 * MIB, limits.historyBytesMax),
     },
     etcdCompacts: top.flag('etcdCompacts', true),
+    redisMasterName: parseMasterName(top),
     replica: parseReplicaOptions(top),
     tls: parseTls(top, dirname(file)),
     secret: parseSecret(top, dirname(file)),
@@ -201,6 +205,13 @@ function parseServer(
   const ports = listeners.map(({ location, listener }) => ({ location, port: listener.port }));
   serverPorts.push(ports.toSpliced(1, 0, { location: 'LogPort', port: logPort }));
   return { id, ...host, clientPort, logPort, listeners: listeners.map(({ listener }) => listener) };
+}
+
+function parseMasterName(top: TopFields): string {
+  const name = top.text('redisMasterName', REDIS_MASTER_NAME);
+  if (/^[\w.-]{1,128}$/.test(name)) return name;
+  const allowed = 'letters, digits, dots, hyphens and underscores';
+  throw top.fault('redisMasterName', `must consist of 1 to 128 ${allowed}, got ${JSON.stringify(name)}`);
 }
 
 function parseReplicaOptions(top: TopFields): ReplicaOptions {

@@ -24,6 +24,7 @@ import { httpPages } from './http-pages.ts';
 import { etcdBackend } from './etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
+import { redisCluster } from './redis-cluster.ts';
 import type { ListenerStatus } from './status.ts';
 
 /** The context passed to the listener factories. */
@@ -69,6 +70,11 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
       return etcdListener({ ...options, ...served });
     });
   },
+  redis: ({ port }, options, context) =>
+    new LazyListener(async () => {
+      const { RedisListener } = await import('../protocols/redis/redis-listener.ts');
+      return new RedisListener({ ...options, cluster: redisCluster(port, context) });
+    }),
 };
 
 /** The host names that clients may use for the servers. */

@@ -8,6 +8,7 @@ import type { TcpTransport } from '../net/tcp-transport.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Principal } from '../service/access/principal.ts';
+import type { RedisService } from '../service/redis/redis-service.ts';
 import type { Store } from '../store/store.ts';
 import type { Tls } from '../tls/tls.ts';
 import type { Wal } from '../wal/wal-types.ts';
@@ -22,6 +23,7 @@ export interface MeasuredParts {
   readonly store: Store;
   readonly transport: Pick<TcpTransport, 'counters' | 'dropped'>;
   readonly admission: Admission;
+  readonly redis: RedisService;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly tls: Tls | null;
   readonly audit: Pick<AuditLog, 'lost'> | null;
@@ -36,6 +38,7 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
   addConsensus(to, parts);
   addRequests(to, parts);
   addState(to, parts);
+  addRedis(to, parts);
   addBackup(to, parts);
   addQuotas(to, parts, principal);
   addCertificate(to, parts);
@@ -124,6 +127,21 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
     'kvraft_change_log_bytes',
     'Size of the recent changes kept in memory for resuming watches.',
     machine.changeLogBytes,
+  );
+}
+
+function addRedis(to: PrometheusText, { redis: { clients, waiters, subscriptions } }: MeasuredParts): void {
+  to.gauge('kvraft_redis_connections', 'Number of connections to Redis ports.', clients.connected.size);
+  to.gauge('kvraft_redis_blocked_clients', 'Number of clients in a blocking Redis command.', waiters.count);
+  to.gauge(
+    'kvraft_redis_subscriptions',
+    'Number of Redis channel and pattern subscriptions.',
+    subscriptions.count,
+  );
+  to.counters(
+    'kvraft_redis_commands_total',
+    'Number of Redis commands received.',
+    [...clients.calls].map(([command, { count }]) => [{ command }, count]),
   );
 }
 

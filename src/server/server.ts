@@ -236,6 +236,7 @@ class Server implements OpenServer {
   readonly #audit: AuditLog | null;
   readonly #passwords = new PasswordThread(nodeClock);
   readonly #rpc: RpcService;
+  readonly #redis: Service['redis'];
   readonly #listeners: Listeners;
   readonly #startedMs = nodeClock.monotonicMs();
   /** In-process connections, which belong to no listener. */
@@ -264,12 +265,14 @@ class Server implements OpenServer {
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     const service = new Service({
+      serverId,
       replica,
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
       clock: nodeClock,
     });
+    this.#redis = service.redis;
     this.#rpc = new RpcService({
       service,
       engine: replica,
@@ -327,6 +330,7 @@ class Server implements OpenServer {
       ...this.#open,
       transport: this.#transport,
       admission: this.#admission,
+      redis: this.#redis,
       exceptions: this.#exceptions,
       tls: this.#setup.tls,
       audit: this.#audit,

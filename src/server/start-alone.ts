@@ -14,6 +14,8 @@ export interface AloneOptions {
 /** The Id of a server without a configuration. */
 export const ALONE = 0;
 
+const ALONE_PORTS = { ...FIRST_PORTS, RedisPort: 6_379 } as const;
+
 /**
  * The limit of start attempts. Other processes may be probing for free ports at the same time, and hold each
  * one briefly.
@@ -66,8 +68,8 @@ async function configAlone({ dataDir, environment = {} }: AloneOptions): Promise
   };
   const [usual] = plainServers(['localhost']) as [PlainServer];
   const { bind = null } = configWith(usual).servers[0] ?? {};
-  const ports = { ...FIRST_PORTS } as { -readonly [Name in keyof typeof FIRST_PORTS]: number };
-  for (const name of ['ClientPort', 'LogPort', 'HttpPort'] as const)
+  const ports: Record<keyof typeof ALONE_PORTS, number> = { ...ALONE_PORTS };
+  for (const name of Object.keys(ports) as (keyof typeof ports)[])
     while (await isTakenPort({ port: ports[name], host: bind })) ports[name]++;
   return configWith({ ...usual, ...ports });
 }

@@ -109,7 +109,9 @@ export function answer(calls: readonly Call[], results: readonly WriteResult[], 
     const { ops, results: earlier, deadlineMs, done } = call;
     const own = ops.length === results.length ? results : results.slice(at, at + ops.length);
     at += ops.length;
-    if (own.at(-1)?.status === 'deferred') {
+    // A Redis connection resubmits the rest of its pipeline itself, so that large replies do not pile up here.
+    const isPartial = ops[0]?.op === 'redis' && own[0]?.status !== 'deferred';
+    if (own.at(-1)?.status === 'deferred' && !isPartial) {
       const executed = own.findIndex(({ status }) => status === 'deferred');
       const known = [...earlier, ...own.slice(0, executed)];
       deferred.push(callOf(ops.slice(executed), deadlineMs, done, call, known));

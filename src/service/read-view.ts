@@ -8,6 +8,7 @@ import type { KvStateMachine } from '../kv/machine.ts';
 import type { RangePage, RangeQuery, ReadOptions } from '../kv/range.ts';
 import type { RecordView } from '../kv/records.ts';
 import type { RedisAnswer } from '../kv/redis/executor.ts';
+import { channelKey, type TopicKind } from '../kv/redis/pubsub.ts';
 import type { RedisRequest, RequestOrigin, WatchedKey } from '../kv/redis/request.ts';
 import type { AccessPage } from '../wire/access-page.ts';
 import { accessPage } from './access/access-pages.ts';
@@ -82,6 +83,25 @@ export class ReadView {
   watchedKey(key: string): WatchedKey {
     const existed = this.get(key, { action: 'watch' }) !== undefined;
     return { key, version: this.#source.machine.version, existed };
+  }
+
+  /** The channels or patterns that clients of any server subscribe to, as far as the principal can read them. */
+  redisTopics(kind: TopicKind): string[] {
+    this.#admit(MAY_READ);
+    const names = this.#source.machine.pubsub.names(kind, this.stampMs);
+    return names.filter((name) => this.#principal.can('read', channelKey(name)));
+  }
+
+  /** The number of subscribers of each channel, on all servers. */
+  redisSubscribers(kind: TopicKind, channels: readonly string[]): number[] {
+    this.#admit({ type: 'keys', keys: channels.map(channelKey), action: 'pubsub' });
+    return channels.map((name) => this.#source.machine.pubsub.subscribers(kind + name, this.stampMs));
+  }
+
+  /** The value of `notify-keyspace-events`. */
+  get redisEvents(): string {
+    this.#admit(AUTHENTICATED);
+    return this.#source.machine.pubsub.events;
   }
 
   /** The last changes of a key below version `before`, newest first. */

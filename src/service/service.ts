@@ -21,6 +21,7 @@ import { RequestRates } from './access/request-rates.ts';
 import { callOf, fail, type Call } from './calls.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
+import { RedisService } from './redis/redis-service.ts';
 import {
   AUTHENTICATED,
   type AccessRequest,
@@ -29,6 +30,7 @@ import {
   type WriteTerms,
 } from './requests.ts';
 import { ServerSession } from './server-session.ts';
+import { WatchHub } from './watch/hub.ts';
 import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'> {
@@ -39,6 +41,8 @@ export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passw
       readonly leaderContact: LeaderView;
     };
   readonly machine: KvStateMachine;
+  /** This server's configured id. Default: 0. */
+  readonly serverId?: number;
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
@@ -67,6 +71,8 @@ export class Service {
   readonly gate: Gate;
   /** Watches, and waits for locks. */
   readonly watch: Watches;
+  /** The Redis clients of this server. */
+  readonly redis: RedisService;
   /** Lets a protocol end its streams when this server has had no leader for too long. */
   readonly leader: LeaderView;
   /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
@@ -89,7 +95,11 @@ export class Service {
     });
     this.gate = gate;
     this.leader = replica.leaderContact;
-    this.watch = new Watches(machine, this, clock);
+    const hub = new WatchHub(machine, clock);
+    this.watch = new Watches(hub, this, clock);
+    this.redis = new RedisService(hub, clock, setup.serverId ?? 0, (op, deadlineMs, done) =>
+      this.write([op], deadlineMs, done, this.self, {}),
+    );
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);
     const policy = new Policy({ machine, rates, auditor: gate.auditor, self: this.self });

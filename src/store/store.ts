@@ -29,6 +29,7 @@ export const namespaces = {
   page: 'p',
   discarded: 'd',
   redis: 'R',
+  pubsub: 'P',
   /** File chunks (`StateFiles`). They are stored as ordinary entries only if the storage has no real files. */
   file: 'h',
   machine: 'v',

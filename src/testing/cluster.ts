@@ -20,8 +20,10 @@ import { scryptPasswords } from './passwords.ts';
 import { SimServer, type ServerEvents } from '../verification/sim/sim-server.ts';
 import { peerWireFormat } from '../verification/sim/wire-format.ts';
 import { realTime } from './real-time.ts';
+import type { RedisPorts } from './redis-ports.ts';
 
 const MIB = 1024 * 1024;
+const REQUEST_TIMEOUT_MS = 30_000;
 const PRNG_SEED_MAX = 2 ** 48 - 1;
 /** The simulated machine that hosts the clients. It is never part of a partition. */
 const CLIENT = -1;
@@ -55,7 +57,7 @@ const WORLD: MachineWorld = {
   },
   segmentBytes: limits.entryBytesMax + MIB,
   checkpointBytes: 4 * MIB,
-  requestTimeoutMs: 30_000,
+  requestTimeoutMs: REQUEST_TIMEOUT_MS,
   sessionTtlMs: defaultKvOptions.sessionTtlMs,
   kvLimits: { valueBytesMax: limits.valueBytesCeiling },
 };
@@ -75,6 +77,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #program = new SimProcess(realTime, { rate: 1, wallOffsetMs: 0 }, (callback) => callback());
   /** Clients that are still open. */
   readonly #clients = new Set<Client>();
+  #redisPorts: Promise<RedisPorts> | null = null;
   #isClosed = false;
 
   /** Use `startTestCluster` to create a cluster. */
@@ -112,6 +115,21 @@ export class TestCluster implements AsyncDisposable {
       { clock: nodeClock, prng: randomPrng(), dial: this.#dial },
       this.#clients,
     );
+  }
+
+  /**
+   * Resolves with the URL of a server's Redis port, such as `redis://127.0.0.1:41234`. The first call opens a loopback port
+   * for each server. Each port also answers as a Sentinel, with the master name `kvraft`.
+   */
+  async redisUrl(server = 0): Promise<string> {
+    const { id } = this.#server(server);
+    this.#redisPorts ??= import('./redis-ports.ts').then(async ({ RedisPorts }) => {
+      const ports = new RedisPorts(this.#servers, REQUEST_TIMEOUT_MS);
+      await ports.open();
+      return ports;
+    });
+    const { host, port } = (await this.#redisPorts).addressOf(id);
+    return `redis://${host}:${port}`;
   }
 
   /** Resolves with the id of the leader, once a majority of all servers follows it. */
@@ -177,6 +195,7 @@ export class TestCluster implements AsyncDisposable {
     for (const server of this.#servers) server.crash();
     for (const { reject } of this.#waiters) reject(closed());
     this.#waiters.clear();
+    await (await this.#redisPorts)?.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -158,6 +158,7 @@ const examples: Record<PeerRequestName, object> = {
   remove: { server: 99 },
   join: { server: 99 },
   process: {},
+  'redis-clients': { action: 'list', ids: [] },
   slow: {},
   series: {},
   presence: { keys: ['a'], leases: [1], sessions: [1] },

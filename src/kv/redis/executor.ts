@@ -3,14 +3,24 @@ import { limits } from '../../base/limits.ts';
 import type { StateStorage } from '../../store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
+import { readUint53 } from '../binary.ts';
 import type { KeySpace } from '../key-space.ts';
 import { namespaces } from '../namespaces.ts';
-import { collectionId, encodeRecord, recordVersion } from '../records.ts';
+import {
+  COLLECTION,
+  collectionId,
+  collectionType,
+  encodeRecord,
+  rawValue,
+  recordVersion,
+  type CollectionType,
+} from '../records.ts';
 import { failed, type OpResult } from '../replies.ts';
 import type { Txn } from '../txn.ts';
 import type { Args } from './arguments.ts';
 import { Collection } from './collection.ts';
 import { keysOf, rightOf } from './command.ts';
+import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { Database, type Context, type Slot } from './database.ts';
 import { bytesOf, Malformed } from './encoding.ts';
 import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
@@ -71,7 +81,11 @@ export class RedisExecutor {
     const { txn, keys, state, access } = this.#parts;
     if (this.#entryWork > ENTRY_WORK_MAX) return failed('deferred');
     if (!state.isOn) state.turnOn(keys.state, keys.unflushedIn(rangeOf(REDIS_PREFIX)));
-    const { origin = NO_ORIGIN, watched } = request;
+    const { origin = NO_ORIGIN, watched, commands } = request;
+    if (isServerCommand(commands[0]))
+      return runServerCommand(state.pubsub, commands[0], txn.stampMs)
+        ? { status: 'ok', version: 0 }
+        : failed('not-applied');
     const db = this.#open(request, {
       stampMs: txn.stampMs,
       user: origin.user,
@@ -113,6 +127,16 @@ export class RedisExecutor {
     const reply = execute(db, request);
     if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null };
     return { reply, blocked: blockedOf(db, request) };
+  }
+
+  /** Describes the collection at a key of the store, for waking blocked clients. Null if there is none. */
+  peek(
+    key: string,
+  ): { readonly type: CollectionType; readonly length: number; readonly version: number } | null {
+    const record = this.#visible(key);
+    const type = record && collectionType(record);
+    if (record === undefined || type === undefined) return null;
+    return { type, length: readUint53(rawValue(record), COLLECTION.length), version: recordVersion(record) };
   }
 
   /** Each lookup in the storage lets the replica send a heartbeat that is due. */

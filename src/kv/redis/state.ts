@@ -8,6 +8,7 @@ import { collectionId, contentBytes, recordVersion } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
 import { bytesOf, encodeNumber, hashText, Reader, textOf } from './encoding.ts';
 import { PageStore } from './pages.ts';
+import { PubSub } from './pubsub.ts';
 import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from './request.ts';
 
 /** The counters in the order of `counters`, and then the versions of `#created`. */
@@ -39,13 +40,18 @@ export class RedisState {
   #createdSum = 0;
   /** The collections that the request being committed has moved to other keys. */
   readonly movedIds = new Set<number>();
-  /** Receives keyspace notifications; null while they are off. */
-  onEvent: ((event: KeyEvent) => void) | null = null;
+  readonly pubsub: PubSub;
 
   constructor(storage: StateStorage, hash: StateHash) {
     this.#storage = storage;
     this.#hash = hash;
     this.pages = new PageStore(storage, hash);
+    this.pubsub = new PubSub(storage, hash);
+  }
+
+  /** Receives keyspace notifications; null while they are off. */
+  get onEvent(): PubSub['notify'] | null {
+    return this.pubsub.events === '' ? null : this.pubsub.notify;
   }
 
   /** Starts maintaining the state, or starts again. `records` are the unflushed ones that are already stored under the Redis prefix. */
@@ -145,6 +151,7 @@ export class RedisState {
   }
 
   load(): void {
+    this.pubsub.load();
     const bytes = this.#storage.get(HEADER_KEY);
     const reader = bytes && new Reader(textOf(bytes));
     const next = (): number => reader?.number() ?? 0;
@@ -171,14 +178,6 @@ export class RedisState {
     this.#created[bucket] = Math.max(this.#created[bucket] as number, recordVersion(record));
     this.#createdSum = (Math.imul(this.#createdSum, 31) + bucket) >>> 0;
   }
-}
-
-/** A keyspace notification. `group` is the letter of its class in `notify-keyspace-events`. */
-export interface KeyEvent {
-  readonly group: string;
-  readonly event: string;
-  readonly database: number;
-  readonly key: string;
 }
 
 export const redisRows = (state: SavedState): Iterable<[StateKey, Uint8Array]> =>

@@ -5,6 +5,7 @@ import { bitCommands } from './commands/bits.ts';
 import { hashCommands } from './commands/hashes.ts';
 import { keyCommands } from './commands/keys.ts';
 import { listCommands } from './commands/lists.ts';
+import { pubsubCommands } from './commands/pubsub.ts';
 import { setCommands } from './commands/sets.ts';
 import { sortCommands } from './commands/sort.ts';
 import { sortedSetAlgebraCommands } from './commands/sorted-set-algebra.ts';
@@ -14,6 +15,7 @@ import { streamInfoCommands } from './commands/stream-info.ts';
 import { streamCommands } from './commands/streams.ts';
 import { stringCommands } from './commands/strings.ts';
 import { parseInteger } from './numbers.ts';
+import { channelKey } from './pubsub.ts';
 import { RedisError } from './reply.ts';
 import { DATABASES, databasePrefix, type RedisRequest } from './request.ts';
 
@@ -27,6 +29,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   set: setCommands,
   'sorted-set': [...sortedSetCommands, ...sortedSetAlgebraCommands],
   stream: [...streamCommands, ...streamGroupCommands, ...streamInfoCommands],
+  pubsub: pubsubCommands,
 };
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();
@@ -77,6 +80,8 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
       const selected = parseInteger(args[1] as string) ?? -1;
       if (selected >= 0 && selected < DATABASES) prefix = databasePrefix(selected);
     }
+    if (command.name === 'publish' || command.name === 'spublish')
+      yield { command: command.name, right: 'write', key: channelKey(args[1] as string) };
     for (const [position, key] of keysOf(command, args).entries())
       yield { command: command.name, right: rightOf(command, position), key: prefix + key };
   }

@@ -46,6 +46,11 @@ export class Admin {
     this.#onOpen();
   }
 
+  /** Sends a LogPort request to any server, including this one. */
+  ask(server: number, message: object): Promise<unknown> {
+    return this.#host.ask(server, message);
+  }
+
   /** Handles a LogPort message from the address `from`. Rejects only because of a bug. */
   async answer(message: unknown, from: string): Promise<unknown> {
     await this.#opened;

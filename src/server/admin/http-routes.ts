@@ -46,6 +46,7 @@ const changeShape = record({
   memcachedPort: port,
   httpPort: port,
   etcdPort: port,
+  redisPort: port,
   /** For `add`: add a read replica, which never votes. */
   copy: optional(flag),
   /** Dry run: report the effects without changing anything. */

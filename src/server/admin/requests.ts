@@ -29,6 +29,7 @@ import { visibleStatus, type ServerStatus } from '../status.ts';
 import { askLeader, type Ask, type FinishResponse } from './client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
 import type { KvService } from '../../service/kv-service.ts';
+import { clientActions } from '../../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
 export interface AdminHost extends Member, PresenceParts, JoinParts {
@@ -161,6 +162,18 @@ export const adminRequests = {
     needs: 'secret',
     shape: fields({ after: integer, limit: whole(0, LOOKUPS_MAX) }),
     handle: clientsOf,
+  }),
+  'redis-clients': peer({
+    needs: 'secret',
+    shape: fields({
+      action: oneOf(...clientActions),
+      ids: list(integer, LOOKUPS_MAX),
+      exceptId: optional(integer),
+      type: optional(text),
+      user: optional(text),
+      address: optional(text),
+    }),
+    handle: ({ service }: AdminHost, request) => ({ lines: service.redis.clients.run(request) }),
   }),
 
   /** The status is also the response to every LogPort request that has no row above. */

@@ -12,6 +12,7 @@ export interface NamedPorts {
   readonly memcachedPort?: number | undefined;
   readonly httpPort?: number | undefined;
   readonly etcdPort?: number | undefined;
+  readonly redisPort?: number | undefined;
   readonly listen?: readonly ListenerConfig[];
 }
 
@@ -53,9 +54,10 @@ const furtherPorts = ({
   memcachedPort: memcached,
   httpPort: http,
   etcdPort: etcd,
+  redisPort: redis,
   listen = [],
 }: NamedPorts): string[] => [
-  ...Object.entries({ rpc, memcached, http, etcd }).flatMap(([name, port]) =>
+  ...Object.entries({ rpc, memcached, http, etcd, redis }).flatMap(([name, port]) =>
     port === undefined ? [] : [`${name}:${port}`],
   ),
   ...listen.map((listener) => `${listenerName(listener)}:${listener.port}`),

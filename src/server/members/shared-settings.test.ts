@@ -41,6 +41,7 @@ const shared: Required<
   historyMsMax: 900_000,
   historyBytesMax: 50_000_000,
   etcdCompacts: false,
+  redisMasterName: 'mymaster',
   uncommittedBytesMax: 4_000_000,
   founding: 'all',
   finishUpgrade: 'manual',

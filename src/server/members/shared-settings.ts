@@ -1,6 +1,6 @@
 import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
-import type { ClusterConfig } from '../config.ts';
+import { REDIS_MASTER_NAME, type ClusterConfig } from '../config.ts';
 
 /** The configuration sent to a joining server. It omits the TLS files, which are local to each machine. */
 export type JoinConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
@@ -50,6 +50,8 @@ const settings: Settings = {
   historyMsMax: ({ history }) => history.msMax,
   historyBytesMax: ({ history }) => history.bytesMax,
   etcdCompacts: ({ etcdCompacts }) => etcdCompacts,
+  // The default is left out, because earlier releases reject this setting.
+  redisMasterName: ({ redisMasterName: name }) => (name === REDIS_MASTER_NAME ? undefined : name),
   founding: ({ replica }) => (replica.foundingWaitMs === Infinity ? 'all' : 'majority'),
   finishUpgrade: ({ replica }) => (replica.finishUpgradeMs === Infinity ? 'manual' : 'automatic'),
 };

@@ -4,6 +4,8 @@ import type { Guard } from '../../base/guard.ts';
 export interface Peer {
   /** Empty if the peer has no network address. */
   readonly address: string;
+  /** The remote TCP port, if there is one. */
+  readonly port?: number;
   /** The common name of the client certificate, or null if there is no trusted certificate. */
   readonly certificate: string | null;
   /** Set for the program that embeds the server. It has all permissions unless it logs in as a user. */

@@ -1,10 +1,9 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { KeyRange } from '../../kv/access/access-change.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessOptions } from '../requests.ts';
-import { WatchHub, type Watcher } from './hub.ts';
+import type { WatchHub, Watcher } from './hub.ts';
 import { readChanges, type Page } from './pages.ts';
 import { ReadScope } from './read-scope.ts';
 import { Watch, type WatchPolicy, type WatchRequest, type WatchSink } from './watch.ts';
@@ -27,8 +26,8 @@ export class Watches {
   readonly #clock: Clock;
   readonly #locks = new Map<string, LockQueue>();
 
-  constructor(machine: KvStateMachine, policy: WatchPolicy, clock: Clock) {
-    this.#hub = new WatchHub(machine, clock);
+  constructor(hub: WatchHub, policy: WatchPolicy, clock: Clock) {
+    this.#hub = hub;
     this.#policy = policy;
     this.#clock = clock;
   }

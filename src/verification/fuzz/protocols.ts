@@ -2,6 +2,7 @@ import { etcdProtocol } from './etcd.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { httpProtocol } from './http.ts';
 import { memcachedBinaryProtocol, memcachedProtocol } from './memcached.ts';
+import { redisProtocol } from './redis.ts';
 import { rpcProtocol } from './rpc.ts';
 import { textProtocol } from './text.ts';
 import { textSocketsProtocol } from './text-sockets.ts';
@@ -13,6 +14,7 @@ export const protocols: readonly FuzzProtocol[] = [
   httpProtocol,
   memcachedProtocol,
   memcachedBinaryProtocol,
+  redisProtocol,
   rpcProtocol,
   textProtocol,
   textSocketsProtocol,

@@ -212,7 +212,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     transport.finds = (server, host) =>
       open.addressBook.addressesOf(server).some((endpoints) => endpoints.host === host);
     this.member = open.replica.node.id;
-    this.#service = new Service({ ...open, clock, passwords: passwords(clock) });
+    this.#service = new Service({ ...open, serverId, clock, passwords: passwords(clock) });
     this.#rpc = this.#rpcService(open, this.#service, clock);
     return open;
   }

@@ -21,6 +21,7 @@ const everyName = {
       memcachedPort: 11211,
       httpPort: 8080,
       etcdPort: 2379,
+      redisPort: 6379,
       dialect: 'redirect-legacy',
       listen: [
         'kvraft:8200',
@@ -30,6 +31,7 @@ const everyName = {
         'memcached:8204',
         'http:8205',
         'etcd:8206',
+        'redis:8207',
       ],
     },
   ],
@@ -55,6 +57,7 @@ const everyName = {
   historyMsMax: 600_000,
   historyBytesMax: 70_000_000,
   etcdCompacts: false,
+  redisMasterName: 'mymaster',
   founding: 'all',
   finishUpgrade: 'manual',
   tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true },
@@ -128,7 +131,7 @@ function settingsOf(config: Config.ClusterConfig): object {
   const { replica, history, secret, audit } = config;
   return {
     ...pick(config, 'path', 'engine', 'requestTimeoutMs', 'keyBytesMax', 'valueBytesMax', 'connectionsMax'),
-    ...pick(config, 'httpHosts', 'publicMetrics', 'etcdCompacts', 'tls'),
+    ...pick(config, 'httpHosts', 'publicMetrics', 'etcdCompacts', 'redisMasterName', 'tls'),
     servers: config.servers.map((server) =>
       pick(server, 'id', 'hostname', 'bind', 'clientPort', 'logPort', 'listeners'),
     ),

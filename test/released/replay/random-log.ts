@@ -51,6 +51,7 @@ export class RandomLog {
       key: () => this.#pick(KEYS),
       value: () => this.#value(),
       change: () => this.#change(),
+      redis: () => null,
       transaction: () => (prng.chance(0.02) ? null : this.#transaction(2)),
       flags: () => prng.below(3),
       ttl: () => this.#pick([0, 0, 0, EXPIRED, 1 + prng.below(60)]),

@@ -1,0 +1,60 @@
+/** The publisher's side of publish/subscribe, and the requests with which a server updates `PubSub`. */
+import { limits } from '../../../base/limits.ts';
+import { fail, type Args } from '../arguments.ts';
+import { logged, NO_KEYS, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { CHANNEL, channelKey, normalizeEvents, SHARD_CHANNEL, type Message, type PubSub } from '../pubsub.ts';
+import { RedisError, type Reply } from '../reply.ts';
+import { COST, costOfBytes } from '../work.ts';
+
+export const pubsubCommands: readonly Command[] = [
+  logged('publish', 3, NO_KEYS, (db, args) => publish(db, CHANNEL, args)),
+  logged('spublish', 3, NO_KEYS, (db, args) => publish(db, SHARD_CHANNEL, args)),
+];
+
+function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args): Reply {
+  const { state, permissions, user, stampMs } = db.context;
+  if (channel.length > limits.redisChannelBytesMax)
+    fail(`a channel name exceeds the limit of ${limits.redisChannelBytesMax} bytes`);
+  if (permissions?.may('write', channelKey(channel)) === false)
+    throw new RedisError(`NOPERM User ${user} has no permissions to access the '${channel}' channel`);
+  db.work.charge(COST.key + 4 * costOfBytes(payload.length));
+  const message = { kind, channel, payload, key: null };
+  db.afterCommit.push(() => state.pubsub.onMessage(message));
+  return state.pubsub.receivers(message, stampMs, (steps) => db.work.charge(steps));
+}
+
+/** The names of the server's own requests. `findCommand` refuses a name with `|`, so no client or script can send them. */
+const COUNTS = 'pubsub|counts';
+const EVENTS = 'pubsub|events';
+
+/** The arguments for `PubSub.update`. */
+export const countsCommand = (
+  server: number,
+  isComplete: boolean,
+  counts: readonly (readonly [topic: string, count: number])[],
+): string[] => [COUNTS, String(server), isComplete ? 'all' : 'changes', ...counts.flat().map(String)];
+
+export const eventsCommand = (events: string): string[] => [EVENTS, events];
+
+export const isServerCommand = (args: readonly string[] | undefined): args is readonly string[] =>
+  args?.[0] === COUNTS || args?.[0] === EVENTS;
+
+/** Returns false if the request has changed nothing. */
+export function runServerCommand(pubsub: PubSub, args: readonly string[], stampMs: number): boolean {
+  const [name, first = '', mode] = args;
+  if (name === EVENTS) {
+    pubsub.setEvents(normalizeEvents(first) ?? '');
+    return true;
+  }
+  const counts: [string, number][] = [];
+  for (let at = 3; at + 1 < args.length; at += 2) counts.push([args[at] as string, Number(args[at + 1])]);
+  const isValid = ([topic, count]: [string, number]): boolean =>
+    topic !== '' &&
+    topic.length <= 1 + limits.redisChannelBytesMax &&
+    Number.isSafeInteger(count) &&
+    count >= 0;
+  return (
+    /^\d{1,5}$/.test(first) && counts.every(isValid) && pubsub.update(first, mode === 'all', counts, stampMs)
+  );
+}

@@ -1,0 +1,197 @@
+/**
+ * The replicated part of publish/subscribe: how many subscribers each server has, so that PUBLISH returns the same count on every
+ * replica, and which keyspace events are enabled. Messages are not stored. Each server delivers them when it applies their entry.
+ *
+ * All of it is kept in memory and written through to these entries, whose values are text:
+ *
+ *     (empty)                   the value of notify-keyspace-events
+ *     <server> 0x20             the log time at which the server's counts expire
+ *     <server> 0x20 <topic>     the number of the server's clients that subscribe to the topic
+ */
+import type { StateStorage } from '../../store/store.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { StateHash } from '../state-hash.ts';
+import { bytesOf, textOf } from './encoding.ts';
+import { matchesGlob } from './glob.ts';
+import { databasePrefix, REDIS_PREFIX } from './request.ts';
+
+/** A topic is one of these letters, followed by a channel name or a pattern. */
+export const CHANNEL = 'c';
+export const PATTERN = 'p';
+export const SHARD_CHANNEL = 's';
+export type TopicKind = typeof CHANNEL | typeof PATTERN | typeof SHARD_CHANNEL;
+
+/** The counts of a server expire unless it updates them within this log time. */
+export const SUBSCRIPTIONS_TTL_MS = 10_000;
+
+/** The key whose permissions, rate quotas and audit rules apply to a channel. */
+export const channelKey = (channel: string): string => `${REDIS_PREFIX}channels/${channel}`;
+
+export interface Message {
+  readonly kind: typeof CHANNEL | typeof SHARD_CHANNEL;
+  readonly channel: string;
+  readonly payload: string;
+  /** For a keyspace notification: the key in the store, which a subscriber must be allowed to read. */
+  readonly key: string | null;
+}
+
+/** A keyspace notification. `group` is the letter of its class in `notify-keyspace-events`. */
+export interface KeyEvent {
+  readonly group: string;
+  readonly event: string;
+  readonly database: number;
+  readonly key: string;
+}
+
+interface ServerCounts {
+  expiresAtMs: number;
+  readonly topics: Map<string, number>;
+  /** The patterns among the topics, which each message is matched against. */
+  readonly patterns: Set<string>;
+}
+
+const SETTING_KEY = namespaces.pubsub;
+
+/** What the service uses. Only log entries change the state. */
+export type PubSubView = Pick<PubSub, 'onMessage' | 'onLoad' | 'events' | 'subscribers' | 'names'>;
+
+export class PubSub {
+  /** Called in the middle of applying an entry. */
+  onMessage: (message: Message) => void = () => undefined;
+  /** Called when a snapshot has replaced the state, so that messages may have been skipped. */
+  onLoad: () => void = () => undefined;
+  readonly #storage: StateStorage;
+  readonly #hash: StateHash;
+  readonly #servers = new Map<string, ServerCounts>();
+  #events = '';
+
+  constructor(storage: StateStorage, hash: StateHash) {
+    this.#storage = storage;
+    this.#hash = hash;
+  }
+
+  load(): void {
+    this.#servers.clear();
+    this.#events = '';
+    for (const [key, bytes] of this.#storage.range(prefixRange(namespaces.pubsub))) {
+      const value = textOf(bytes);
+      const space = key.indexOf(' ');
+      if (key === SETTING_KEY) this.#events = value;
+      else this.#remember(key.slice(1, space), key.slice(space + 1), Number(value));
+    }
+    this.onLoad();
+  }
+
+  /** The value of `notify-keyspace-events`, as `normalizeEvents` returns it. */
+  get events(): string {
+    return this.#events;
+  }
+
+  setEvents(events: string): void {
+    this.#events = events;
+    this.#write(SETTING_KEY, events);
+  }
+
+  /** Publishes a keyspace event if its class is enabled. */
+  readonly notify = ({ group, event, database, key: name }: KeyEvent): void => {
+    const events = this.#events;
+    if (!events.includes(group) && !(events.startsWith('A') && ALL_CLASSES.includes(group))) return;
+    const key = databasePrefix(database) + name;
+    if (events.includes('K'))
+      this.onMessage({ kind: CHANNEL, channel: `__keyspace@${database}__:${name}`, payload: event, key });
+    if (events.includes('E'))
+      this.onMessage({ kind: CHANNEL, channel: `__keyevent@${database}__:${event}`, payload: name, key });
+  };
+
+  /**
+   * Sets and renews the counts of a server. With `isComplete` they replace all earlier ones. Otherwise they are changes, and
+   * the result is false if the earlier counts have expired.
+   */
+  update(
+    server: string,
+    isComplete: boolean,
+    counts: Iterable<readonly [string, number]>,
+    nowMs: number,
+  ): boolean {
+    for (const [other, { expiresAtMs }] of [...this.#servers])
+      if (expiresAtMs <= nowMs || (isComplete && other === server)) this.#forget(other);
+    if (!isComplete && !this.#servers.has(server)) return false;
+    this.#set(server, '', nowMs + SUBSCRIPTIONS_TTL_MS);
+    for (const [topic, count] of counts) this.#set(server, topic, count);
+    if (this.#servers.get(server)?.topics.size === 0) this.#forget(server);
+    return true;
+  }
+
+  /** The number of clients of all servers that subscribe to exactly this topic. */
+  subscribers(topic: string, nowMs: number): number {
+    let count = 0;
+    for (const { expiresAtMs, topics } of this.#servers.values())
+      if (expiresAtMs > nowMs) count += topics.get(topic) ?? 0;
+    return count;
+  }
+
+  /** The channel names or patterns that have subscribers, sorted. */
+  names(kind: TopicKind, nowMs: number): string[] {
+    const names = new Set<string>();
+    for (const { expiresAtMs, topics, patterns } of this.#servers.values()) {
+      if (expiresAtMs <= nowMs) continue;
+      for (const topic of kind === PATTERN ? patterns : topics.keys())
+        if (topic.startsWith(kind)) names.add(topic.slice(1));
+    }
+    return [...names].sort();
+  }
+
+  /** The number of subscriptions that a message matches. `charge` receives the steps that matching the patterns takes. */
+  receivers({ kind, channel }: Message, nowMs: number, charge: (steps: number) => void): number {
+    let count = this.subscribers(kind + channel, nowMs);
+    for (const { expiresAtMs, topics, patterns } of this.#servers.values()) {
+      if (expiresAtMs <= nowMs || kind === SHARD_CHANNEL) continue;
+      for (const topic of patterns) {
+        charge(topic.length);
+        if (matchesGlob(topic.slice(1), channel, charge)) count += topics.get(topic) ?? 0;
+      }
+    }
+    return count;
+  }
+
+  #forget(server: string): void {
+    for (const topic of [...(this.#servers.get(server)?.topics.keys() ?? []), ''])
+      this.#set(server, topic, 0);
+    this.#servers.delete(server);
+  }
+
+  #set(server: string, topic: string, value: number): void {
+    this.#remember(server, topic, value);
+    this.#write(`${namespaces.pubsub}${server} ${topic}`, value === 0 ? '' : String(value));
+  }
+
+  #remember(server: string, topic: string, value: number): void {
+    const counts = this.#servers.get(server) ?? { expiresAtMs: 0, topics: new Map(), patterns: new Set() };
+    this.#servers.set(server, counts);
+    if (topic === '') counts.expiresAtMs = value;
+    else if (value === 0) {
+      counts.topics.delete(topic);
+      counts.patterns.delete(topic);
+    } else {
+      counts.topics.set(topic, value);
+      if (topic.startsWith(PATTERN)) counts.patterns.add(topic);
+    }
+  }
+
+  /** An empty value deletes the entry. */
+  #write(key: string, value: string): void {
+    this.#hash.replaceEntry(this.#storage, key, value === '' ? undefined : bytesOf(value));
+  }
+}
+
+/** The event classes that `A` stands for. */
+const ALL_CLASSES = 'g$lshzxetd';
+
+/** Returns a value of `notify-keyspace-events` in the form that Redis reports, or null if it is invalid. */
+export function normalizeEvents(text: string): string | null {
+  if (!/^[Ag$lshzxetdnKEm]*$/.test(text)) return null;
+  const given = (letters: string): string =>
+    letters.replaceAll(/./g, (letter) => (text.includes(letter) ? letter : ''));
+  const hasAll = text.includes('A') || given(ALL_CLASSES) === ALL_CLASSES;
+  return (hasAll ? 'A' : given(ALL_CLASSES)) + given('nKEm');
+}

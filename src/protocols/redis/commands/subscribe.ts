@@ -1,0 +1,140 @@
+/** The subscriber's side of publish/subscribe. */
+import type { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { rangeOf } from '../../../kv/access/permissions.ts';
+import { matchesGlob } from '../../../kv/redis/glob.ts';
+import {
+  CHANNEL,
+  channelKey,
+  PATTERN,
+  SHARD_CHANNEL,
+  type Message,
+  type TopicKind,
+} from '../../../kv/redis/pubsub.ts';
+import { encodeReply, type Reply, type RespVersion } from '../../../kv/redis/reply.ts';
+import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
+import { FAILOVER_CHANNEL } from '../../../service/redis/subscriptions.ts';
+import type { Answer, PortCommand, RedisClient } from '../redis-client.ts';
+import { Encoded, error, push } from '../wire/resp-replies.ts';
+
+const KINDS = [CHANNEL, PATTERN, SHARD_CHANNEL] as const;
+
+/** The letter that precedes `subscribe`, `unsubscribe` and `message`. */
+const prefixOf = (kind: TopicKind): string => (kind === CHANNEL ? '' : kind);
+
+/** The subscribers of a message share its encodings, by protocol version and pattern. */
+const encodings = new WeakMap<Message, Map<string, Buffer>>();
+
+export function encodeMessage(resp: RespVersion, message: Message, pattern: string | null): Buffer {
+  const known = encodings.get(message) ?? new Map<string, Buffer>();
+  const form = pattern === null ? String(resp) : `${resp} ${pattern}`;
+  let bytes = known.get(form);
+  if (bytes === undefined) {
+    const head = pattern === null ? [`${prefixOf(message.kind)}message`] : ['pmessage', pattern];
+    bytes = Buffer.from(encodeReply(push([...head, message.channel, message.payload]), resp), 'latin1');
+    encodings.set(message, known.set(form, bytes));
+  }
+  return bytes;
+}
+
+function confirmation(client: RedisClient, verb: string, kind: TopicKind, name: string | null): string {
+  const count = kind === SHARD_CHANNEL ? client.topicCount(kind) : client.topicCount(CHANNEL, PATTERN);
+  return encodeReply(push([prefixOf(kind) + verb, name, count]), client.resp);
+}
+
+/** A pattern delivers only the channels that the user can read. */
+function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
+  if (kind === PATTERN)
+    return { type: 'range', range: rangeOf(channelKey('')), isPartial: true, action: 'subscribe' };
+  const channels = names.filter((name) => name !== FAILOVER_CHANNEL);
+  return channels.length === 0
+    ? AUTHENTICATED
+    : { type: 'keys', keys: channels.map(channelKey), action: 'subscribe' };
+}
+
+function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[]): Answer {
+  const { principal, setup } = client;
+  if (names.some((name) => name.length > limits.redisChannelBytesMax))
+    return error(`ERR a channel name or pattern exceeds the limit of ${limits.redisChannelBytesMax} bytes`);
+  return (done) =>
+    setup.service.authorize(principal, accessOf(kind, names), client.deadlineMs, (denial) => {
+      if (denial !== null || client.isGone) return done(denial);
+      const own = (client.topics ??= {
+        [CHANNEL]: new Set(),
+        [PATTERN]: new Set(),
+        [SHARD_CHANNEL]: new Set(),
+      })[kind];
+      const added = [...new Set(names)].filter((name) => !own.has(name)).map((name) => kind + name);
+      let reply = '';
+      const refusal = setup.service.redis.subscriptions.add(client.subscriber, added, (failure) => {
+        if (failure !== null) client.isQuitting = true;
+        done(failure ?? new Encoded(reply));
+      });
+      if (refusal !== null) return done(refusal);
+      for (const name of names) {
+        own.add(name);
+        reply += confirmation(client, 'subscribe', kind, name);
+      }
+    });
+}
+
+function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly string[]): Answer {
+  const own = client.topics?.[kind];
+  const names = given.length > 0 ? given : [...(own ?? [])];
+  const removed: string[] = [];
+  let reply = names.length === 0 ? confirmation(client, 'unsubscribe', kind, null) : '';
+  for (const name of names) {
+    if (own?.delete(name) === true) removed.push(kind + name);
+    reply += confirmation(client, 'unsubscribe', kind, name);
+  }
+  if (removed.length === 0) return new Encoded(reply);
+  // The subscriptions end even if the update of the counts fails.
+  return (done) =>
+    client.setup.service.redis.subscriptions.remove(client.subscriber, removed, () =>
+      done(new Encoded(reply)),
+    );
+}
+
+/** Ends all subscriptions without a reply. Calls back at once if there are none. */
+export function unsubscribeAll(client: RedisClient, done: (failure: KvraftError | null) => void): void {
+  const topics = KINDS.flatMap((kind) => [...(client.topics?.[kind] ?? [])].map((name) => kind + name));
+  client.topics = null;
+  if (topics.length === 0) done(null);
+  else client.setup.service.redis.subscriptions.remove(client.subscriber, topics, done);
+}
+
+/** Answers a form of PUBSUB from the counts of all servers. */
+const inspect =
+  (reply: (view: ReadView, args: readonly string[]) => Reply): PortCommand['run'] =>
+  (client, args) =>
+    client.read((view) => reply(view, args.slice(2)));
+
+const channels = (kind: TopicKind): PortCommand['run'] =>
+  inspect((view, [pattern = '*', ...more]) =>
+    more.length > 0
+      ? error("ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP.")
+      : view.redisTopics(kind).filter((name) => matchesGlob(pattern, name)),
+  );
+
+const counts = (kind: TopicKind): PortCommand['run'] =>
+  inspect((view, names) =>
+    view.redisSubscribers(kind, names).flatMap((count, at) => [names[at] ?? '', count]),
+  );
+
+export const subscribeCommands: readonly PortCommand[] = [
+  ...KINDS.flatMap((kind): PortCommand[] => [
+    {
+      ...{ name: `${prefixOf(kind)}subscribe`, arity: -2, whileSubscribed: true },
+      run: (client, args) => subscribe(client, kind, args.slice(1)),
+    },
+    {
+      ...{ name: `${prefixOf(kind)}unsubscribe`, arity: -1, whileSubscribed: true },
+      run: (client, args) => unsubscribe(client, kind, args.slice(1)),
+    },
+  ]),
+  { name: 'pubsub|channels', arity: -2, run: channels(CHANNEL) },
+  { name: 'pubsub|shardchannels', arity: -2, run: channels(SHARD_CHANNEL) },
+  { name: 'pubsub|numsub', arity: -2, run: counts(CHANNEL) },
+  { name: 'pubsub|shardnumsub', arity: -2, run: counts(SHARD_CHANNEL) },
+  { name: 'pubsub|numpat', arity: 2, run: inspect((view) => view.redisTopics(PATTERN).length) },
+];

@@ -1,0 +1,264 @@
+/** Turns each command of a connection into a step, and implements MULTI. */
+import { limits } from '../../base/limits.ts';
+import { arityError, option } from '../../kv/redis/arguments.ts';
+import { hasArity, type Command } from '../../kv/redis/command.ts';
+import { parseInteger } from '../../kv/redis/numbers.ts';
+import { encodeReply, OK, RedisError, status, type Reply } from '../../kv/redis/reply.ts';
+import { DATABASES, databasePrefix } from '../../kv/redis/request.ts';
+import { findCommand, unknownCommand } from '../../kv/redis/table.ts';
+import { connectionCommands } from './commands/connection.ts';
+import { introspectionCommands, leftOut } from './commands/introspection.ts';
+import { sentinelCommands } from './commands/sentinel.ts';
+import { serverCommands } from './commands/server.ts';
+import { subscribeCommands } from './commands/subscribe.ts';
+import { DataRequest } from './data-request.ts';
+import {
+  NO_LOGIN,
+  type Answer,
+  type PortCommand,
+  type RedisClient,
+  type Result,
+  type Transaction,
+} from './redis-client.ts';
+import { commandBytes, RespFault } from './wire/resp-parser.ts';
+import { Encoded, error, NOT_AN_INTEGER, replyEnd } from './wire/resp-replies.ts';
+
+/** An encoded reply, a request for the state machine, or a port command that runs once all earlier steps have completed. */
+export type Step = string | DataRequest | (() => Answer);
+
+type Args = readonly string[];
+
+/** The replies of port commands are outside the state machine's limit on a reply. */
+const QUEUED_PORT_COMMANDS_MAX = 256;
+const QUEUED = '+QUEUED\r\n';
+const PONG = status('PONG');
+
+/** The port answers PING, ECHO and SELECT itself, except in a MULTI block. */
+const basicCommands: readonly PortCommand[] = [
+  { name: 'ping', arity: -1, isInstant: true, whileSubscribed: true, run: ping },
+  { name: 'echo', arity: 2, isInstant: true, run: (_client, [, message = '']) => message },
+  { name: 'select', arity: 2, isInstant: true, run: select },
+  { name: 'multi', arity: 1, isInstant: true, inMulti: 'runs', run: multi },
+  { name: 'exec', arity: 1, isInstant: true, run: () => error('ERR EXEC without MULTI') },
+  { name: 'discard', arity: 1, isInstant: true, inMulti: 'runs', run: discard },
+  { name: 'watch', arity: -2, inMulti: 'runs', run: watch },
+  { name: 'unwatch', arity: 1, isInstant: true, run: (client) => (client.unwatch(), OK) },
+];
+
+/** By the group names of the Redis documentation. */
+export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>> = {
+  connection: [...basicCommands.slice(0, 3), ...connectionCommands],
+  transactions: basicCommands.slice(3),
+  pubsub: subscribeCommands,
+  sentinel: sentinelCommands,
+  server: [...serverCommands, ...introspectionCommands(() => portCommandGroups)],
+};
+
+export const portCommands: readonly PortCommand[] = Object.values(portCommandGroups).flat();
+
+const byName = new Map(portCommands.map((row) => [row.name, row]));
+const containers = new Set(
+  portCommands.flatMap(({ name }) => (name.includes('|') ? name.split('|', 1) : [])),
+);
+
+const isPortCommand = (command: Command | PortCommand): command is PortCommand => !('access' in command);
+
+/** Returns the row of a command, or the error for an unknown command or a wrong number of arguments. */
+function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisError {
+  const found = findCommand(args);
+  if (found instanceof RedisError) return leftOut(args) ?? found;
+  if (found !== null) return (isQueued ? undefined : byName.get(found.name)) ?? found;
+  const [, subcommand] = args;
+  const name = option(args[0]);
+  const isSubcommand = containers.has(name) && subcommand !== undefined;
+  const row = name.includes('|')
+    ? undefined
+    : byName.get(isSubcommand ? `${name}|${option(subcommand)}` : name);
+  if (row !== undefined) return hasArity(row, args) ? row : arityError(row.name);
+  const refusal = leftOut(args);
+  if (refusal !== null) return refusal;
+  if (!isSubcommand) return containers.has(name) ? arityError(name) : unknownCommand(args);
+  return error(`ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${name.toUpperCase()} HELP.`);
+}
+
+/** Changes the client's state as far as later commands of the same group depend on it. */
+export function plan(client: RedisClient, args: Args | RespFault): Step {
+  if (args instanceof RespFault) return planFault(client, args);
+  const { transaction } = client;
+  const command = lookUp(args, transaction !== null);
+  if (command instanceof RedisError) return reject(client, args, command);
+  client.lastCommand = command.name;
+  const own = isPortCommand(command) ? command : null;
+  // The policy checks the login for a single data command.
+  if ((own !== null || transaction !== null) && own?.needs !== 'nothing' && !client.principal.isAuthenticated)
+    return reject(client, args, NO_LOGIN);
+  if (client.isSubscribed && client.resp === 2 && own?.whileSubscribed !== true) {
+    const allowed =
+      'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
+    return reject(client, args, error(`ERR Can't execute '${command.name}': ${allowed}`));
+  }
+  client.setup.service.redis.clients.countCall(command.name);
+  if (transaction !== null && own?.inMulti !== 'runs')
+    return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
+  if (!isPortCommand(command)) return planData(client, command, args);
+  if (command.isInstant !== true) return () => command.run(client, args);
+  return encodeReply(command.run(client, args) as Reply, client.resp);
+}
+
+function planFault(client: RedisClient, { message, isFatal }: RespFault): Step {
+  if (!isFatal) return reject(client, [], error(message ?? ''));
+  return () => {
+    client.isQuitting = true;
+    return message === null ? new Encoded('') : error(message);
+  };
+}
+
+/** A refused command makes the open transaction fail. */
+function reject(client: RedisClient, args: Args, refusal: RedisError): string {
+  if (client.transaction !== null) client.transaction.isAborted = true;
+  if (option(args[0]) !== 'exec') return encodeReply(refusal, client.resp);
+  endTransaction(client);
+  const reason = refusal.message.replace(/^ERR /, '');
+  return encodeReply(error(`EXECABORT Transaction discarded because of: ${reason}`), client.resp);
+}
+
+function planData(client: RedisClient, command: Command, args: Args): DataRequest {
+  const { db: database, resp, principal, setup } = client;
+  const isScan = command.name === 'scan';
+  const commands = [isScan ? setup.cursors.expand(principal.user, args) : args];
+  const step = new DataRequest({ database, resp, commands }, commandBytes(args), command.access === 'read');
+  step.mayBlock = command.isBlocking;
+  if (isScan) step.finish = (reply) => new Encoded(setup.cursors.shorten(principal.user, reply));
+  return step;
+}
+
+function ping(client: RedisClient, args: Args): Reply {
+  const [, message] = args;
+  if (args.length > 2) return arityError('ping');
+  return client.isSubscribed && client.resp === 2 ? ['pong', message ?? ''] : (message ?? PONG);
+}
+
+function select(client: RedisClient, [, index = '']: Args): Reply {
+  const database = parseInteger(index);
+  if (database === null) return NOT_AN_INTEGER;
+  if (database < -(2 ** 31) || database >= 2 ** 31)
+    return error('ERR value is out of range, value must between -2147483648 and 2147483647');
+  if (database < 0 || database >= DATABASES) return error('ERR DB index is out of range');
+  client.db = database;
+  return OK;
+}
+
+function multi(client: RedisClient): Reply {
+  if (client.transaction !== null) return error('ERR MULTI calls can not be nested');
+  client.transaction = { commands: [], bytes: 0, portCommands: 0, isAborted: false };
+  return OK;
+}
+
+function discard(client: RedisClient): Reply {
+  if (client.transaction === null) return error('ERR DISCARD without MULTI');
+  endTransaction(client);
+  return OK;
+}
+
+function endTransaction(client: RedisClient): void {
+  client.transaction = null;
+  client.unwatch();
+}
+
+const tooLarge = (what: string): RedisError =>
+  error(`ERR ${what} the limit of ${limits.redisCommandBytesMax} bytes`);
+
+function watch(client: RedisClient, [, ...names]: Args): Answer {
+  if (client.transaction !== null) return error('ERR WATCH inside MULTI is not allowed');
+  const keys = [...new Set(names)]
+    .map((name) => databasePrefix(client.db) + name)
+    .filter((key) => !client.watched?.has(key));
+  const tooLong = keys.find(({ length }) => length > limits.keyBytesCeiling);
+  if (tooLong !== undefined)
+    return error(
+      `ERR a key of ${tooLong.length} bytes, with its database's prefix, exceeds the limit of ${limits.keyBytesCeiling}`,
+    );
+  const bytes = client.watchedBytes + commandBytes(keys);
+  if (bytes > limits.redisCommandBytesMax) return tooLarge('the watched keys exceed');
+  return client.read((view) => {
+    for (const watched of keys.map((key) => view.watchedKey(key)))
+      (client.watched ??= new Map()).set(watched.key, watched);
+    client.watchedBytes = bytes;
+    return OK;
+  });
+}
+
+function enqueue(client: RedisClient, transaction: Transaction, own: PortCommand | null, args: Args): string {
+  if (own?.inMulti === 'refused')
+    return reject(client, args, error('ERR Command not allowed inside a transaction'));
+  if (own !== null && ++transaction.portCommands > QUEUED_PORT_COMMANDS_MAX)
+    return reject(
+      client,
+      args,
+      error(`ERR a transaction can have at most ${QUEUED_PORT_COMMANDS_MAX} connection and server commands`),
+    );
+  const bytes = transaction.bytes + commandBytes(args);
+  if (bytes + client.watchedBytes > limits.redisCommandBytesMax)
+    return reject(client, args, tooLarge('the transaction exceeds'));
+  if (transaction.isAborted) return QUEUED;
+  transaction.bytes = bytes;
+  transaction.commands.push(args);
+  return QUEUED;
+}
+
+function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Transaction): Step {
+  const { db: database, resp, principal, setup, watchedBytes } = client;
+  const watched = [...(client.watched?.values() ?? [])];
+  endTransaction(client);
+  if (isAborted) return '-EXECABORT Transaction discarded because of previous errors.\r\n';
+  const commands: Args[] = [];
+  let isRead = watched.length === 0;
+  let needsFinish = false;
+  for (const args of queued) {
+    const command = findCommand(args) as Command | null;
+    needsFinish ||= command === null || command.name === 'select' || command.name === 'scan';
+    if (command === null) continue;
+    isRead &&= command.access === 'read';
+    commands.push(command.name === 'scan' ? setup.cursors.expand(principal.user, args) : args);
+  }
+  const step = new DataRequest({ database, resp, commands, watched }, bytes + watchedBytes, isRead);
+  if (needsFinish)
+    step.finish = (reply) =>
+      /^\*\d/.test(reply) ? (done) => merge(client, queued, reply, done) : new Encoded(reply);
+  return step;
+}
+
+/**
+ * Builds the reply of a block that the state machine has executed. Its port commands run now, so they are not part of the atomic
+ * step. If one of them fails with an unknown outcome, the connection closes.
+ */
+function merge(
+  client: RedisClient,
+  queued: readonly Args[],
+  replies: string,
+  done: (result: Result) => void,
+): void {
+  let text = `*${queued.length}\r\n`;
+  let at = replies.indexOf('\n') + 1;
+  const continueFrom = (first: number): void => {
+    for (let index = first; index < queued.length; index++) {
+      const args = queued[index] as Args;
+      const command = lookUp(args, true) as Command | PortCommand;
+      if (isPortCommand(command)) {
+        const next = (result: Result): void => {
+          const reply = client.encode(result);
+          if (reply === null) return done(result);
+          text += reply;
+          continueFrom(index + 1);
+        };
+        const answer = command.run(client, args);
+        return typeof answer === 'function' ? answer(next) : next(answer);
+      }
+      const reply = replies.slice(at, (at = replyEnd(replies, at)));
+      if (command.name === 'select') select(client, args);
+      text += command.name === 'scan' ? client.setup.cursors.shorten(client.principal.user, reply) : reply;
+    }
+    done(new Encoded(text));
+  };
+  continueFrom(0);
+}

@@ -1,0 +1,183 @@
+/** The state of one Redis connection that its commands read and change, and the shape of those commands. */
+import { KvraftError } from '../../base/errors.ts';
+import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../kv/redis/pubsub.ts';
+import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../kv/redis/reply.ts';
+import type { WatchedKey } from '../../kv/redis/request.ts';
+import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { ReadOutcome, ReadView } from '../../service/kv-service.ts';
+import type { ClientsRequest } from '../../service/redis/clients.ts';
+import type { Subscriber } from '../../service/redis/subscriptions.ts';
+import type { ScanCursors } from './scan-cursors.ts';
+import { Encoded, error, toBytes } from './wire/resp-replies.ts';
+
+export const REDIS_VERSION = '7.2.0';
+export const NO_LOGIN = error('NOAUTH Authentication required.');
+
+/** A server with a Redis port. */
+export interface RedisAddress {
+  readonly id: number;
+  readonly host: string;
+  readonly port: number;
+}
+
+/** What a Redis port needs to know about its server and the cluster. */
+export interface RedisCluster {
+  readonly masterName: string;
+  /** This server, with the port of this listener. */
+  own(): RedisAddress;
+  /** The other servers that are known to have a Redis port. */
+  others(): readonly RedisAddress[];
+  leader(): number | null;
+  /** The least number of servers that have an acknowledged write on disk. */
+  quorum(): number;
+  /** Fields of INFO that only the process knows, by section. */
+  info(section: string): Readonly<Record<string, string | number>>;
+  /** Sends a request to all servers, and calls back with the results of those that respond. */
+  askAll(request: ClientsRequest, done: (lines: readonly string[]) => void): void;
+  /** Calls back with whether a server responds. */
+  probe(server: number, done: (isUp: boolean) => void): void;
+}
+
+/** The settings that all connections of a listener share. */
+export interface RedisSetup extends Pick<
+  RequestListenerOptions,
+  'service' | 'clock' | 'admission' | 'requestTimeoutMs' | 'valueBytesMax'
+> {
+  readonly cluster: RedisCluster;
+  readonly cursors: ScanCursors;
+  /** The servers that Sentinel clients may have been sent to, by id. */
+  readonly masters: Map<number, RedisAddress>;
+}
+
+/** A reply, or a function that starts asynchronous work and calls back once, through the connection's guard. */
+export type Answer = Result | ((done: (result: Result) => void) => void);
+export type Result = Reply | Encoded | KvraftError;
+
+/** A command that the port executes itself, after all earlier commands of the connection have completed. */
+export interface PortCommand {
+  /** In lower case. A subcommand has the form `client|list`. */
+  readonly name: string;
+  /** The number of arguments including the name; negative for a minimum. */
+  readonly arity: number;
+  /** The default is `login`. */
+  readonly needs?: 'nothing' | 'login';
+  /** The command replies at once and depends on no earlier reply, so it need not wait for the writes before it. */
+  readonly isInstant?: true;
+  /** MULTI queues a command by default. `runs`: it executes at once. */
+  readonly inMulti?: 'runs' | 'refused';
+  /** A RESP2 client can send the command while it has subscriptions. */
+  readonly whileSubscribed?: true;
+  run(client: RedisClient, args: readonly string[]): Answer;
+}
+
+/** The commands after MULTI. */
+export interface Transaction {
+  readonly commands: (readonly string[])[];
+  bytes: number;
+  /** The number of port commands among them. */
+  portCommands: number;
+  /** True if a command was refused, so that EXEC must fail. */
+  isAborted: boolean;
+}
+
+/** The number of distinct server ids. */
+const SERVER_IDS = 65_536;
+
+export class RedisClient {
+  readonly setup: RedisSetup;
+  readonly principal: Principal;
+  /** The connection, as the receiver of messages. */
+  readonly subscriber: Subscriber;
+  readonly id: number;
+  readonly sinceMs: number;
+  activeMs: number;
+  lastCommand = 'NULL';
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  resp: RespVersion = 2;
+  db = 0;
+  /** Set by CLIENT REPLY: the number of commands, including the current one, whose replies are discarded. */
+  mutedCommands = 0;
+  /** Set by QUIT: the connection closes after the reply. */
+  isQuitting = false;
+  /** True once the connection has closed. Commands that had arrived can still be executing. */
+  isGone = false;
+  isBlocked = false;
+  transaction: Transaction | null = null;
+  watched: Map<string, WatchedKey> | null = null;
+  watchedBytes = 0;
+  /** The subscribed channels and patterns, including those that are not yet confirmed. */
+  topics: Record<TopicKind, Set<string>> | null = null;
+
+  constructor(setup: RedisSetup, principal: Principal, subscriber: Subscriber) {
+    this.setup = setup;
+    this.principal = principal;
+    this.subscriber = subscriber;
+    this.id = ++setup.service.redis.clients.accepted * SERVER_IDS + setup.cluster.own().id;
+    this.sinceMs = this.activeMs = setup.clock.monotonicMs();
+  }
+
+  get isSubscribed(): boolean {
+    return this.topics !== null && this.topicCount(CHANNEL, PATTERN, SHARD_CHANNEL) > 0;
+  }
+
+  get address(): string {
+    const { address, port = 0 } = this.principal.peer;
+    const host = address.replace(/^::ffff:(?=\d+\.)/, '');
+    return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  }
+
+  /** The deadline of a request that starts now. */
+  get deadlineMs(): number {
+    return this.setup.clock.monotonicMs() + this.setup.requestTimeoutMs;
+  }
+
+  topicCount(...kinds: readonly TopicKind[]): number {
+    return kinds.reduce((sum, kind) => sum + (this.topics?.[kind].size ?? 0), 0);
+  }
+
+  /** Builds a reply behind a read barrier. */
+  read(reply: (view: ReadView) => Reply): Answer {
+    return (done) =>
+      this.setup.service.read(this.principal, this.deadlineMs, (outcome) => done(readWith(outcome, reply)));
+  }
+
+  /** Returns null if the connection must close instead of replying. */
+  encode(result: Result): string | null {
+    if (result instanceof Encoded) return result.text;
+    if (!(result instanceof KvraftError)) return encodeReply(result, this.resp);
+    const reply = errorReply(result);
+    return reply && encodeReply(reply, this.resp);
+  }
+
+  unwatch(): void {
+    this.watched = null;
+    this.watchedBytes = 0;
+  }
+}
+
+/** Returns the result of `read`, or the reason why the barrier failed or the policy refused the read. */
+export function readWith<T>(outcome: ReadOutcome, read: (view: ReadView) => T): T | KvraftError {
+  if (!outcome.ok) return outcome.error;
+  try {
+    return read(outcome);
+  } catch (error) {
+    if (!(error instanceof KvraftError) || error.code === 'STORE_DAMAGED') throw error;
+    return error;
+  }
+}
+
+/**
+ * The reply for a failed request, or null if the connection must close instead. An error reply always means that the command was
+ * not executed. If this server cannot serve at all, closing makes the client try another one.
+ */
+function errorReply({ code, outcome, retryable, message }: KvraftError): RedisError | null {
+  if (outcome === 'unknown' || code === 'TIMEOUT' || code === 'NOT_LEADER' || code === 'STOPPED') return null;
+  if (code === 'UNAUTHENTICATED') return NO_LOGIN;
+  if (code === 'PERMISSION_DENIED') return error(`NOPERM ${toBytes(message)}`);
+  if (code === 'RESTORING') return error(`LOADING ${message}`);
+  if (code === 'NO_SPACE') return error(`OOM ${toBytes(message)}`);
+  return error(`${retryable ? 'TRYAGAIN' : 'ERR'} ${toBytes(message)}`);
+}

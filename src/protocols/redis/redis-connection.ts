@@ -1,0 +1,465 @@
+import type { Timer } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { textOf } from '../../kv/redis/encoding.ts';
+import type { Message } from '../../kv/redis/pubsub.ts';
+import { encodeReply } from '../../kv/redis/reply.ts';
+import type { Blocked } from '../../kv/redis/request.ts';
+import { longAnswerBytes } from '../../listeners/admission.ts';
+import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
+import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { ReadOutcome, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type { ListedClient } from '../../service/redis/clients.ts';
+import type { Subscriber } from '../../service/redis/subscriptions.ts';
+import type { Waiter } from '../../service/redis/waiters.ts';
+import { describeClient } from './commands/connection.ts';
+import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
+import { DataRequest } from './data-request.ts';
+import { plan, type Step } from './dispatch.ts';
+import { readWith, RedisClient, type Answer, type RedisSetup, type Result } from './redis-client.ts';
+import { RespParser } from './wire/resp-parser.ts';
+import { error, RespOutput } from './wire/resp-replies.ts';
+
+const KIB = 1_024;
+const FLOW_LIMITS: FlowLimits = {
+  inFlightBytesMax: limits.connectionInFlightBytesMax,
+  unsentBytesMax: limits.redisUnsentBytesMax,
+};
+/** The input and the output that a connection can buffer before it has authenticated. */
+const ANONYMOUS_BYTES_MAX = 128 * KIB;
+/** The limits of a group of pipelined commands. A single command always fits. */
+const GROUP_STEPS_MAX = 1_024;
+const GROUP_BYTES_MAX = 1_024 * KIB;
+/** A connection that has executed commands for this long lets the other clients go first. */
+const TURN_MS_MAX = 2;
+
+const UNBLOCKED = '-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n';
+const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quota');
+
+/** A blocking command that has found nothing yet. It is the first step of the connection. */
+interface Wait extends Waiter {
+  readonly timer: Timer | null;
+  readonly timeoutReply: string;
+  /** True while the command is being executed again. */
+  isRetrying: boolean;
+  /** The reply if that attempt finds nothing, because the wait has ended in the meantime. */
+  lastReply: string | null;
+}
+
+/**
+ * One Redis connection. Commands become steps, which complete strictly in order, and each step gives exactly one reply.
+ * Consecutive data commands form a group: one write if any of them writes, and otherwise one read barrier. A port command
+ * or a blocking command waits for the group before it, and nothing after it is parsed until it has completed.
+ */
+export class RedisConnection implements ClientConnection, ListedClient, Subscriber {
+  readonly principal: Principal;
+  readonly #setup: RedisSetup;
+  readonly #stream: ConnectionStream;
+  readonly #state: RedisClient;
+  readonly #flow: FlowControl;
+  readonly #parser: RespParser;
+  readonly #output = new RespOutput();
+  /** The planned steps, of which those before `#next` have been answered. */
+  #steps: Step[] = [];
+  #next = 0;
+  #stepsBytes = 0;
+  /** The version of the store when the current group was submitted. */
+  #submittedAt = 0;
+  /** True while waiting for a callback that will continue with the next step. */
+  #isBusy = false;
+  #isRunning = false;
+  /** True if all complete commands have been parsed. */
+  #needsInput = true;
+  #hasInputEnded = false;
+  /** True once no more steps run and no more output is sent. */
+  #hasEnded = false;
+  #wait: Wait | null = null;
+  #unregister: (() => void) | null = null;
+
+  constructor(setup: RedisSetup, stream: ConnectionStream) {
+    this.#setup = setup;
+    this.#stream = stream;
+    this.principal = setup.service.gate.principal(stream.peer, 'redis');
+    this.#state = new RedisClient(setup, this.principal, this);
+    this.#flow = new FlowControl(stream, setup, FLOW_LIMITS);
+    this.#parser = new RespParser({
+      argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
+      commandBytesMax: limits.redisCommandBytesMax,
+    });
+  }
+
+  /** Called once the connection is admitted. A server without a majority closes it, so that the client tries another server. */
+  opened(): void {
+    const { leader, redis } = this.#setup.service;
+    redis.clients.connected.add(this);
+    this.#unregister = leader.onLost(this.principal.guard, () => this.#end());
+  }
+
+  // The ClientConnection interface.
+
+  get client(): Principal {
+    return this.principal;
+  }
+
+  received(chunk: Buffer): void {
+    if (this.#hasInputEnded) return;
+    this.#flow.received(chunk.length);
+    this.#parser.push(chunk);
+    this.#needsInput = false;
+    this.#run();
+  }
+
+  /** The commands that have arrived still execute, but none of them blocks. */
+  ended(): void {
+    this.#hasInputEnded = true;
+    if (this.#wait?.isRetrying === false) this.#end();
+    else this.#run();
+  }
+
+  drained(): void {
+    if (this.#flow.unsentBytes === 0) return;
+    this.#flow.clientActed();
+    this.#run();
+  }
+
+  closed(): void {
+    this.#flow.gone();
+    this.#state.isGone = true;
+    this.#setup.service.redis.clients.connected.delete(this);
+    this.#unregister?.();
+    unsubscribeAll(this.#state, () => undefined);
+    if (this.#wait === null) this.ended();
+    else this.#end();
+  }
+
+  stop(): void {
+    this.ended();
+  }
+
+  pressureChanged(): void {
+    this.#flow.pressureChanged();
+  }
+
+  onCapacity(): void {
+    this.#run();
+  }
+
+  shed(sinceMs: number): void {
+    this.#flow.shed(sinceMs);
+  }
+
+  // The ListedClient interface.
+
+  get id(): number {
+    return this.#state.id;
+  }
+
+  get type(): ListedClient['type'] {
+    return this.#state.isSubscribed ? 'pubsub' : 'normal';
+  }
+
+  get address(): string {
+    return this.#state.address;
+  }
+
+  describe(): string {
+    return describeClient(this.#state);
+  }
+
+  kill(): void {
+    this.#setup.service.redis.clients.connected.delete(this);
+    this.#end();
+    this.#stream.destroy();
+  }
+
+  unblock(withError: boolean): boolean {
+    const wait = this.#wait;
+    if (wait === null) return false;
+    const reply = withError ? UNBLOCKED : wait.timeoutReply;
+    // An attempt in flight may take an element, which the client must then get.
+    if (wait.isRetrying) wait.lastReply ??= reply;
+    else {
+      this.#endWait();
+      this.#answer(reply);
+      this.#resume();
+    }
+    return true;
+  }
+
+  // The Subscriber interface.
+
+  /** As in Redis, a subscriber that falls too far behind is closed. */
+  deliver(message: Message, pattern: string | null): void {
+    if (this.#hasEnded || this.#flow.isGone) return;
+    const bytes = encodeMessage(this.#state.resp, message, pattern);
+    const isBehind = this.#stream.unsentBytes > 0;
+    if (isBehind && !this.#flow.hasCapacity(this.#output.length, bytes.length)) return this.kill();
+    if (this.#output.length + bytes.length < longAnswerBytes) return this.#output.add(bytes);
+    this.#send();
+    this.#stream.write(bytes);
+    this.flush();
+  }
+
+  /** Sends the output, and reports the connection's memory. */
+  flush(): void {
+    this.#send();
+    const parser = this.#parser;
+    const state = this.#state;
+    const isPartial = this.#needsInput && !this.#hasInputEnded;
+    const held =
+      this.#hasEnded || this.#flow.isGone ? 0 : (state.transaction?.bytes ?? 0) + state.watchedBytes;
+    const started = parser.startedBytes + (isPartial ? parser.bufferedBytes : 0) + held;
+    this.#flow.count(started, this.#stepsBytes + (isPartial ? 0 : parser.bufferedBytes), 0);
+    const isFlooding = parser.bufferedBytes > ANONYMOUS_BYTES_MAX && !this.principal.isAuthenticated;
+    this.#flow.regulate(!this.#hasInputEnded && !isFlooding, isPartial && parser.isInBulk);
+  }
+
+  #send(): void {
+    if (this.#output.length === 0) return;
+    const bytes = this.#output.take();
+    if (bytes.length >= longAnswerBytes) this.#setup.admission.longAnswers.spent();
+    if (!this.#flow.isGone) this.#stream.write(bytes);
+  }
+
+  /** Drops all remaining commands, and closes the connection after the replies so far. */
+  #end(): void {
+    this.#hasEnded = this.#hasInputEnded = true;
+    this.#endWait();
+    this.#parser.close();
+    this.#stepsBytes = 0;
+    this.flush();
+    this.#flow.end();
+  }
+
+  /** Executes steps until one has to wait. */
+  #run(): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    try {
+      this.#runSteps();
+    } finally {
+      this.#isRunning = false;
+    }
+    const isIdle = !this.#isBusy && this.#needsInput && this.#next === this.#steps.length;
+    if (isIdle && this.#hasInputEnded) this.#end();
+    else this.flush();
+  }
+
+  #runSteps(): void {
+    const { clock } = this.#setup;
+    let endMs = Infinity;
+    while (!this.#isBusy && !this.#hasEnded) {
+      if (this.#next === this.#steps.length && !this.#planGroup()) return;
+      if (!this.#hasCapacity(0)) return;
+      const step = this.#steps[this.#next] as Step;
+      if (step instanceof DataRequest) return this.#submit();
+      if (typeof step === 'function') {
+        const nowMs = clock.monotonicMs();
+        if (nowMs >= endMs) return this.#yield(this.#resume);
+        endMs = Math.min(endMs, nowMs + TURN_MS_MAX);
+        this.#complete(step());
+      } else this.#answer(step);
+    }
+  }
+
+  readonly #resume = (): void => {
+    this.#isBusy = false;
+    this.#run();
+  };
+
+  /** Continues after the long-running work of other clients. */
+  #yield(next: () => void): void {
+    const { longAnswers } = this.#setup.admission;
+    this.#isBusy = true;
+    longAnswers.spent();
+    longAnswers.add(() => {
+      this.principal.guard.run(next);
+      return false;
+    });
+  }
+
+  /** True if a reply of this size can be built. Otherwise `drained` or `onCapacity` will follow. */
+  #hasCapacity(replyBytes: number): boolean {
+    if (this.#output.length >= longAnswerBytes) this.flush();
+    if (
+      this.#stream.unsentBytes > ANONYMOUS_BYTES_MAX &&
+      !this.principal.isAuthenticated &&
+      !this.#flow.isGone
+    )
+      return false;
+    return this.#flow.hasCapacity(0, replyBytes);
+  }
+
+  /** Parses the next group of commands. Returns false if there is none. */
+  #planGroup(): boolean {
+    const state = this.#state;
+    const steps = this.#steps;
+    steps.length = this.#next = this.#stepsBytes = 0;
+    while (!this.#needsInput && steps.length < GROUP_STEPS_MAX && this.#stepsBytes < GROUP_BYTES_MAX) {
+      const command = this.#parser.next(this.principal.isAuthenticated);
+      this.#needsInput = command === null;
+      if (command === null) break;
+      const step = plan(state, command);
+      steps.push(step);
+      if (typeof step === 'function') break;
+      this.#stepsBytes += typeof step === 'string' ? step.length : step.bytes;
+      if (typeof step !== 'string' && step.endsGroup) break;
+    }
+    if (steps.length === 0) return false;
+    state.activeMs = this.#setup.clock.monotonicMs();
+    this.#flow.clientActed();
+    return true;
+  }
+
+  /** Completes the next step, now or later. */
+  #complete(answer: Answer): void {
+    if (typeof answer !== 'function') return this.#answer(this.#state.encode(answer));
+    this.#isBusy = true;
+    answer((result) => {
+      this.#answer(this.#state.encode(result));
+      this.#resume();
+    });
+  }
+
+  /** Sends the encoded reply of the next step, or closes the connection if it is null. */
+  #answer(reply: string | Uint8Array | null): void {
+    const state = this.#state;
+    this.#next++;
+    if (this.#hasEnded) return;
+    if (state.mutedCommands > 0) state.mutedCommands--;
+    else if (reply !== null) this.#output.add(reply);
+    if (reply === null || state.isQuitting) this.#end();
+  }
+
+  /** Submits the remaining data commands of the group. */
+  #submit(): void {
+    const { service, clock, requestTimeoutMs } = this.#setup;
+    const ops: WriteOp[] = [];
+    let writes = false;
+    for (let at = this.#next; at < this.#steps.length; at++) {
+      const step = this.#steps[at];
+      if (!(step instanceof DataRequest)) continue;
+      // A pop for a client that has disconnected would lose the element.
+      if (step.mayBlock && this.#flow.isGone) {
+        this.#parser.close();
+        this.#steps.length = at;
+        break;
+      }
+      ops.push({ op: 'redis', request: step.request });
+      writes ||= !step.isRead;
+    }
+    if (ops.length === 0) return this.#end();
+    const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+    this.#isBusy = true;
+    this.#submittedAt = service.store.version;
+    if (writes) service.write(ops, deadlineMs, this.#onWritten, this.principal);
+    else service.read(this.principal, deadlineMs, this.#onBarrier);
+  }
+
+  readonly #onWritten = (outcome: WriteOutcome): void => {
+    this.#isBusy = false;
+    for (let at = 0; this.#hasDataStep(); at++) {
+      const step = this.#steps[this.#next] as DataRequest;
+      const result = outcome.ok ? (outcome.refusals?.get(at) ?? outcome.results[at]) : outcome.error;
+      if (result instanceof KvraftError) this.#fail(result);
+      else if (result === undefined || mustRepeat(result)) break;
+      else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
+      else
+        this.#fail(
+          result.status === 'quota-exceeded'
+            ? OVER_QUOTA
+            : error(`ERR the command was not executed: ${result.status}`),
+        );
+    }
+    this.#run();
+  };
+
+  readonly #onBarrier = (outcome: ReadOutcome): void => {
+    if (this.#setup.admission.longAnswers.isBusy) this.#yield(() => this.#read(outcome));
+    else this.#read(outcome);
+  };
+
+  /** Answers reads while there is time and capacity. The remaining ones take another barrier. */
+  #read(outcome: ReadOutcome): void {
+    const { clock } = this.#setup;
+    const endMs = this.#steps.length - this.#next > 1 ? clock.monotonicMs() + TURN_MS_MAX : Infinity;
+    this.#isBusy = false;
+    while (this.#hasDataStep()) {
+      const step = this.#steps[this.#next] as DataRequest;
+      const answer = this.#flow.isGone ? null : readWith(outcome, (view) => view.redis(step.request));
+      if (answer === null) this.#answer('');
+      else if (answer instanceof KvraftError) this.#fail(answer);
+      else this.#finish(step, encodeReply(answer.reply, step.request.resp), answer.blocked);
+      if (this.#next === this.#steps.length || this.#isBusy || !this.#hasCapacity(Infinity)) break;
+      if (clock.monotonicMs() >= endMs) return this.#yield(() => this.#read(outcome));
+    }
+    this.#run();
+  }
+
+  /** Sends the finished replies before the group's next data command. Returns false if there is no such command. */
+  #hasDataStep(): boolean {
+    while (!this.#hasEnded && !this.#isBusy) {
+      const step = this.#steps[this.#next];
+      if (typeof step !== 'string') return step instanceof DataRequest;
+      this.#answer(step);
+    }
+    return false;
+  }
+
+  #finish(step: DataRequest, reply: string | Uint8Array, blocked: Blocked | null): void {
+    if (blocked !== null) return this.#block(step, blocked, asText(reply));
+    this.#endWait();
+    if (step.finish === null) this.#answer(reply);
+    else this.#complete(step.finish(asText(reply)));
+  }
+
+  #fail(failure: Result): void {
+    this.#endWait();
+    this.#complete(failure);
+  }
+
+  /** Waits until a key of the next step changes, and then submits the step again. */
+  #block(step: DataRequest, { keys, timeoutMs, retry }: Blocked, timeoutReply: string): void {
+    const { service, clock } = this.#setup;
+    const { principal } = this;
+    const lastReply = this.#wait?.lastReply ?? null;
+    if (lastReply !== null) return this.#finish(step, lastReply, null);
+    if (this.#hasInputEnded) return this.#end();
+    const wait: Wait = this.#wait ?? {
+      ...{ ...step.waitsFor, keys, principal, timeoutReply, isRetrying: false, lastReply: null },
+      timer:
+        timeoutMs === 0
+          ? null
+          : clock.setTimer(timeoutMs, () => principal.guard.run(() => this.unblock(false))),
+      retry: () => {
+        wait.isRetrying = true;
+        this.#submit();
+      },
+    };
+    this.#wait = wait;
+    wait.isRetrying = false;
+    if (retry !== undefined) step.request = { ...step.request, commands: [retry] };
+    const refusal = service.redis.waiters.wait(wait, this.#submittedAt);
+    if (refusal !== null) return this.#fail(refusal);
+    this.#isBusy = this.#state.isBlocked = true;
+  }
+
+  #endWait(): void {
+    const wait = this.#wait;
+    if (wait === null) return;
+    this.#wait = null;
+    this.#state.isBlocked = false;
+    wait.timer?.cancel();
+    this.#setup.service.redis.waiters.remove(wait);
+  }
+}
+
+/**
+ * True if a command has had no effect and must be submitted again, with all after it: its log entry was full, or it would block
+ * and its result was recorded without the keys to wait for.
+ */
+const mustRepeat = ({ status, blocked }: WriteResult): boolean =>
+  status === 'deferred' || (status === 'not-found' && blocked === undefined);
+
+const asText = (reply: string | Uint8Array): string => (typeof reply === 'string' ? reply : textOf(reply));

@@ -1,0 +1,33 @@
+import type { Timer } from '../../base/clock.ts';
+import type { Listener } from '../../listeners/listener.ts';
+import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';
+import { announceFailovers } from './commands/sentinel.ts';
+import type { RedisSetup } from './redis-client.ts';
+import { RedisConnection } from './redis-connection.ts';
+import { ScanCursors } from './scan-cursors.ts';
+
+/** Serves the Redis protocol on one port. */
+export class RedisListener extends SocketListener implements Listener {
+  readonly #setup: RedisSetup;
+  #announcements: Timer | null = null;
+
+  constructor(options: ListenerOptions & Omit<RedisSetup, 'cursors' | 'masters'>) {
+    const setup = { ...options, cursors: new ScanCursors(), masters: new Map() };
+    super({
+      ...options,
+      connect: (stream) => new RedisConnection(setup, stream),
+      refusal: Buffer.from('-ERR max number of clients reached\r\n'),
+    });
+    this.#setup = setup;
+  }
+
+  override async start(): Promise<void> {
+    await super.start();
+    this.#announcements = announceFailovers(this.#setup);
+  }
+
+  override stop(done: () => void): void {
+    this.#announcements?.cancel();
+    super.stop(done);
+  }
+}

@@ -1,0 +1,193 @@
+/** Blocking commands and subscriptions. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { limits } from '../../base/limits.ts';
+import { CLOSED, redisStage, type RawRedis, type RedisStage } from './redis.test-support.ts';
+
+/** Blocks one new client of server 0 for each command, in order. */
+async function block({ open }: RedisStage, ...commands: string[]): Promise<RawRedis[]> {
+  const observer = await open();
+  const clients: RawRedis[] = [];
+  for (const command of commands) {
+    const client = await open();
+    client.send(command);
+    await observer.until('INFO clients', new RegExp(`blocked_clients:${clients.push(client)} `));
+  }
+  return clients;
+}
+
+test('blocked clients are served in order of arrival by a push through another server', async (t) => {
+  const stage = await redisStage(t, 3);
+  const [gone, ...clients] = await block(
+    stage,
+    'BLPOP q 0',
+    'BLPOP q 0',
+    'BLPOP other q q 0',
+    'BLMOVE q to LEFT LEFT 0',
+  );
+  gone?.socket.destroy();
+  await (await stage.open()).until('INFO clients', /blocked_clients:3 /);
+  const pusher = await stage.open(1);
+  await pusher.expect(['SET q text', '+OK'], ['DEL q', ':1'], ['RPUSH q a b', ':2']);
+  assert.deepEqual([await clients[0]?.next(), await clients[1]?.next()], ['*2 $1 q $1 a', '*2 $1 q $1 b']);
+  await pusher.expect(['RPUSH q c d', ':2']);
+  assert.equal(await clients[2]?.next(), '$1 c');
+  await pusher.expect(['LRANGE q 0 -1', '*1 $1 d']);
+});
+
+test('a push in the same batch as a pop that blocks is not missed', async (t) => {
+  const { open } = await redisStage(t);
+  const [popper, pusher] = [await open(), await open()];
+  for (let round = 0; round < 50; round++) {
+    popper.send('BZPOPMIN z 0');
+    pusher.send('ZADD z 1 m');
+    assert.deepEqual([await popper.next(), await pusher.next()], ['*3 $1 z $1 m $1 1', ':1']);
+  }
+});
+
+test('no element is lost when timeouts race with pushes', async (t) => {
+  const { open } = await redisStage(t, 3);
+  const pusher = await open(0);
+  let isPushing = true;
+  let popped = 0;
+  const poppers = [0, 1, 1, 2].map(async (server) => {
+    const redis = await open(server);
+    while (isPushing) {
+      const reply = await redis.call('BRPOP q 0.001');
+      assert.match(reply, /^\*(-1|2 )/);
+      if (reply !== '*-1') popped++;
+    }
+  });
+  for (let count = 0; count < 100; count++) await pusher.call('LPUSH q x');
+  isPushing = false;
+  await Promise.all(poppers);
+  assert.ok(popped > 0);
+  await pusher.expect(['LLEN q', `:${100 - popped}`]);
+});
+
+test('stream readers all get a new entry, and a group reader fails when its stream is deleted', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  await redis.expect(['XADD s 1-1 f v', '$3 1-1'], ['XGROUP CREATE gone g $ MKSTREAM', '+OK']);
+  const read = 'XREAD BLOCK 0 STREAMS s $';
+  const [first, second, group] = await block(
+    stage,
+    read,
+    read,
+    'XREADGROUP GROUP g c BLOCK 0 STREAMS gone >',
+  );
+  await redis.expect(['XADD s 2-1 f v', '$3 2-1'], ['DEL gone', ':1']);
+  for (const reader of [first, second])
+    assert.equal(await reader?.next(), '*1 *2 $1 s *1 *2 $3 2-1 *2 $1 f $1 v');
+  assert.match((await group?.next()) ?? '', /^-NOGROUP/);
+});
+
+test('a timeout and CLIENT UNBLOCK end a wait, and the pipeline continues', async (t) => {
+  const { open } = await redisStage(t, 2);
+  const [redis, other] = [await open(0), await open(1)];
+  await redis.expect(['BLPOP q 0.01', '*-1'], ['RPUSH r x', ':1']);
+  const id = (await redis.call('CLIENT ID')).slice(1);
+  redis.send('BLPOP q 0', 'BLPOP q 0', 'PING');
+  await other.until(`CLIENT UNBLOCK ${id}`, /:1/);
+  await other.until(`CLIENT UNBLOCK ${id} ERROR`, /:1/);
+  assert.deepEqual(
+    [await redis.next(), await redis.next(), await redis.next()],
+    ['*-1', '-UNBLOCKED client unblocked via CLIENT UNBLOCK', '+PONG'],
+  );
+});
+
+test('blocked keys and subscriptions share the limit on watches', async (t) => {
+  const stage = await redisStage(t);
+  const keys = Array.from({ length: limits.watchesMax }, (_, at) => `k${at}`);
+  const [blocked] = await block(stage, `BLPOP ${keys.join(' ')} 0`);
+  const redis = await stage.open();
+  await redis.expect(
+    ['BLPOP q 0', /^-TRYAGAIN too many watches/],
+    ['SUBSCRIBE c', /^-TRYAGAIN too many watches/],
+  );
+  blocked?.socket.destroy();
+  await redis.until('SUBSCRIBE c', /:1$/);
+});
+
+test('messages and counts cover all servers', async (t) => {
+  const { open } = await redisStage(t, 3);
+  const [publisher, plain, pushed] = [await open(0), await open(1), await open(2)];
+  await publisher.expect(['PUBLISH news early', ':0']);
+  await plain.expect(
+    ['SUBSCRIBE news', '*3 $9 subscribe $4 news :1'],
+    ['GET a', /^-ERR Can't execute 'get'/],
+    ['PING', '*2 $4 pong $0 '],
+  );
+  await pushed.expect(
+    ['HELLO 3', /^%/],
+    ['PSUBSCRIBE n*', '>3 $10 psubscribe $2 n* :1'],
+    ['SSUBSCRIBE news', /:1$/],
+    ['GET a', '_'],
+  );
+  await publisher.expect(
+    ['PUBLISH news a', ':2'],
+    ['SPUBLISH news b', ':1'],
+    ['PUBSUB NUMSUB news none', '*4 $4 news :1 $4 none :0'],
+    ['PUBSUB CHANNELS', '*1 $4 news'],
+    ['PUBSUB NUMPAT', ':1'],
+  );
+  // A message that was published before UNSUBSCRIBE arrives before its confirmation.
+  assert.equal(await plain.call('UNSUBSCRIBE'), '*3 $7 message $4 news $1 a');
+  assert.equal(await plain.next(), '*3 $11 unsubscribe $4 news :0');
+  assert.deepEqual(
+    [await pushed.next(), await pushed.next()],
+    ['>4 $8 pmessage $2 n* $4 news $1 a', '>3 $8 smessage $4 news $1 b'],
+  );
+  await publisher.expect(['PUBLISH news c', ':1']);
+  await plain.expect(['GET a', '$-1']);
+  pushed.socket.destroy();
+  await publisher.until('PUBLISH news d', /:0/);
+});
+
+test('a lagging server delivers nothing from before a subscription', async (t) => {
+  const { open, cluster } = await redisStage(t, 3);
+  const leader = await cluster.leader();
+  const lagging = (leader + 1) % 3;
+  const [publisher, subscriber] = [await open(leader), await open(lagging)];
+  cluster.partition([leader, (leader + 2) % 3]);
+  await publisher.expect(['PUBLISH c old', ':0']);
+  subscriber.send('SUBSCRIBE c');
+  cluster.heal();
+  assert.match(await subscriber.next(), /subscribe/);
+  await publisher.expect(['PUBLISH c new', ':1']);
+  assert.match(await subscriber.next(), /new$/);
+});
+
+test('keyspace notifications are enabled for the whole cluster, and survive a restart', async (t) => {
+  const { open, cluster } = await redisStage(t, 2);
+  await (
+    await open(0)
+  ).expect(
+    ['CONFIG SET notify-keyspace-events KEx$', '+OK'],
+    ['CONFIG SET notify-keyspace-events ?', /^-ERR/],
+  );
+  cluster.restart(1);
+  await cluster.leader();
+  const [redis, subscriber] = [await open(0), await open(1)];
+  await subscriber.expect(['CONFIG GET notify-*', /\$xKE$/], ['PSUBSCRIBE __key*', /:1$/]);
+  await redis.expect(['SELECT 2', '+OK'], ['LPUSH l x', ':1'], ['SET k v PX 1', '+OK']);
+  for (const end of [
+    'space@2__:k $3 set',
+    'event@2__:set $1 k',
+    'space@2__:k $7 expired',
+    'event@2__:expired $1 k',
+  ])
+    assert.equal((await subscriber.next()).split(' __key').at(-1), end);
+});
+
+test('a subscriber that does not read is closed', async (t) => {
+  const { open } = await redisStage(t);
+  const [publisher, slow] = [await open(), await open()];
+  await slow.call('SUBSCRIBE c');
+  slow.socket.pause();
+  const message = ['PUBLISH', 'c', 'm'.repeat(limits.valueBytesMax)];
+  for (let sent = 0; (await publisher.call(message)) === ':1'; sent += limits.valueBytesMax)
+    assert.ok(sent < 2 * limits.redisUnsentBytesMax);
+  slow.socket.resume();
+  while ((await slow.next()) !== CLOSED);
+});

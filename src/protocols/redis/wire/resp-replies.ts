@@ -1,0 +1,52 @@
+/** What a Redis port needs for its replies besides their encoder (`kv/redis/reply.ts`). Encoded replies are latin1 strings. */
+import { RedisError, type Reply } from '../../../kv/redis/reply.ts';
+import { ReplyBuffer } from '../../../wire/reply-buffer.ts';
+
+/** `message` starts with the error code. */
+export const error = (message: string): RedisError => new RedisError(message);
+export const SYNTAX_ERROR = error('ERR syntax error');
+export const NOT_AN_INTEGER = error('ERR value is not an integer or out of range');
+
+export const verbatim = (text: string): Reply => ({ type: 'verbatim', format: 'txt', text });
+export const push = (items: readonly Reply[]): Reply => ({ type: 'push', items });
+
+/** One or more replies that are already encoded. */
+export class Encoded {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** Encodes Unicode text, such as a user name, as a latin1 string of its UTF-8 bytes. */
+export const toBytes = (text: string): string => Buffer.from(text).toString('latin1');
+export const fromBytes = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
+
+/** The offset after the well-formed reply that starts at `start`. Returns -1 if the reply is incomplete. */
+export function replyEnd(text: string, start: number): number {
+  let at = start;
+  for (let missing = 1; missing > 0; missing--) {
+    const lineEnd = text.indexOf('\r\n', at);
+    if (lineEnd === -1) return -1;
+    const type = text.charAt(at);
+    const count = Number(text.slice(at + 1, lineEnd));
+    at = lineEnd + 2;
+    if ('$='.includes(type) && count >= 0) at += count + 2;
+    else if ('*~>%'.includes(type) && count > 0) missing += type === '%' ? 2 * count : count;
+  }
+  return at <= text.length ? at : -1;
+}
+
+/** A native copy is faster than a loop from about this length. */
+const LOOP_CHARS_MAX = 64;
+
+/** The replies that one connection has not yet written to its stream. */
+export class RespOutput extends ReplyBuffer {
+  add(reply: string | Uint8Array): void {
+    this.reserve(reply.length);
+    if (typeof reply !== 'string') this.put(reply);
+    else if (reply.length <= LOOP_CHARS_MAX) this.text(reply);
+    else this.put(Buffer.from(reply, 'latin1'));
+  }
+}

@@ -1,0 +1,61 @@
+import type { Principal } from '../access/principal.ts';
+
+export const clientActions = ['list', 'kill', 'unblock', 'unblock-with-error'] as const;
+
+/** What CLIENT LIST, KILL or UNBLOCK asks of each server. It applies to the clients that match all filters. */
+export interface ClientsRequest {
+  readonly action: (typeof clientActions)[number];
+  /** An empty list matches all clients. */
+  readonly ids: readonly number[];
+  readonly exceptId?: number | undefined;
+  readonly type?: string | undefined;
+  readonly user?: string | undefined;
+  readonly address?: string | undefined;
+}
+
+/** A connection to a Redis port. */
+export interface ListedClient {
+  /** Unique among the connections of all servers. */
+  readonly id: number;
+  readonly principal: Principal;
+  readonly type: 'normal' | 'pubsub';
+  /** The client's address and port. */
+  readonly address: string;
+  /** The client's line in CLIENT LIST. */
+  describe(): string;
+  kill(): void;
+  /** Returns false if the client is not blocked. */
+  unblock(withError: boolean): boolean;
+}
+
+/** The connections to all Redis ports of one server, and their statistics. */
+export class RedisClients {
+  readonly connected = new Set<ListedClient>();
+  /** The number of connections since the server started. */
+  accepted = 0;
+  /** The number of commands since the server started, by name. */
+  readonly calls = new Map<string, { count: number }>();
+
+  countCall(name: string): void {
+    const calls = this.calls.get(name);
+    if (calls === undefined) this.calls.set(name, { count: 1 });
+    else calls.count++;
+  }
+
+  /** Returns one line for each client that the request has listed, closed or unblocked. */
+  run({ action, ids, exceptId, type, user, address }: ClientsRequest): string[] {
+    const wanted = new Set(ids);
+    const lines: string[] = [];
+    for (const client of [...this.connected]) {
+      if ((wanted.size > 0 && !wanted.has(client.id)) || client.id === exceptId) continue;
+      if ((type ?? client.type) !== client.type || (address ?? client.address) !== client.address) continue;
+      if (user !== undefined && user !== client.principal.user) continue;
+      client.principal.guard.run(() => {
+        if (action === 'kill') client.kill();
+        else if (action !== 'list' && !client.unblock(action === 'unblock-with-error')) return;
+        lines.push(client.describe());
+      });
+    }
+    return lines;
+  }
+}

@@ -1,0 +1,43 @@
+import type { Clock } from '../../base/clock.ts';
+import type { KvraftError } from '../../base/errors.ts';
+import { countsCommand, eventsCommand } from '../../kv/redis/commands/pubsub.ts';
+import type { WriteOp, WriteOutcome } from '../requests.ts';
+import type { WatchHub } from '../watch/hub.ts';
+import { RedisClients } from './clients.ts';
+import { Subscriptions } from './subscriptions.ts';
+import { Waiters } from './waiters.ts';
+
+/** The timeout for updating the subscription counts. It outlasts an election, after which a cut-off server closes its connections. */
+const UPDATE_MS_MAX = 30_000;
+
+/** Executes an operation of the server itself, in a batch of its own. */
+export type WriteAlone = (op: WriteOp, deadlineMs: number, done: (outcome: WriteOutcome) => void) => void;
+
+/** What all Redis ports of one server share: their clients, and those among them that wait for keys or messages. */
+export class RedisService {
+  readonly clients = new RedisClients();
+  readonly waiters: Waiters;
+  readonly subscriptions: Subscriptions;
+  readonly #write: WriteAlone;
+
+  constructor(hub: WatchHub, clock: Clock, serverId: number, write: WriteAlone) {
+    this.#write = write;
+    this.waiters = new Waiters(hub);
+    this.subscriptions = new Subscriptions(hub, clock, (isComplete, counts, done) =>
+      this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
+    );
+  }
+
+  /** Sets `notify-keyspace-events` for the cluster. The caller must have authorized the change. */
+  setEvents(events: string, deadlineMs: number, done: (failure: KvraftError | null) => void): void {
+    this.#run(eventsCommand(events), deadlineMs, (result) =>
+      done(typeof result === 'boolean' ? null : result),
+    );
+  }
+
+  #run(args: readonly string[], deadlineMs: number, done: (result: boolean | KvraftError) => void): void {
+    this.#write({ op: 'redis', request: { database: 0, resp: 2, commands: [args] } }, deadlineMs, (outcome) =>
+      done(outcome.ok ? outcome.results[0]?.status === 'ok' : outcome.error),
+    );
+  }
+}

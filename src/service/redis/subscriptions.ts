@@ -1,0 +1,232 @@
+import type { Clock, Timer } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
+import { matchesGlob } from '../../kv/redis/glob.ts';
+import { CHANNEL, channelKey, PATTERN, SUBSCRIPTIONS_TTL_MS, type Message } from '../../kv/redis/pubsub.ts';
+import type { Principal } from '../access/principal.ts';
+import type { WatchHub } from '../watch/hub.ts';
+
+/** The time budget for deliveries in one event-loop iteration. */
+const TURN_MS_MAX = 5;
+/** Beyond this backlog, deliveries ignore the time budget, which slows down the publishers. */
+const BACKLOG_BYTES_MAX = 64 * 1_024 * 1_024;
+const MESSAGE_OVERHEAD_BYTES = 128;
+const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
+
+/** The channel on which a server announces a failover to Sentinel clients. It needs no permission. */
+export const FAILOVER_CHANNEL = '+switch-master';
+
+export interface Subscriber {
+  readonly principal: Principal;
+  /** Buffers a message. `pattern` is null for a subscription to the channel itself. */
+  deliver(message: Message, pattern: string | null): void;
+  /** Sends the buffered messages. */
+  flush(): void;
+  /** Closes the connection, because it would otherwise miss messages without noticing. */
+  kill(): void;
+}
+
+/** Proposes `PubSub.update` for this server. Calls back with its result, before any later entry is applied. */
+export type ProposeCounts = (
+  isComplete: boolean,
+  counts: readonly (readonly [topic: string, count: number])[],
+  done: (result: boolean | KvraftError) => void,
+) => void;
+
+type Done = (error: KvraftError | null) => void;
+
+/**
+ * The subscriptions of one server's Redis clients. A subscription begins and ends at the log entry that updates this server's
+ * replicated counts, so a client receives exactly the messages between those two entries, also on a lagging server.
+ */
+export class Subscriptions {
+  readonly #hub: WatchHub;
+  readonly #clock: Clock;
+  readonly #propose: ProposeCounts;
+  /** The subscribers that receive messages, by topic. */
+  readonly #channels = new Map<string, Set<Subscriber>>();
+  readonly #patterns = new Map<string, Set<Subscriber>>();
+  /** The counts including the changes that are still on their way through the log. */
+  readonly #counts = new Map<string, number>();
+  #count = 0;
+  #topicBytes = 0;
+  #patternCount = 0;
+  /** The topics and callbacks for the next update. */
+  readonly #changed = new Set<string>();
+  #waiting: Done[] = [];
+  #isUpdating = false;
+  /** False if the replicated counts may differ in more than the `#changed` topics. */
+  #isInSync = false;
+  #renewal: Timer | null = null;
+  /** Messages and completed updates, in log order. */
+  readonly #backlog = new RingQueue<Message | (() => void)>();
+  #backlogBytes = 0;
+  #isDeliveryDue = false;
+  readonly #unflushed = new Set<Subscriber>();
+
+  constructor(hub: WatchHub, clock: Clock, propose: ProposeCounts) {
+    this.#hub = hub;
+    this.#clock = clock;
+    this.#propose = propose;
+    hub.machine.pubsub.onMessage = (message) => this.publishLocally(message);
+    hub.machine.pubsub.onLoad = () => {
+      const all = [...this.#channels.values(), ...this.#patterns.values()].flatMap((set) => [...set]);
+      for (const subscriber of new Set(all)) subscriber.kill();
+    };
+  }
+
+  /** The number of subscriptions. Each counts toward `limits.watchesMax`. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The number of distinct channels or patterns that this server's clients subscribe to. */
+  topicCount(kind: string): number {
+    let count = 0;
+    for (const topic of this.#counts.keys()) if (topic.startsWith(kind)) count++;
+    return count;
+  }
+
+  hasSubscribers(channel: string): boolean {
+    return (
+      this.#channels.has(CHANNEL + channel) ||
+      [...this.#patterns.keys()].some((topic) => matchesGlob(topic.slice(1), channel))
+    );
+  }
+
+  /**
+   * Subscribes to topics that are new for the subscriber. Returns an error if they exceed a limit. Otherwise the caller must
+   * `remove` them later, even if `done` reports an error.
+   */
+  add(subscriber: Subscriber, topics: readonly string[], done: Done): KvraftError | null {
+    const refusal = this.#excess(topics) ?? this.#hub.reserve(topics.length);
+    if (refusal !== null) return refusal;
+    this.#change(topics, 1, (error) => {
+      for (const topic of topics) {
+        const index = this.#indexOf(topic);
+        index.set(topic, (index.get(topic) ?? new Set<Subscriber>()).add(subscriber));
+      }
+      subscriber.principal.guard.run(done, error);
+    });
+    return null;
+  }
+
+  remove(subscriber: Subscriber, topics: readonly string[], done: Done): void {
+    this.#change(topics, -1, (error) => {
+      for (const topic of topics) {
+        const index = this.#indexOf(topic);
+        index.get(topic)?.delete(subscriber);
+        if (index.get(topic)?.size === 0) index.delete(topic);
+      }
+      this.#hub.release(topics.length);
+      subscriber.principal.guard.run(done, error);
+    });
+  }
+
+  /** Delivers a message to the subscribers of this server, after this call. */
+  publishLocally(message: Message): void {
+    if (this.#count === 0 && this.#channels.size + this.#patterns.size === 0) return;
+    this.#backlogBytes += bytesOf(message);
+    this.#enqueue(message);
+  }
+
+  #indexOf(topic: string): Map<string, Set<Subscriber>> {
+    return topic.startsWith(PATTERN) ? this.#patterns : this.#channels;
+  }
+
+  #excess(topics: readonly string[]): KvraftError | null {
+    const { redisTopicBytesMax, redisPatternsMax } = limits;
+    const added = topics.filter((topic) => !this.#counts.has(topic));
+    const bytes = added.reduce((sum, topic) => sum + topic.length, this.#topicBytes);
+    const patterns = this.#patternCount + added.filter((topic) => topic.startsWith(PATTERN)).length;
+    if (bytes <= redisTopicBytesMax && patterns <= redisPatternsMax) return null;
+    const message = `too many subscriptions: a server accepts ${redisPatternsMax} patterns and ${redisTopicBytesMax} bytes of names`;
+    return new KvraftError('OVERLOADED', message, { retryable: true });
+  }
+
+  #change(topics: readonly string[], step: 1 | -1, done: Done): void {
+    this.#count += step * topics.length;
+    for (const topic of topics) {
+      const before = this.#counts.get(topic) ?? 0;
+      if (before + step === 0) this.#counts.delete(topic);
+      else this.#counts.set(topic, before + step);
+      this.#changed.add(topic);
+      if (before !== 0 && before + step !== 0) continue;
+      this.#topicBytes += step * topic.length;
+      if (topic.startsWith(PATTERN)) this.#patternCount += step;
+    }
+    this.#waiting.push(done);
+    this.#update();
+  }
+
+  /** One update is in flight at a time. Without changes, it only renews the counts. */
+  readonly #update = (): void => {
+    if (this.#isUpdating) return;
+    this.#isUpdating = true;
+    this.#renewal?.cancel();
+    const waiting = this.#waiting;
+    const topics = this.#isInSync ? [...this.#changed] : [...this.#counts.keys()];
+    const isEmpty = this.#counts.size === 0;
+    this.#waiting = [];
+    this.#changed.clear();
+    const counts = topics.map((topic) => [topic, this.#counts.get(topic) ?? 0] as const);
+    this.#propose(!this.#isInSync, counts, (result) => {
+      this.#isUpdating = false;
+      // The state machine forgets a server without subscriptions.
+      this.#isInSync = result === true && !isEmpty;
+      if (result === false) this.#waiting = [...waiting, ...this.#waiting];
+      else for (const done of waiting) this.#enqueue(() => done(result === true ? null : result));
+      if (result === false || this.#waiting.length > 0) this.#update();
+      else if (!isEmpty) this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
+    });
+  };
+
+  #enqueue(item: Message | (() => void)): void {
+    this.#backlog.push(item);
+    if (this.#isDeliveryDue) return;
+    this.#isDeliveryDue = true;
+    this.#clock.defer(this.#deliverBacklog);
+  }
+
+  readonly #deliverBacklog = (): void => {
+    const endMs = this.#clock.monotonicMs() + TURN_MS_MAX;
+    for (let item = this.#backlog.shift(); item !== undefined; item = this.#backlog.shift()) {
+      if (typeof item === 'function') item();
+      else this.#deliver(item);
+      if (this.#backlogBytes <= BACKLOG_BYTES_MAX && this.#clock.monotonicMs() >= endMs) break;
+    }
+    for (const subscriber of this.#unflushed) subscriber.principal.guard.run(() => subscriber.flush());
+    this.#unflushed.clear();
+    this.#isDeliveryDue = this.#backlog.length > 0;
+    if (this.#isDeliveryDue) this.#clock.nextTurn(this.#deliverBacklog);
+  };
+
+  #deliver(message: Message): void {
+    const { kind, channel } = message;
+    this.#backlogBytes -= bytesOf(message);
+    this.#deliverTo(this.#channels.get(kind + channel), message, null);
+    if (kind !== CHANNEL) return;
+    for (const [topic, subscribers] of this.#patterns)
+      if (matchesGlob(topic.slice(1), channel)) this.#deliverTo(subscribers, message, topic.slice(1));
+  }
+
+  /** A pattern skips the channels that the user cannot read. A subscriber that has lost its login or its channel is closed. */
+  #deliverTo(subscribers: Iterable<Subscriber> | undefined, message: Message, pattern: string | null): void {
+    const { channel, key } = message;
+    const guardedBy = channel === FAILOVER_CHANNEL ? null : channelKey(channel);
+    const deliver = (subscriber: Subscriber): void => {
+      const { principal } = subscriber;
+      const isReadable = guardedBy === null || principal.can('read', guardedBy);
+      if (!principal.isAuthenticated || (!isReadable && pattern === null)) subscriber.kill();
+      else if (isReadable && (key === null || principal.can('read', key))) {
+        subscriber.deliver(message, pattern);
+        this.#unflushed.add(subscriber);
+      }
+    };
+    for (const subscriber of subscribers ?? []) subscriber.principal.guard.run(deliver, subscriber);
+  }
+}
+
+const bytesOf = ({ channel, payload }: Message): number =>
+  channel.length + payload.length + MESSAGE_OVERHEAD_BYTES;

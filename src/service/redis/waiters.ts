@@ -1,0 +1,124 @@
+import type { KvraftError } from '../../base/errors.ts';
+import type { CollectionType } from '../../kv/records.ts';
+import type { Principal } from '../access/principal.ts';
+import type { WatchHub, Watcher } from '../watch/hub.ts';
+
+/** A blocking command that waits for one of its keys. */
+export interface Waiter {
+  readonly principal: Principal;
+  /** Keys of the store. */
+  readonly keys: readonly string[];
+  readonly type: CollectionType;
+  /** True if the command fails when its key is deleted, instead of waiting for a new one. */
+  readonly needsKey: boolean;
+  /** Executes the command again. The caller must then call `wait` or `remove`, but not within this call. */
+  retry(): void;
+}
+
+/**
+ * The blocked clients of one server. Waiting is local: when a key changes, its waiters execute their commands again, like any
+ * other request. Those that take elements are woken in order of arrival, and only as many as there are elements.
+ */
+export class Waiters {
+  readonly #hub: WatchHub;
+  readonly #queues = new Map<string, KeyQueue>();
+  /** For each waiter, a version of the store from before its last attempt; null while an attempt is in flight. */
+  readonly #triedAt = new Map<Waiter, number | null>();
+
+  constructor(hub: WatchHub) {
+    this.#hub = hub;
+  }
+
+  /** Each waiter counts toward `limits.watchesMax` once for each of its keys. */
+  get count(): number {
+    return this.#triedAt.size;
+  }
+
+  get keyCount(): number {
+    return this.#queues.size;
+  }
+
+  /**
+   * Adds a waiter, or keeps its position if it is already waiting. Its command found nothing at some version after `triedAt`.
+   * The waiter is not woken within this call.
+   */
+  wait(waiter: Waiter, triedAt: number): KvraftError | null {
+    const refusal = this.#triedAt.has(waiter) ? null : this.#hub.reserve(waiter.keys.length);
+    if (refusal !== null) return refusal;
+    this.#triedAt.set(waiter, triedAt);
+    for (const key of waiter.keys) {
+      const queue = this.#queues.get(key) ?? new KeyQueue(this.#hub, key, this.#serve);
+      this.#queues.set(key, queue);
+      queue.waiters.add(waiter);
+      if (this.#hub.machine.version > triedAt) queue.recheck();
+    }
+    return null;
+  }
+
+  remove(waiter: Waiter): void {
+    const triedAt = this.#triedAt.get(waiter);
+    if (!this.#triedAt.delete(waiter)) return;
+    for (const key of waiter.keys) {
+      const queue = this.#queues.get(key);
+      if (queue?.waiters.delete(waiter) !== true) continue;
+      if (queue.waiters.size === 0) {
+        this.#hub.remove(queue);
+        this.#queues.delete(key);
+      } else if (triedAt === null) queue.recheck();
+    }
+    this.#hub.release(waiter.keys.length);
+  }
+
+  readonly #serve = (key: string, waiters: ReadonlySet<Waiter>): void => {
+    const found = this.#hub.machine.redis.peek(key);
+    // Reading a stream takes nothing from its other readers.
+    let left = found?.type === 'stream' ? Infinity : (found?.length ?? 0);
+    for (const waiter of waiters) {
+      const triedAt = this.#triedAt.get(waiter) ?? null;
+      const isUsable = found?.type === waiter.type;
+      if (isUsable ? left <= 0 : !waiter.needsKey) continue;
+      if (isUsable && triedAt !== null && found.version <= triedAt) continue;
+      if (isUsable) left--;
+      if (triedAt === null) continue;
+      this.#triedAt.set(waiter, null);
+      waiter.principal.guard.run(() => waiter.retry());
+    }
+  };
+}
+
+/** The waiters of one key, in order of arrival. */
+class KeyQueue implements Watcher {
+  readonly prefixes: readonly [string];
+  readonly resumeFrom = Infinity;
+  readonly waiters = new Set<Waiter>();
+  next = 0;
+  readonly #hub: WatchHub;
+  readonly #serve: (key: string, waiters: ReadonlySet<Waiter>) => void;
+
+  constructor(hub: WatchHub, key: string, serve: (key: string, waiters: ReadonlySet<Waiter>) => void) {
+    this.#hub = hub;
+    this.prefixes = [key];
+    this.#serve = serve;
+    this.#watchFrom(hub.machine.version + 1);
+  }
+
+  covers(key: string): boolean {
+    return key === this.prefixes[0];
+  }
+
+  run(): void {
+    this.#watchFrom(this.#hub.machine.version + 1);
+    this.#serve(this.prefixes[0], this.waiters);
+  }
+
+  /** Runs the queue soon, as if its key had changed. */
+  recheck(): void {
+    this.#hub.remove(this);
+    this.#watchFrom(this.#hub.machine.version);
+  }
+
+  #watchFrom(version: number): void {
+    this.next = version;
+    this.#hub.add(this);
+  }
+}
