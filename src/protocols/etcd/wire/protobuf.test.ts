@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { limits } from '../../../base/limits.ts';
 import { isEnum, messageIn, type Message, type MessageField } from './message.ts';
 import { RangeRequest, TxnRequest } from './messages/kv.ts';
 import { LeaseGrantResponse } from './messages/lease.ts';
 import { WatchCreateRequest } from './messages/watch.ts';
-import { decodeMessage, encodeMessage } from './protobuf.ts';
+import { decodeMessage, encodeMessage, MessageReader } from './protobuf.ts';
 import { services, type Method } from './services.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
@@ -98,13 +99,44 @@ test('a truncated message is rejected wherever it is cut', () => {
   );
 });
 
-test('messages that are nested too deeply are rejected', () => {
-  let nested = Buffer.alloc(0);
-  for (let i = 0; i < 200; i++) {
-    const length =
-      nested.length < 0x80 ? [nested.length] : [(nested.length & 0x7f) | 0x80, nested.length >> 7];
-    // Wrap the message in another transaction or request op.
-    nested = Buffer.concat([Buffer.from(i % 2 === 0 ? [0x22, ...length] : [0x12, ...length]), nested]);
+test('a wrong wire type or an unknown enum value is rejected, and invalid UTF-8 is not', () => {
+  for (const text of ['0801', '1a00', '2803', '28ffffffffffffffffff01'])
+    assert.equal(decodeMessage(RangeRequest, Buffer.from(text, 'hex')), null, text);
+  assert.equal(decodeMessage(LeaseGrantResponse, Buffer.from('2201ff', 'hex'))?.error, '\ufffd');
+});
+
+test('default values are not encoded, and are decoded whether or not they are sent', () => {
+  for (const message of [RangeRequest, LeaseGrantResponse, WatchCreateRequest] as Message[])
+    assert.equal(hex(encodeMessage(message, message.empty)), '');
+  assert.deepEqual(decodeMessage(RangeRequest, Buffer.from('0a00180028003800', 'hex')), RangeRequest.empty);
+});
+
+test('nested messages, list items and unknown fields count toward the limit on items', () => {
+  for (const [message, item] of [
+    [TxnRequest, '0a00'],
+    [WatchCreateRequest, '2801'],
+    [RangeRequest, 'a00600'],
+  ] as [Message, string][]) {
+    const [within, beyond] = [3, 4].map(
+      (count) => new MessageReader(Buffer.from(item.repeat(count), 'hex'), 3),
+    );
+    assert.notEqual(within?.read(message), null);
+    assert.equal(within?.items, 3);
+    assert.equal(beyond?.read(message), null);
+    assert.match(beyond?.excess ?? '', /too many messages and list items/);
   }
-  assert.equal(decodeMessage(TxnRequest, nested), null);
+});
+
+test('messages that are nested too deeply are rejected', () => {
+  const excessAt = (levels: number): string | null => {
+    let nested = {};
+    // Transactions and request ops alternate.
+    for (let level = levels - 1; level > 0; level--)
+      nested = level % 2 === 1 ? { success: [nested] } : { request_txn: nested };
+    const reader = new MessageReader(encodeMessage(TxnRequest, nested), 1_000);
+    assert.equal(reader.read(TxnRequest) === null, reader.excess !== null);
+    return reader.excess;
+  };
+  assert.equal(excessAt(limits.protobufDepthMax), null);
+  assert.match(excessAt(limits.protobufDepthMax + 1) ?? '', /nested too deeply/);
 });

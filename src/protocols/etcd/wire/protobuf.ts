@@ -1,167 +1,67 @@
 /**
- * Encodes and decodes Protocol Buffers, driven by the definitions in `message.ts`. It is not left to a
- * library because it is on the path of every write, and lease ids need 64-bit integers while revisions must
- * not pay for them.
+ * Encodes and decodes Protocol Buffers with protobufjs (docs/adr/0033-protobufjs.md), from the definitions in
+ * `message.ts`. This file converts between the library's values and ours (enums by name, 64-bit integers as numbers or
+ * bigints, defaults filled in), and enforces the limits on a request.
  */
+import protobuf from 'protobufjs/light.js';
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { limits } from '../../../base/limits.ts';
-import {
-  isEnum,
-  messageIn,
-  saturated,
-  type Draft,
-  type Message,
-  type MessageField,
-  type Scalar,
-} from './message.ts';
+import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
 
-/** The wire types. A tag is the field number times eight, plus the wire type. */
-const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
+// The library counts the outermost message as level 0. The encoder needs no limit, because its input is bounded.
+protobuf.Reader.recursionLimit = limits.protobufDepthMax - 1;
+protobuf.util.recursionLimit = Infinity;
+const DEPTH_ERROR = 'max depth exceeded';
 
-const FIRST_BYTES = 256;
+/** proto3 as etcd decodes it: default values are not sent, and strings are not validated. */
+const FEATURES = { field_presence: 'IMPLICIT', utf8_validation: 'NONE' };
 
-type Values = Readonly<Record<string, unknown>>;
+type Values = Record<string, unknown>;
+type Convert = (value: never) => unknown;
+
+interface Long {
+  toNumber(): number;
+  toBigInt(): bigint;
+}
+
+/** The library's type for a message, and the conversions of its fields. */
+interface Codec {
+  readonly message: Message;
+  readonly type: protobuf.Type;
+  /** Only the fields that need a conversion. */
+  readonly decoders: Map<string, Convert>;
+  readonly encoders: (readonly [name: string, convert: Convert])[];
+}
+
+const root = new protobuf.Root();
+const codecs = new Map<Message, Codec>();
+
+/** The nested messages, list items and unknown fields that the current call of `read` can still decode. */
+let itemsLeft = 0;
+
+function countItems(count: number): void {
+  itemsLeft -= count;
+  if (itemsLeft < 0) throw new RangeError('too many items');
+}
 
 /** Encodes a message, leaving `bytesInFront` bytes free before it for its frame prefix. */
 export function encodeMessage<T>(message: Message<T>, value: Draft<T>, bytesInFront = 0): Buffer {
-  const writer = new Writer();
-  writer.message(message, value as Values);
-  return writer.written(bytesInFront);
+  const codec = codecOf(message);
+  const writer = protobuf.Writer.create();
+  for (let i = 0; i < bytesInFront; i++) writer.uint32(0);
+  return bufferOf(codec.type.encode(toLibrary(codec, value as Values), writer).finish(true));
 }
 
 /** Returns null if the bytes are not a valid message. Byte fields in the result alias the input. */
 export function decodeMessage<T>(message: Message<T>, bytes: Uint8Array): T | null {
-  return new MessageReader(bufferOf(bytes), Infinity).read(message);
-}
-
-/** Writes back to front, so that a nested message's length is known by the time its prefix is written. */
-class Writer {
-  #bytes = Buffer.allocUnsafe(FIRST_BYTES);
-  #at = FIRST_BYTES;
-
-  written(bytesInFront: number): Buffer {
-    this.#evictIfFull(bytesInFront);
-    return this.#bytes.subarray(this.#at - bytesInFront);
-  }
-
-  message({ fields }: Message, values: Values): void {
-    for (let i = fields.length - 1; i >= 0; i--) {
-      const field = fields[i] as MessageField;
-      const value = values[field.name];
-      if (value === undefined) continue;
-      if (!field.isRepeated) this.#field(field, value, false);
-      else for (const item of (value as readonly unknown[]).toReversed()) this.#field(field, item, true);
-    }
-  }
-
-  /** `isItem` is true for an element of a repeated field, which is written even if it has the default value. */
-  #field(field: MessageField, value: unknown, isItem: boolean): void {
-    const { number, kind } = field;
-    if (typeof kind === 'string') {
-      if (!isItem && isUsual(kind, value)) return;
-      return this.#scalar(number, kind, value);
-    }
-    if (isEnum(kind)) {
-      const index = kind.names.indexOf(value as string);
-      if (index <= 0 && !isItem) return;
-      this.#uint(index);
-      return this.#uint(number * 8 + WIRE.varint);
-    }
-    const end = this.#at - this.#bytes.length;
-    this.message(messageIn(field) as Message, value as Values);
-    this.#uint(end - (this.#at - this.#bytes.length));
-    this.#uint(number * 8 + WIRE.bytes);
-  }
-
-  #scalar(number: number, kind: Scalar, value: unknown): void {
-    switch (kind) {
-      case 'bytes':
-      case 'string': {
-        const bytes = kind === 'bytes' ? (value as Uint8Array) : Buffer.from(value as string, 'utf8');
-        this.#evictIfFull(bytes.length);
-        this.#at -= bytes.length;
-        this.#bytes.set(bytes, this.#at);
-        this.#uint(bytes.length);
-        return this.#uint(number * 8 + WIRE.bytes);
-      }
-      case 'bool':
-        this.#uint(value === true ? 1 : 0);
-        break;
-      case 'id':
-        this.#bigint(value as bigint);
-        break;
-      default:
-        if ((value as number) < 0) this.#bigint(BigInt(value as number));
-        else this.#uint(value as number);
-    }
-    this.#uint(number * 8 + WIRE.varint);
-  }
-
-  #uint(value: number): void {
-    this.#evictIfFull(10);
-    let size = 1;
-    for (let rest = value; rest >= 0x80; rest /= 0x80) size++;
-    this.#at -= size;
-    let at = this.#at;
-    let rest = value;
-    while (rest >= 0x80) {
-      this.#bytes[at++] = (rest % 0x80) | 0x80;
-      rest = Math.floor(rest / 0x80);
-    }
-    this.#bytes[at] = rest;
-  }
-
-  #bigint(value: bigint): void {
-    if (value >= 0n && value <= Number.MAX_SAFE_INTEGER) return this.#uint(Number(value));
-    const groups: number[] = [];
-    for (let rest = BigInt.asUintN(64, value); rest > 0n; rest >>= 7n) groups.push(Number(rest & 0x7fn));
-    this.#evictIfFull(groups.length);
-    this.#at -= groups.length;
-    for (const [i, group] of groups.entries()) {
-      this.#bytes[this.#at + i] = i === groups.length - 1 ? group : group | 0x80;
-    }
-  }
-
-  #evictIfFull(bytes: number): void {
-    if (bytes <= this.#at) return;
-    const used = this.#bytes.length - this.#at;
-    const longer = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, used + bytes));
-    this.#bytes.copy(longer, longer.length - used, this.#at);
-    this.#bytes = longer;
-    this.#at = longer.length - used;
-  }
-}
-
-const isUsual = (kind: Scalar, value: unknown): boolean =>
-  kind === 'bytes' || kind === 'string'
-    ? (value as { readonly length: number }).length === 0
-    : value === 0 || value === false || value === 0n;
-
-const fieldsByNumber = new WeakMap<Message, ReadonlyMap<number, MessageField>>();
-
-function fieldsOf(message: Message): ReadonlyMap<number, MessageField> {
-  let fields = fieldsByNumber.get(message);
-  if (fields === undefined) {
-    fields = new Map(message.fields.map((field) => [field.number, field]));
-    fieldsByNumber.set(message, fields);
-  }
-  return fields;
-}
-
-/** Appends to a repeated field. The default empty array is shared, so the first item replaces it. */
-function append(values: Record<string, unknown>, name: string, item: unknown): void {
-  const items = values[name] as unknown[];
-  if (items.length === 0) values[name] = [item];
-  else items.push(item);
+  return new MessageReader(bufferOf(bytes), Number.MAX_SAFE_INTEGER).read(message);
 }
 
 /** Decodes one message. */
 export class MessageReader {
   readonly #bytes: Buffer;
-  #at = 0;
   readonly #itemsMax: number;
-  #hasFailed = false;
-  /** Nested messages and list items decoded so far. */
+  /** The number of nested messages and list items that were decoded. */
   items = 0;
   /** Describes the limit that the message exceeds, if that is why it was not decoded. */
   excess: string | null = null;
@@ -173,122 +73,126 @@ export class MessageReader {
 
   /** Returns null if the bytes are not a valid message or exceed a limit. Byte fields in the result alias the input. */
   read<T>(message: Message<T>): T | null {
-    const value = this.#message(message, this.#bytes.length, limits.protobufDepthMax);
-    return this.#hasFailed ? null : (value as T);
-  }
-
-  #exceeds(excess: string): void {
-    this.excess ??= excess;
-    this.#hasFailed = true;
-  }
-
-  #message(message: Message, end: number, depth: number): Values {
-    const values: Record<string, unknown> = { ...message.empty };
-    const fields = fieldsOf(message);
-    if (depth === 0)
-      this.#exceeds(`the request is nested too deeply: the limit is ${limits.protobufDepthMax} levels`);
-    while (this.#at < end && !this.#hasFailed) {
-      const tag = this.#uint();
-      const field = fields.get(Math.floor(tag / 8));
-      if (field === undefined) this.#skip(tag % 8);
-      else this.#field(field, tag % 8, values, depth);
+    const codec = codecOf(message);
+    const reader = new CountingReader(this.#bytes);
+    reader.discardUnknown = false;
+    // The outermost message is not an item.
+    itemsLeft = this.#itemsMax + 1;
+    try {
+      const value = fromLibrary(codec, codec.type.decode(reader));
+      this.items = this.#itemsMax - itemsLeft;
+      return value as T;
+    } catch (error) {
+      if (itemsLeft < 0)
+        this.excess = `the request has too many messages and list items: the limit is ${this.#itemsMax}`;
+      else if ((error as Error).message === DEPTH_ERROR)
+        this.excess = `the request is nested too deeply: the limit is ${limits.protobufDepthMax} levels`;
+      return null;
     }
-    if (this.#at !== end) this.#hasFailed = true;
-    return values;
   }
+}
 
-  #field(field: MessageField, wire: number, values: Record<string, unknown>, depth: number): void {
-    const { name, kind, isRepeated } = field;
-    const isBytes = kind === 'bytes' || kind === 'string' || messageIn(field) !== null;
-    if (isRepeated && !isBytes && wire === WIRE.bytes) {
-      // A packed repeated field.
-      const end = this.#end();
-      while (this.#at < end && !this.#hasFailed) append(values, name, this.#value(field, end, depth));
-      return;
-    }
-    if (wire !== (isBytes ? WIRE.bytes : WIRE.varint)) {
-      this.#hasFailed = true;
-      return;
-    }
-    const value = this.#value(field, isBytes ? this.#end() : 0, depth);
-    if (isRepeated) append(values, name, value);
-    else values[name] = value;
+/** The library calls `raw` for each unknown field that it keeps. */
+class CountingReader extends protobuf.BufferReader {
+  override raw(start: number, end: number): Buffer {
+    countItems(1);
+    return super.raw(start, end) as Buffer;
   }
+}
 
-  /** `end` is the end offset of a length-delimited value. */
-  #value(field: MessageField, end: number, depth: number): unknown {
-    const { kind } = field;
-    if ((field.isRepeated || messageIn(field) !== null) && ++this.items > this.#itemsMax)
-      this.#exceeds(`the request has too many messages and list items: the limit is ${this.#itemsMax}`);
-    switch (kind) {
-      case 'bytes':
-      case 'string': {
-        const start = this.#at;
-        this.#at = end;
-        return kind === 'bytes' ? this.#bytes.subarray(start, end) : this.#bytes.toString('utf8', start, end);
-      }
-      case 'bool':
-        return this.#uint() !== 0;
-      case 'id':
-        return this.#bigint();
-      case 'int64':
-        return this.#int();
-      case 'uint64':
-      case 'uint32':
-        return this.#uint();
-      default:
-    }
-    if (!isEnum(kind)) return this.#message(messageIn(field) as Message, end, depth - 1);
-    const name = kind.names[this.#uint()];
-    if (name === undefined) this.#hasFailed = true;
-    return name;
-  }
+/** Defines a message on first use, together with those that it contains. */
+function codecOf(message: Message): Codec {
+  const known = codecs.get(message);
+  if (known !== undefined) return known;
+  const type = protobuf.Type.fromJSON(`${message.name}${codecs.size}`, {
+    edition: '2023',
+    options: { features: FEATURES },
+    fields: {},
+  });
+  const codec: Codec = { message, type, decoders: new Map(), encoders: [] };
+  codecs.set(message, codec);
+  root.add(type);
+  for (const field of message.fields) addField(codec, field);
+  // Messages are counted as the library creates them, so that a request cannot fill the heap first.
+  type.ctor = function Counted() {
+    countItems(1);
+  } as unknown as protobuf.Type['ctor'];
+  return codec;
+}
 
-  /** Reads a length prefix, and returns the end offset of its value. */
-  #end(): number {
-    const length = this.#uint();
-    if (length <= this.#bytes.length - this.#at) return this.#at + length;
-    this.#hasFailed = true;
-    return this.#at;
-  }
+function addField({ type, decoders, encoders }: Codec, field: MessageField): void {
+  const { name, number, isRepeated } = field;
+  const [typeName, decode, encode] = mappingOf(field);
+  type.add(new protobuf.Field(name, number, typeName, isRepeated ? 'repeated' : undefined));
+  if (encode !== null)
+    encoders.push([name, isRepeated ? (items: never[]) => items.map((item) => encode(item)) : encode]);
+  if (isRepeated) {
+    const isCounted = messageIn(field) !== null;
+    decoders.set(name, (items: never[]) => {
+      if (!isCounted) countItems(items.length);
+      return decode === null ? items : items.map((item) => decode(item));
+    });
+  } else if (decode !== null) decoders.set(name, decode);
+}
 
-  #uint(): number {
-    let value = 0;
-    let unit = 1;
-    for (let i = 0; i < 10; i++) {
-      const byte = this.#bytes[this.#at++] ?? 0x80;
-      value += (byte & 0x7f) * unit;
-      if (byte < 0x80) return value;
-      unit *= 0x80;
-    }
-    this.#hasFailed = true;
-    return 0;
+/** The library's name for the type of a field, and the conversions of one value. */
+function mappingOf(field: MessageField): [type: string, decode: Convert | null, encode: Convert | null] {
+  const { kind } = field;
+  const message = messageIn(field);
+  if (message !== null) {
+    const codec = codecOf(message);
+    return [
+      codec.type.name,
+      (value: Values) => fromLibrary(codec, value),
+      (value: Values) => toLibrary(codec, value),
+    ];
   }
+  if (isEnum(kind)) {
+    const nameOf = (index: number): string => {
+      const name = kind.names[index];
+      if (name === undefined) throw new RangeError('unknown enum value');
+      return name;
+    };
+    return ['int32', nameOf, (name: string) => kind.names.indexOf(name)];
+  }
+  switch (kind) {
+    case 'id':
+      return ['int64', (long: Long) => long.toBigInt(), toLong];
+    case 'int64':
+      return ['int64', (long: Long) => saturated(long.toNumber()), null];
+    case 'uint64':
+    case 'uint32':
+      return ['uint64', (long: Long) => long.toNumber(), null];
+    default:
+      return [kind as string, null, null];
+  }
+}
 
-  #int(): number {
-    const start = this.#at;
-    const value = this.#uint();
-    if (value <= Number.MAX_SAFE_INTEGER) return value;
-    // A value of 2^63 or more is negative.
-    this.#at = start;
-    return saturated(Number(this.#bigint()));
-  }
+const toLong = (id: bigint): unknown =>
+  id === 0n ? 0 : { low: Number(BigInt.asIntN(32, id)), high: Number(BigInt.asIntN(32, id >> 32n)) };
 
-  #bigint(): bigint {
-    const start = this.#at;
-    const value = this.#uint();
-    if (value <= Number.MAX_SAFE_INTEGER) return BigInt(value);
-    let exact = 0n;
-    for (let at = this.#at - 1; at >= start; at--)
-      exact = (exact << 7n) | BigInt((this.#bytes[at] ?? 0) & 0x7f);
-    return BigInt.asIntN(64, exact);
+/** Copies the value only if a field changes. */
+function toLibrary({ encoders }: Codec, value: Values): Values {
+  let copy = value;
+  for (const [name, encode] of encoders) {
+    const field = value[name];
+    const encoded = field === undefined ? field : encode(field as never);
+    if (encoded === field) continue;
+    if (copy === value) copy = { ...value };
+    copy[name] = encoded;
   }
+  return copy;
+}
 
-  #skip(wire: number): void {
-    if (wire === WIRE.varint) this.#uint();
-    else if (wire === WIRE.bytes) this.#at = this.#end();
-    else if (wire === WIRE.fixed32) this.#at += 4;
-    else if (wire === WIRE.fixed64) this.#at += 8;
-    else this.#hasFailed = true;
+function fromLibrary({ message, type, decoders }: Codec, decoded: Values): Values {
+  // The library takes a field with the wrong wire type for an unknown one. etcd rejects the message.
+  for (const field of (decoded['$unknowns'] ?? []) as Uint8Array[])
+    if (protobuf.Reader.create(field).uint32() >>> 3 in type.fieldsById)
+      throw new TypeError('wrong wire type');
+  const value = { ...message.empty };
+  for (const name of Object.keys(decoded)) {
+    const decode = decoders.get(name);
+    value[name] = decode === undefined ? decoded[name] : decode(decoded[name] as never);
   }
+  return value;
 }
