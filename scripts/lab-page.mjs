@@ -22,8 +22,13 @@ const shared = {
 const NODE = {
   alias: { 'node:crypto': './src/web/lab/node/crypto.ts', 'node:zlib': './src/web/lab/node/zlib.ts' },
   inject: ['src/web/lab/node/buffer.ts'],
-  // A page opened from a file has no SharedArrayBuffer, and the lab shares no memory between threads.
-  define: { SharedArrayBuffer: 'ArrayBuffer' },
+  define: {
+    // A page opened from a file has no SharedArrayBuffer, and the lab shares no memory between threads.
+    SharedArrayBuffer: 'ArrayBuffer',
+    // The lab runs no Lua scripts. These two remove the engine and its loader.
+    WebAssembly: 'undefined',
+    'import.meta.url': 'undefined',
+  },
 };
 
 /** Escapes sequences that would end an inline script early. */

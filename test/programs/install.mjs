@@ -29,6 +29,7 @@ const packages = [
   { name: 'etcd-client', get: unpack, programs: ['etcdctl'] },
   { name: 'kubernetes-server=1.34', get: fromConda, programs: ['kube-apiserver', 'kube-controller-manager'] },
   { name: 'kubernetes-client=1.34', get: fromConda, programs: ['kubectl'] },
+  { name: 'redis-server=7.2', get: fromConda, programs: ['redis-server'] },
   { name: 'chromium', get: aptInstall, programs: ['chromium'] },
   { name: 'nginx', get: aptInstall, programs: ['nginx'] },
   { name: 'patroni', get: aptInstall, programs: ['patroni', 'patronictl'] },
@@ -70,7 +71,9 @@ function unpack(names) {
 
 function fromConda(names) {
   const folder = join(cache, 'conda');
-  run('micromamba', ['create', '-y', '-q', '-p', folder, '-c', 'conda-forge', ...names]);
+  // Creating the environment again would remove the programs that it has.
+  const action = existsSync(join(folder, 'conda-meta')) ? 'install' : 'create';
+  run('micromamba', [action, '-y', '-q', '-p', folder, '-c', 'conda-forge', ...names]);
   return [join(folder, 'bin')];
 }
 

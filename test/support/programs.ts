@@ -8,7 +8,7 @@ export const programNames = [
   ...['etcd', 'etcdctl'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
-  ...['chromium', 'nginx'],
+  ...['chromium', 'nginx', 'redis-server'],
 ] as const;
 
 export type ProgramName = (typeof programNames)[number];

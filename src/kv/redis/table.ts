@@ -6,6 +6,7 @@ import { hashCommands } from './commands/hashes.ts';
 import { keyCommands } from './commands/keys.ts';
 import { listCommands } from './commands/lists.ts';
 import { pubsubCommands } from './commands/pubsub.ts';
+import { scriptCommands } from './commands/scripts.ts';
 import { setCommands } from './commands/sets.ts';
 import { sortCommands } from './commands/sort.ts';
 import { sortedSetAlgebraCommands } from './commands/sorted-set-algebra.ts';
@@ -30,6 +31,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   'sorted-set': [...sortedSetCommands, ...sortedSetAlgebraCommands],
   stream: [...streamCommands, ...streamGroupCommands, ...streamInfoCommands],
   pubsub: pubsubCommands,
+  scripting: scriptCommands(findCommand),
 };
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();

@@ -6,7 +6,15 @@ import { limits } from '../../base/limits.ts';
 
 export const UNITS_PER_MS = 100_000;
 
-export const COST = { command: 100, key: 100, page: 400, lookup: 40, element: 15 } as const;
+export const COST = {
+  command: 100,
+  key: 100,
+  page: 400,
+  lookup: 40,
+  element: 15,
+  hash: 500,
+  error: 1_000,
+} as const;
 
 /** The cost of copying or hashing this many bytes. */
 export const costOfBytes = (bytes: number): number => Math.floor(bytes / 4);
@@ -19,11 +27,11 @@ const PULSE_UNITS = 20_000;
 export class Work {
   used = 0;
   #pulseAt = PULSE_UNITS;
-  readonly #pulse: () => void;
+  readonly pulse: () => void;
 
   /** `pulse` is called regularly, so that a leader can send heartbeats. */
   constructor(pulse: () => void) {
-    this.#pulse = pulse;
+    this.pulse = pulse;
   }
 
   get left(): number {
@@ -39,6 +47,6 @@ export class Work {
         `ERR the request exceeds the work limit of ${limits.redisWorkMax} units and was not executed: split it into smaller ones`,
       );
     this.#pulseAt = Math.min(this.used + PULSE_UNITS, limits.redisWorkMax + 1);
-    this.#pulse();
+    this.pulse();
   }
 }

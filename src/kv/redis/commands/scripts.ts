@@ -1,0 +1,176 @@
+/** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log; see `lua/engine.ts`. */
+import { type Args, fail, integer, option } from '../arguments.ts';
+import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf } from '../command.ts';
+import type { Database } from '../database.ts';
+import { luaEngine } from '../lua/load.ts';
+import type { ScriptHost } from '../lua/redis-library.ts';
+import * as store from '../lua/script-store.ts';
+import { OK, RedisError, type Reply, status } from '../reply.ts';
+import { COST, costOfBytes } from '../work.ts';
+
+type FindCommand = (args: readonly string[]) => Command | RedisError | null;
+
+const { MODE } = store;
+/** Only `no-writes` has an effect. The others concern eviction, stale replicas and Redis Cluster. */
+const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
+
+/** Commands that Redis knows and refuses in scripts. Most of them belong to a connection. */
+// prettier-ignore
+const NOT_IN_SCRIPTS = new Set([
+  'acl', 'auth', 'client', 'config', 'debug', 'discard', 'eval', 'eval_ro', 'evalsha', 'evalsha_ro', 'exec', 'fcall',
+  'fcall_ro', 'function', 'hello', 'monitor', 'multi', 'psubscribe', 'punsubscribe', 'quit', 'reset', 'role', 'save',
+  'script', 'shutdown', 'ssubscribe', 'subscribe', 'sunsubscribe', 'unsubscribe', 'unwatch', 'watch',
+]);
+
+/** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
+function parseShebang(text: string): { mode: string; source: string } {
+  if (!text.startsWith('#!')) return { mode: MODE.plain, source: text };
+  const end = text.indexOf('\n');
+  if (end < 0) fail('Invalid script shebang');
+  const [engine, ...options] = text.slice(0, end).match(/[^ \t-\r]+/g) ?? [];
+  if (engine !== '#!lua') fail(`Unexpected engine in script shebang: ${engine}`);
+  let mode: string = MODE.writes;
+  for (const part of options) {
+    if (!part.startsWith('flags=')) fail(`Unknown lua shebang option: ${part}`);
+    for (const flag of part === 'flags=' ? [] : part.slice('flags='.length).split(',')) {
+      if (!FLAGS.includes(flag)) fail(`Unexpected flag in script shebang: ${flag}`);
+      if (flag === 'no-writes') mode = MODE.noWrites;
+    }
+  }
+  return { mode, source: text.slice(end) };
+}
+
+function shaOf(db: Database, text: string): string {
+  if (text.length > store.SCRIPT_BYTES_MAX) {
+    fail(`a script of ${text.length} bytes exceeds the limit of ${store.SCRIPT_BYTES_MAX}`);
+  }
+  db.work.charge(COST.hash + costOfBytes(text.length));
+  return store.sha1Of(text);
+}
+
+/** Compiles a script that is not stored yet, and stores it. */
+function add(db: Database, sha: string, text: string, pool: store.Pool): store.StoredScript {
+  db.work.charge(COST.hash + text.length);
+  const { mode, source } = parseShebang(text);
+  const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
+  luaEngine().check({ sha, digest: script.digest, source: () => source }, (work) => db.work.charge(work));
+  store.addScript(db, sha, source, script);
+  return script;
+}
+
+function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHost {
+  return {
+    call(args, resp) {
+      try {
+        const command = find(args);
+        if (command instanceof RedisError && command.message.startsWith('ERR wrong number')) {
+          fail('Wrong number of args calling Redis command from script');
+        }
+        if (NOT_IN_SCRIPTS.has(option(args[0]))) fail('This Redis command is not allowed from script');
+        if (command === null || command instanceof RedisError)
+          fail('Unknown Redis command called from script');
+        if (isReadOnly && command.access !== 'read')
+          fail('Write commands are not allowed from read-only scripts.');
+        db.resp = resp;
+        return db.call(args);
+      } catch (error) {
+        if (!(error instanceof RedisError)) throw error;
+        db.work.charge(COST.error);
+        if (!error.message.startsWith('NOPERM ')) return error;
+        return new RedisError(error.message.replace('NOPERM', 'ERR ACL failure in script:'));
+      }
+    },
+    isAllowed(args) {
+      db.work.charge(COST.error);
+      const command = find(args);
+      if (command === null) return NOT_IN_SCRIPTS.has(option(args[0])) ? true : null;
+      if (command instanceof RedisError) return null;
+      const { permissions } = db.context;
+      return keysOf(command, args).every(
+        (key, at) => permissions?.may(rightOf(command, at), db.prefix + key) ?? true,
+      );
+    },
+    charge: (work) => db.work.charge(work),
+    pulse: db.work.pulse,
+    seed: () => db.random.uint32(),
+  };
+}
+
+function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean, isReadOnly: boolean): Reply {
+  if (!hasText && args[1].length !== 40) throw noScript();
+  const keyCount = integer(args[2]);
+  if (keyCount > args.length - 3) fail(`Number of keys can't be greater than number of args`);
+  if (keyCount < 0) fail(`Number of keys can't be negative`);
+
+  const sha = hasText ? shaOf(db, args[1]) : args[1].toLowerCase();
+  let script = store.findScript(db, sha);
+  if (script !== null) store.markUsed(db, sha, script);
+  else if (hasText) script = add(db, sha, args[1], store.EVALUATED);
+  else throw noScript();
+  if (isReadOnly && script.mode === MODE.writes)
+    fail('Can not execute a script with write flag using *_ro command.');
+
+  const { index, resp, blocked } = db;
+  const reply = luaEngine().run(
+    { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
+    args.slice(3, 3 + keyCount),
+    args.slice(3 + keyCount),
+    hostOf(db, find, isReadOnly || script.mode === MODE.noWrites),
+  );
+  // SELECT lasts until the end of the script, and a blocking command returns at once.
+  db.index = index;
+  db.resp = resp;
+  db.blocked = blocked;
+  return reply;
+}
+
+const noScript = (): RedisError => new RedisError('NOSCRIPT No matching script. Please use EVAL.');
+
+function load(db: Database, [, , text]: Args): Reply {
+  const sha = shaOf(db, text);
+  const script = store.findScript(db, sha);
+  if (script === null) add(db, sha, text, store.LOADED);
+  else if (script.pool === store.EVALUATED) store.moveToLoaded(db, sha, script);
+  return sha;
+}
+
+function flush(db: Database, args: Args): Reply {
+  if (args.length > 3 || (args.length === 3 && !['sync', 'async'].includes(option(args[2])))) {
+    fail('SCRIPT FLUSH only support SYNC|ASYNC option');
+  }
+  db.requireAll('write');
+  store.removeAllScripts(db);
+  return OK;
+}
+
+const HELP = [
+  'SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:',
+  'EXISTS <sha1> [<sha1> ...]',
+  '    Return 1 for each script that is stored, and 0 for each that is not.',
+  'FLUSH [ASYNC|SYNC]',
+  '    Remove all scripts from all servers.',
+  'KILL',
+  '    Always fails: a script stops by itself at its work limit, and its writes are discarded.',
+  'LOAD <script>',
+  '    Store a script without running it, and return its SHA-1.',
+  'HELP',
+  '    Print this help.',
+];
+
+/** `find` looks up the commands that a script calls. */
+export const scriptCommands = (find: FindCommand): readonly Command[] => [
+  // The read-only forms go through the log too, because a leader sends heartbeats during long work only there.
+  logged('eval', -3, countedKeys(2), (db, args) => evaluate(db, args, find, true, false)),
+  logged('eval_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, find, true, true)),
+  logged('evalsha', -3, countedKeys(2), (db, args) => evaluate(db, args, find, false, false)),
+  logged('evalsha_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, find, false, true)),
+  logged('script|load', 3, NO_KEYS, load),
+  logged('script|flush', -2, NO_KEYS, flush),
+  read('script|exists', -3, NO_KEYS, (db, args) =>
+    args.slice(2).map((sha) => Number(store.findScript(db, sha.toLowerCase()) !== null)),
+  ),
+  read('script|kill', 2, NO_KEYS, () => {
+    throw new RedisError('NOTBUSY No scripts in execution right now.');
+  }),
+  read('script|help', 2, NO_KEYS, () => HELP.map(status)),
+];

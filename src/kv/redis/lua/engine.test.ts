@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { createPrng } from '../../../base/prng.ts';
+import { encodeReply } from '../reply.ts';
+import { Aborted } from '../work.ts';
+import { defaultJsonSettings, pushCjson } from './cjson.ts';
+import { cmsgpackLibrary } from './cmsgpack.ts';
+import { popReply } from './conversions.ts';
+import { LuaEngine } from './engine.ts';
+import { readLuaModule } from './load.ts';
+import { GLOBALS, Lua } from './lua.ts';
+import { api } from './sandbox.ts';
+import { DEEP_SCRIPTS, fixedCases, outcomeOf, randomCase, REVEALING } from './scripts.test-support.ts';
+import { baseLibrary } from './standard-library.ts';
+
+const wasm = readLuaModule();
+const engine = new LuaEngine(wasm);
+const replyOf = (source: string, ...args: string[]): string => outcomeOf(engine, { source, args }).reply;
+
+test('replies and work do not depend on what an engine has run or cached', () => {
+  const prng = createPrng(1);
+  const cases = [REVEALING, ...fixedCases, ...Array.from({ length: 200 }, () => randomCase(prng))];
+  const fresh = new LuaEngine(wasm);
+  const expected = cases.map((script) => outcomeOf(fresh, script));
+  replyOf(`cjson.encode_max_depth(1) math.randomseed(1) collectgarbage('stop') return #('x'):rep(1e6)`);
+  replyOf('local t = {} for i = 1, 1e9 do t[i] = {} end');
+  for (const round of ['compiled', 'cached']) {
+    for (const [at, script] of [...cases.entries()].reverse()) {
+      assert.deepEqual(outcomeOf(engine, script), expected[at], `${round}: ${script.source}`);
+    }
+  }
+});
+
+test('a script that does not end is stopped by the work limit, even inside of a library or pcall', () => {
+  for (const source of [
+    'while true do end',
+    'while true do pcall(function() while true do end end) end',
+    'coroutine.resume(coroutine.create(function() while true do end end))',
+    'xpcall(error, function() while true do end end)',
+    `return ('a'):rep(1000):find(('.-'):rep(10) .. 'b')`,
+    `local t = {} for i = 1, 100 do t = {t, t} end return t`,
+    `local t = {} for i = 1, 100 do t = {t, t} end return cjson.encode(t)`,
+    `local t = {} for i = 1, 100 do t[i] = t end return cmsgpack.pack(t)`,
+    `local s, t = ('x'):rep(1e5), {} for i = 1, 1e4 do t[i] = s end return t`,
+    `cjson.encode_sparse_array(false, 0) return cjson.encode({[2^31 - 1] = 1})`,
+    `while true do cjson.new() end`,
+  ]) {
+    assert.match(replyOf(source), /^aborted: work/, source);
+  }
+});
+
+test('memory and depth have limits that pcall cannot catch', () => {
+  const large = 'local t = {} for i = 1, 1e9 do t[i] = i end';
+  assert.match(
+    outcomeOf(engine, { source: `pcall(function() ${large} end)`, args: [] }, 1e9).reply,
+    /memory limit/,
+  );
+  assert.match(replyOf(`pcall(string.find, ('a'):rep(1e4), ('a?'):rep(1e4))`), /stack limit/);
+  assert.match(replyOf(`local function f() string.gsub('a', '.', f) end pcall(f)`), /stack limit/);
+  for (const source of DEEP_SCRIPTS) assert.doesNotMatch(replyOf(source), /fault/, source);
+  assert.match(replyOf('local t = {} t[1] = t return t'), /^(\*1\r\n){128}-ERR reached lua stack limit\r\n$/);
+  assert.match(replyOf('return unpack({}, 0, 2^31 - 1)'), /too many results to unpack/);
+  assert.equal(replyOf('return 1'), ':1\r\n');
+});
+
+test('every computed NaN has the same bits', () => {
+  const source = `local z, out = tonumber(ARGV[1]), {}
+    for i, nan in ipairs({z / z, 1 / z - 1 / z, z * (1 / z), -(z / z) + 1, tonumber('nan') * 2, math.sqrt(z - 1)}) do
+      out[i] = tostring(nan)
+    end
+    return table.concat(out, ' ')`;
+  assert.equal(replyOf(source, '0'), encodeReply('-nan -nan -nan -nan -nan -nan', 2));
+});
+
+test('a script reaches no file, clock or bytecode', () => {
+  const names = replyOf(
+    `local t = {} for k in pairs(_G) do t[#t + 1] = k end table.sort(t) return table.concat(t, ' ')`,
+  );
+  const expected =
+    'ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load ' +
+    'loadstring math next pairs pcall rawequal rawget rawset redis select server setmetatable string struct table ' +
+    'tonumber tostring type unpack xpcall';
+  assert.equal(names, encodeReply(expected, 2));
+  assert.equal(replyOf('return loadstring(string.dump(function() end)) == nil'), ':1\r\n');
+  assert.match(replyOf('\x1bLuaQ\0'), /^-ERR Error compiling script/);
+});
+
+test('numbers reach commands with all of their digits', () => {
+  assert.equal(replyOf(`return redis.call('echo', 7261234567890123)`), encodeReply('7261234567890123', 2));
+  assert.equal(replyOf(`return redis.call('echo', 0.1 + 0.2)`), encodeReply('0.30000000000000004', 2));
+  assert.equal(replyOf(`return string.format('%d', 1700000000000)`), encodeReply('1700000000000', 2));
+});
+
+test('damaged memory gives the same outcome in every sandbox, and no other exception', () => {
+  const setUp = (lua: Lua): void => {
+    for (const open of [api.luaopen_base, api.luaopen_string]) lua.do(open);
+    lua.do(api.lua_settop, 0);
+    lua.pushCopy(GLOBALS);
+    lua.setFields({ ...baseLibrary, pack: cmsgpackLibrary['pack']!, decode: cmsgpackLibrary['unpack']! });
+    pushCjson(lua, defaultJsonSettings);
+    lua.setField('cjson');
+    const source = `local t = {} for i = 1, 20 do t[i] = {('x'):rep(40 * i) .. i, a = i} end collectgarbage()
+      return {pcall(error, 1), cjson.decode(cjson.encode(t)), decode(pack(t)), tostring(t), tonumber('12')}`;
+    assert.ok(lua.compile(source, '@test'));
+  };
+  const [first, second] = [new Lua(wasm, setUp), new Lua(wasm, setUp)];
+  const prng = createPrng(2);
+  const images = Array.from({ length: 600 }, () => {
+    const heap = first.baseImage.heap.slice();
+    const words = new Int32Array(heap.buffer);
+    for (let i = 0; i < 12; i++) words[prng.below(words.length)] = prng.below(2 ** (1 + prng.below(32)));
+    return { statics: first.baseImage.statics, heap };
+  });
+  const outcome = (lua: Lua, at: number): string => {
+    let work = 0;
+    const charge = (units: number): void => {
+      if ((work += units) > 300_000) throw new Aborted('work');
+    };
+    try {
+      const body = (): string => `${lua.do(api.lua_pcall, 0, 1, 0)} ${encodeReply(popReply(lua, 2), 2)}`;
+      return `${lua.run(images[at]!, charge, body)} ${work}`;
+    } catch (error) {
+      assert.ok(error instanceof Aborted, String(error));
+      return `${error.message} ${work}`;
+    }
+  };
+  const forward = images.map((_, at) => outcome(first, at));
+  const backward = images.map((_, at) => outcome(second, images.length - 1 - at)).reverse();
+  assert.deepEqual(backward, forward);
+  assert.ok(forward.filter((text) => text.includes('fault')).length > 50);
+  // Nothing that a run wrote outlives it.
+  for (const lua of [first, second])
+    lua.run(
+      lua.baseImage,
+      () => {},
+      () => {},
+    );
+  assert.ok(first.bytes.equals(second.bytes));
+});

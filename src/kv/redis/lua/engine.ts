@@ -1,0 +1,217 @@
+/**
+ * Compiles and runs Lua scripts as Redis does. The result and the work of a run depend only on the script, its
+ * arguments and the replies of the host, never on what this engine has run or cached before.
+ * See docs/adr/0036-lua-scripts.md.
+ */
+import type { Reply } from '../reply.ts';
+import { bitLibrary } from './bit.ts';
+import { defaultJsonSettings, type JsonSettings, pushCjson } from './cjson.ts';
+import { cmsgpackLibrary } from './cmsgpack.ts';
+import { errorReply, popReply } from './conversions.ts';
+import { beforeNul, GLOBALS, type Library, Lua, NIL, TABLE } from './lua.ts';
+import { redisLibrary, type RedisState, type ScriptHost } from './redis-library.ts';
+import { api, type Image, memoryFault } from './sandbox.ts';
+import { baseLibrary, mathLibrary, type RandomState, stringLibrary } from './standard-library.ts';
+import { structLibrary } from './struct.ts';
+
+/**
+ * A run is charged this share of the work to compile its script, whether or not the image was cached. That
+ * bounds the time that cache misses can add.
+ */
+const COMPILE_SHARE = 1 / 8;
+const CACHE_BYTES_MAX = 64 * 1024 * 1024;
+const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy'];
+const GC_COLLECT = 2;
+
+/** The stack of an image holds the error handler and the compiled script. */
+const HANDLER_INDEX = 1;
+
+export interface Script {
+  /** Names the script in errors. */
+  readonly sha: string;
+  /** Identifies the source in the cache. */
+  readonly digest: string;
+  /** Returns the Lua source. It is only called if the script is not cached. */
+  source(): string;
+}
+
+interface Compiled {
+  readonly image: Image;
+  readonly work: number;
+}
+
+interface Run extends RedisState, RandomState {
+  json: JsonSettings | null;
+  /** The message of an uncaught error, and its position if it has one. */
+  failure: { readonly message: string; readonly position: string | null } | null;
+}
+
+const sizeOf = ({ image }: Compiled): number => image.statics.length + image.heap.length;
+
+export class LuaEngine {
+  readonly #lua: Lua;
+  /** In the order of compilation. */
+  readonly #cache = new Map<string, Compiled>();
+  #cacheBytes = 0;
+  #run: Run | null = null;
+
+  constructor(wasm: Uint8Array) {
+    this.#lua = new Lua(wasm, (lua) => this.#setUp(lua));
+  }
+
+  /** Compiles a new script, and charges all of the work. Throws a `RedisError` if the script is invalid. */
+  check(script: Script, charge: (work: number) => void): void {
+    // Even if it is cached, so that the work limit is reached at the same point on every server.
+    this.#evict(script.digest);
+    this.#compile(script, charge);
+  }
+
+  /**
+   * Runs a script that `check` has accepted on some server. Throws `Aborted` if it exceeds a limit. An exception
+   * from the host passes through.
+   */
+  run(script: Script, keys: readonly string[], args: readonly string[], host: ScriptHost): Reply {
+    const compiled = this.#cache.get(script.digest) ?? this.#compile(script, host.pulse);
+    const lua = this.#lua;
+    const run: Run = { host, resp: 2, random: null, seed: () => host.seed(), json: null, failure: null };
+    host.charge(Math.floor(compiled.work * COMPILE_SHARE));
+    this.#run = run;
+    try {
+      return lua.run(compiled.image, host.charge, () => {
+        this.#setArguments(keys, args);
+        if (lua.do(api.lua_pcall, 0, 1, HANDLER_INDEX) === 0) return popReply(lua, run.resp);
+        if (run.failure === null) {
+          const message = beforeNul(lua.stringOrNull(-1) ?? 'execution failure').slice(0, 100);
+          return errorReply(`ERR Error running script ${script.sha}, ${message}`);
+        }
+        const { message, position } = run.failure;
+        return errorReply(position === null ? message : `${message} script: ${script.sha}, on ${position}.`);
+      });
+    } finally {
+      this.#run = null;
+    }
+  }
+
+  #compile(script: Script, charge: (work: number) => void): Compiled {
+    const lua = this.#lua;
+    const source = script.source();
+    let work = 0;
+    const count = (spent: number): void => {
+      work += spent;
+      charge(spent);
+    };
+    const image = lua.run(lua.baseImage, count, () => {
+      if (!lua.compile(source, '@user_script')) return beforeNul(lua.stringOrNull(-1) ?? '');
+      lua.do(api.lua_gc, GC_COLLECT, 0);
+      return lua.capture();
+    });
+    if (typeof image === 'string') throw errorReply(`ERR Error compiling script (new function): ${image}`);
+    const compiled = { image, work };
+    this.#cache.set(script.digest, compiled);
+    this.#cacheBytes += sizeOf(compiled);
+    for (const oldest of this.#cache.keys()) {
+      if (this.#cacheBytes <= CACHE_BYTES_MAX) break;
+      this.#evict(oldest);
+    }
+    return compiled;
+  }
+
+  #evict(digest: string): void {
+    const compiled = this.#cache.get(digest);
+    this.#cache.delete(digest);
+    if (compiled !== undefined) this.#cacheBytes -= sizeOf(compiled);
+  }
+
+  #setArguments(keys: readonly string[], args: readonly string[]): void {
+    const lua = this.#lua;
+    lua.pushCopy(GLOBALS);
+    lua.pushStrings(keys);
+    lua.setField('KEYS');
+    lua.pushStrings(args);
+    lua.setField('ARGV');
+    lua.freeze();
+    lua.pop();
+  }
+
+  #current(): Run {
+    if (this.#run === null) throw memoryFault();
+    return this.#run;
+  }
+
+  /** Opens the libraries, and leaves the error handler on the stack. */
+  #setUp(lua: Lua): void {
+    const current = (): Run => this.#current();
+    for (const open of [api.luaopen_base, api.luaopen_table, api.luaopen_string, api.luaopen_math])
+      lua.do(open);
+    lua.do(api.lua_settop, 0);
+    lua.pushFunction(() => this.#recordFailure());
+
+    lua.pushCopy(GLOBALS);
+    lua.setFields(baseLibrary);
+    for (const name of REMOVED_GLOBALS) {
+      lua.pushNil();
+      lua.setField(name);
+    }
+    const libraries: Record<string, Library> = {
+      coroutine: {},
+      table: {},
+      string: stringLibrary,
+      math: mathLibrary(current),
+      bit: bitLibrary(),
+      struct: structLibrary,
+      cmsgpack: cmsgpackLibrary,
+      redis: redisLibrary(current),
+    };
+    for (const [name, library] of Object.entries(libraries)) {
+      if (lua.pushField(name) === NIL) {
+        lua.pop();
+        lua.pushTable();
+      }
+      lua.setFields(library);
+      lua.freeze();
+      lua.setField(name);
+    }
+    lua.pushField('redis');
+    lua.setField('server');
+    pushCjson(lua, () => (current().json ??= defaultJsonSettings()));
+    lua.freeze();
+    lua.setField('cjson');
+
+    lua.pushTable();
+    lua.setFields({ __index: refuseGlobal });
+    lua.freeze();
+    lua.do(api.lua_setmetatable, -2);
+    lua.pushString('');
+    lua.do(api.lua_getmetatable, -1);
+    lua.freeze();
+    lua.do(api.lua_settop, HANDLER_INDEX);
+  }
+
+  /** The handler of uncaught errors. It runs before the stack unwinds, and so can find the position. */
+  #recordFailure(): number {
+    const lua = this.#lua;
+    const caller = lua.frame(1);
+    const frame = caller?.isNative === true ? lua.frame(2) : caller;
+    let message: string;
+    if (lua.type(1) === TABLE) {
+      lua.pushField('err');
+      message = lua.stringOrNull(-1) ?? 'ERR unknown error';
+    } else {
+      lua.pushCopy(GLOBALS);
+      lua.pushField('tostring');
+      lua.pushCopy(1);
+      lua.do(api.lua_call, 1, 1);
+      message = `ERR ${lua.stringOrNull(-1)}`;
+    }
+    const position = frame === null ? null : `${frame.source}:${frame.line}`;
+    this.#current().failure = { message: beforeNul(message), position };
+    return 1;
+  }
+}
+
+function refuseGlobal(lua: Lua): number {
+  if (lua.top !== 2) lua.error('Wrong number of arguments to luaProtectedTableError');
+  const name =
+    lua.stringOrNull(2) ?? lua.error('Second argument to luaProtectedTableError must be a string or number');
+  lua.error(`Script attempted to access nonexistent global variable '${beforeNul(name)}'`);
+}

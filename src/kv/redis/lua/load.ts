@@ -1,0 +1,37 @@
+/** Loads Lua when the first script arrives. */
+import { createHash } from 'node:crypto';
+import { LuaEngine } from './engine.ts';
+
+declare const WebAssembly: unknown;
+
+const FILE = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
+/** Another build could compute other results, and instrument.ts depends on the details of this one. */
+const SHA256 = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
+
+let engine: LuaEngine | undefined;
+
+export function readLuaModule(): Uint8Array {
+  // The browser lab bundles the state machine, and cannot resolve static imports of these modules.
+  const { createRequire } = process.getBuiltinModule('node:module');
+  const { readFileSync } = process.getBuiltinModule('node:fs');
+  const wasm = readFileSync(createRequire(import.meta.url).resolve(FILE));
+  if (createHash('sha256').update(wasm).digest('hex') !== SHA256)
+    throw new Error(`${FILE} has the wrong checksum`);
+  return wasm;
+}
+
+/**
+ * Returns the engine, which all state machines of a thread share. A failure is not an error reply but an
+ * exception that stops the server, because the other servers do run the script.
+ */
+export function luaEngine(): LuaEngine {
+  try {
+    // The build of the lab defines `WebAssembly` as undefined, which removes the engine from it.
+    engine ??= typeof WebAssembly === 'undefined' ? undefined : new LuaEngine(readLuaModule());
+  } catch (cause) {
+    throw new Error(`cannot load Lua for a Redis script: ${(cause as Error).message}`, { cause });
+  }
+  if (engine === undefined)
+    throw new Error('cannot load Lua for a Redis script: WebAssembly is not available');
+  return engine;
+}

@@ -1,0 +1,126 @@
+/**
+ * The replicated texts of scripts. They are rows of the Redis state:
+ *
+ * - `script/<sha>`: a letter for the mode, one for the pool, `+` or `-` for recent use, and the SHA-256 of the text.
+ * - `script-source/<sha>`: the Lua source.
+ * - `script-pool/<pool>`: `<sha>:<bytes>` for each script of the pool, oldest first, separated by spaces.
+ *
+ * A full pool evicts by the second-chance algorithm. That approximates LRU, and a script that runs again and
+ * again causes no writes.
+ */
+import { createHash } from 'node:crypto';
+import type { Database } from '../database.ts';
+import { COST, costOfBytes } from '../work.ts';
+
+const MIB = 1024 * 1024;
+
+/** Scripts from EVAL and from SCRIPT LOAD are kept apart, so that generated ones do not evict loaded ones. */
+const POOLS = {
+  e: { countMax: 500, bytesMax: 8 * MIB },
+  l: { countMax: 4096, bytesMax: 16 * MIB },
+} as const;
+export type Pool = keyof typeof POOLS;
+export const EVALUATED: Pool = 'e';
+export const LOADED: Pool = 'l';
+
+export const SCRIPT_BYTES_MAX = 2 * MIB;
+
+/** Whether a script has no shebang line, or one that allows writes, or one with the flag `no-writes`. */
+export const MODE = { plain: 'p', writes: 'w', noWrites: 'r' } as const;
+
+export interface StoredScript {
+  readonly mode: string;
+  readonly pool: string;
+  readonly isUsed: boolean;
+  /** Identifies the source. The SHA-1 cannot, because two texts can be made to share one. */
+  readonly digest: string;
+}
+
+export const sha1Of = (text: string): string =>
+  createHash('sha1').update(Buffer.from(text, 'latin1')).digest('hex');
+
+export const digestOf = (source: string): string =>
+  createHash('sha256').update(Buffer.from(source, 'latin1')).digest('base64');
+
+function setRow(db: Database, name: string, text: string | undefined): void {
+  db.work.charge(COST.page + costOfBytes(text?.length ?? 0));
+  db.changedRows.set(name, text);
+}
+
+export function findScript(db: Database, sha: string): StoredScript | null {
+  db.work.charge(COST.key);
+  const row = sha.length === 40 ? db.row(`script/${sha}`) : undefined;
+  if (row === undefined) return null;
+  return { mode: row.charAt(0), pool: row.charAt(1), isUsed: row[2] === '+', digest: row.slice(3) };
+}
+
+/** Charges nothing, because a server reads the source only if it has not cached the compiled script. */
+export const sourceOf = (db: Database, sha: string): string => db.row(`script-source/${sha}`) ?? '';
+
+function putScript(db: Database, sha: string, { mode, pool, isUsed, digest }: StoredScript): void {
+  setRow(db, `script/${sha}`, `${mode}${pool}${isUsed ? '+' : '-'}${digest}`);
+}
+
+export function markUsed(db: Database, sha: string, script: StoredScript): void {
+  if (!script.isUsed) putScript(db, sha, { ...script, isUsed: true });
+}
+
+const shaOf = (entry: string): string => entry.slice(0, 40);
+const sizeOf = (entry: string): number => Number(entry.slice(41));
+
+function entriesOf(db: Database, pool: Pool): string[] {
+  const entries = db.row(`script-pool/${pool}`)?.split(' ') ?? [];
+  db.work.charge(COST.key + COST.element * entries.length);
+  return entries;
+}
+
+function setEntries(db: Database, pool: Pool, entries: readonly string[]): void {
+  setRow(db, `script-pool/${pool}`, entries.length === 0 ? undefined : entries.join(' '));
+}
+
+function remove(db: Database, entry: string): void {
+  db.work.charge(costOfBytes(sizeOf(entry) || 0));
+  setRow(db, `script/${shaOf(entry)}`, undefined);
+  setRow(db, `script-source/${shaOf(entry)}`, undefined);
+}
+
+/** Stores a script that is not stored yet, and evicts others of its pool to make space. */
+export function addScript(
+  db: Database,
+  sha: string,
+  source: string,
+  script: StoredScript & { pool: Pool },
+): void {
+  const { countMax, bytesMax } = POOLS[script.pool];
+  const entries = entriesOf(db, script.pool);
+  let bytes = entries.reduce((sum, entry) => sum + sizeOf(entry), source.length);
+  while (entries.length >= countMax || bytes > bytesMax) {
+    const oldest = entries.shift();
+    if (oldest === undefined) break;
+    const candidate = findScript(db, shaOf(oldest));
+    if (candidate?.isUsed === true) {
+      putScript(db, shaOf(oldest), { ...candidate, isUsed: false });
+      entries.push(oldest);
+    } else {
+      remove(db, oldest);
+      bytes -= sizeOf(oldest);
+    }
+  }
+  setEntries(db, script.pool, [...entries, `${sha}:${source.length}`]);
+  setRow(db, `script-source/${sha}`, source);
+  putScript(db, sha, script);
+}
+
+/** Moves a script from the pool of EVAL to that of SCRIPT LOAD. */
+export function moveToLoaded(db: Database, sha: string, script: StoredScript): void {
+  const others = entriesOf(db, EVALUATED).filter((entry) => shaOf(entry) !== sha);
+  setEntries(db, EVALUATED, others);
+  addScript(db, sha, sourceOf(db, sha), { ...script, pool: LOADED });
+}
+
+export function removeAllScripts(db: Database): void {
+  for (const pool of [EVALUATED, LOADED]) {
+    for (const entry of entriesOf(db, pool)) remove(db, entry);
+    setEntries(db, pool, []);
+  }
+}
