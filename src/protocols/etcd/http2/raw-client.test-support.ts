@@ -101,7 +101,7 @@ export class RawClient {
   puts = 0;
   readonly ranges: Call<ValueOf<typeof RangeResponse>>[] = [];
   readonly watches: Stream<ValueOf<typeof WatchResponse>>[] = [];
-  /** The number of streaming calls whose handlers were told to stop. */
+  /** The number of streaming calls that were abandoned. */
   abandoned = 0;
   onWatchCapacity: () => void = nothing;
   /** The error code of the server's last GOAWAY frame. */
