@@ -110,7 +110,7 @@ const openToProtocols = {
   ],
   service: [
     ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
-    ...['watch/watch', 'watch/pages', 'watch/read-scope'],
+    ...['watch/watch', 'watch/pages', 'watch/read-scope', 'watch/transaction-reader'],
     ...['redis/clients', 'redis/subscriptions', 'redis/waiters'],
   ],
 };

@@ -89,6 +89,8 @@ export const limits = {
   /** The work of one Redis command, MULTI block or script (`kv/redis/work.ts`), and its reply. The state machine enforces these. */
   redisWorkMax: 50_000_000,
   redisReplyBytesMax: 64 * MIB,
+  /** The memory for the etcd responses that one server is collecting, and therefore the limit of each. */
+  etcdResponseBytesMax: 512 * MIB,
   /** The size of a Redis channel name or pattern. The state machine enforces this too. */
   redisChannelBytesMax: 1_024,
   /** The size of a Redis command or MULTI block, counting 32 bytes more for each argument. */

@@ -4,6 +4,7 @@ import { encodeBlock, entryBytes, type BackupEntry } from './backup-block.ts';
 import { decodeLease, leaseKey } from './leases.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import { quotaEntries } from './quotas.ts';
+import { isHiddenBy, savedTombstones } from './range-tombstones.ts';
 import { changeRecord, collectionId, recordExpiresAtMs, recordLease, recordVersion } from './records.ts';
 import { pagesOf } from './redis/pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
@@ -61,7 +62,9 @@ export class StateBackup {
  */
 function* takenEntries(state: SavedState, stampMs: number): Generator<BackupEntry, undefined> {
   const { flushedThrough } = loadHeader(state);
+  const tombstones = savedTombstones(state);
   for (const entry of state.range(prefixRange(namespaces.record))) {
+    if (isHiddenBy(tombstones, entry[0].slice(1), entry[1])) continue;
     const live = liveRecord(state, entry, flushedThrough, stampMs);
     if (live === null) continue;
     const id = collectionId(live[1]);

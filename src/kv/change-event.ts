@@ -1,4 +1,5 @@
 import type { RecordView } from './records.ts';
+import type { KeyRange } from './transactions/transaction.ts';
 
 export type ChangeType = 'put' | 'delete' | 'expire' | 'flush';
 
@@ -14,4 +15,23 @@ export interface ChangeEvent {
   readonly previous?: RecordView | null;
   /** Only with `previous`: the version of the last change in the same transaction. */
   readonly transaction?: number;
+  /** Only with `previous`: the removed key had already disappeared with an earlier `Announcement`. */
+  readonly isAnnounced?: true;
 }
+
+/**
+ * A change by which many keys disappeared at once. Their records are removed later, each by a change of its own. A watch reports
+ * either the announcement, as a deletion of each key, or the removals.
+ */
+export interface Announcement extends Omit<ChangeEvent, 'type'> {
+  readonly type: 'announcement';
+  /** Contains all announced keys. If null, no keys are announced, and watches can only report their removals. */
+  readonly range: KeyRange | null;
+}
+
+/** Every version belongs to exactly one of these. */
+export type Change = ChangeEvent | Announcement;
+
+/** In a list of changed keys, these stand for an announcement with and without a range. They sort after all real keys. */
+export const ANY_KEY = '\u0100';
+export const NO_KEY = '\u0101';

@@ -214,10 +214,10 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   return isNewer && clusterRelease < 2 ? null : command;
 }
 
-/** Returns the batch as release 2 decodes it: a long key invalidates its transaction, or else the whole batch. */
+/** Returns the batch as release 2 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
 function asInRelease2(batch: BatchCommand): BatchCommand | null {
   const ceiling = keyBytesCeilingAt(2);
-  const isNewer = (op: Op): boolean => longestKeyOf(op) > ceiling;
+  const isNewer = (op: Op): boolean => longestKeyOf(op) > ceiling || (op.op === 'transaction' && op.transaction?.omitsLarge === true);
   if ((batch.fence?.lock.length ?? 0) > ceiling) return null;
   if (!batch.ops.some(isNewer)) return batch;
   if (batch.ops.filter(isNewer).some(isKeyOp)) return null;

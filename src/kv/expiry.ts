@@ -75,6 +75,16 @@ export class ExpiryIndex {
   due(stampMs: number, limit: number): Due[] {
     return this.#first.below(expiryKey(stampMs + 1, '', this.#namespace), limit).map(parseExpiryKey);
   }
+
+  /** Like `due`, but without the keys that were already due at `afterMs`, which must never decrease between calls. */
+  dueAfter(afterMs: number, stampMs: number, limit: number): Due[] {
+    const firstMs = this.nextAfterMs(afterMs) ?? Infinity;
+    if (firstMs > stampMs) return [];
+    if (firstMs === this.nextMs()) return this.due(stampMs, limit);
+    const start = expiryKey(firstMs, '', this.#namespace);
+    const entries = this.#storage.range({ start, end: expiryKey(stampMs + 1, '', this.#namespace), limit });
+    return Array.from(entries, ([entry]) => parseExpiryKey(entry));
+  }
 }
 
 const timeOf = (entry: StateKey | null): number | null =>

@@ -2,13 +2,14 @@ import { assert } from '../base/assert.ts';
 import { limits } from '../base/limits.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
-import type { ChangeType } from './change-event.ts';
+import { ANY_KEY, NO_KEY, type ChangeType } from './change-event.ts';
 import type { History } from './history/history.ts';
 import { ExpiryIndex } from './expiry.ts';
 import { member, type Leases } from './leases.ts';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { Quotas } from './quotas.ts';
+import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import {
   hasHistory,
@@ -40,6 +41,9 @@ export interface KeySpaceState {
   readonly expiringWrites: number;
 }
 
+/** The announced types exist from release 3, and therefore only in the history. */
+type KeyChangeType = ChangeType | 'announcedDelete' | 'announcedExpire';
+
 interface KeySpaceParts {
   readonly storage: StateStorage;
   readonly hash: StateHash;
@@ -55,10 +59,10 @@ interface KeySpaceParts {
  * The keys and their records. Every change to a key goes through this class, which also updates the version
  * counter, the key count, the expiry index, the keys of leases, the state hash and the change history.
  *
- * Any number of keys can disappear at once: a flush raises `flushedThrough`, which hides every record, and an
- * expire command raises `goneThroughMs`, which hides all expired records. The records themselves are removed
- * incrementally (`Removal`), or when a write encounters one. Removing an expired key is a change that takes a
- * version and that watches see. Purging a flushed record is not.
+ * Any number of keys can disappear at once: a flush raises `flushedThrough`, which hides every record, a range
+ * tombstone hides those of one range, and an expire command raises `goneThroughMs`, which hides all expired
+ * records. The records themselves are removed incrementally (`Removal`), or when a write encounters one.
+ * Removing one is a change that takes a version and that watches see, unless it was flushed.
  */
 export class KeySpace {
   readonly #storage: StateStorage;
@@ -71,6 +75,7 @@ export class KeySpace {
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   readonly expiry: ExpiryIndex;
+  readonly tombstones: RangeTombstones;
   #version = 0;
   #count = 0;
   #flushedThrough = 0;
@@ -100,6 +105,7 @@ export class KeySpace {
     this.#onChange = onChange;
     this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax);
     this.expiry = new ExpiryIndex(storage);
+    this.tombstones = new RangeTombstones(storage, hash, history);
   }
 
   get version(): number {
@@ -110,12 +116,12 @@ export class KeySpace {
     return this.#count;
   }
 
-  /** The number of visible keys, or null if `count` still includes expired keys. */
+  /** The number of visible keys, or null if `count` still includes hidden keys. */
   get readableCount(): number | null {
     const isBehind = [this.expiry, this.#leases].some(
       (index) => (index.nextMs() ?? Infinity) <= this.#goneThroughMs,
     );
-    return isBehind ? null : this.#count;
+    return isBehind || this.tombstones.list.length > 0 ? null : this.#count;
   }
 
   /** Keys that expired by this log time are invisible. */
@@ -156,6 +162,7 @@ export class KeySpace {
     this.expiringWrites = state.expiringWrites;
     this.hasNewDeadlines = true;
     this.expiry.reset();
+    this.tombstones.load();
     this.#pinned.endAll('the server loaded another state');
   }
 
@@ -164,46 +171,56 @@ export class KeySpace {
     return this.#storage.get(this.#recordKey(key), forUpdate);
   }
 
-  /** Returns the key's record even if it has expired, but not if it was flushed. */
+  /** Returns the key's record even if it has expired, but not if it was flushed or deleted. */
   read(key: string): Uint8Array | undefined {
     const record = this.stored(key);
-    return record === undefined || this.isFlushed(record) ? undefined : record;
+    return record === undefined || this.#isDeleted(record, key) ? undefined : record;
+  }
+
+  /** Returns the record that a put of this key replaces, even if it is hidden. A flushed record is purged instead. */
+  unflushed(key: string): Uint8Array | undefined {
+    const record = this.stored(key);
+    if (record === undefined || !this.isFlushed(record)) return record;
+    this.#purge(key, record);
+    return undefined;
   }
 
   /** Returns the key's record as a reader sees it, or undefined if it is missing, expired or flushed. */
   visible(key: string): Uint8Array | undefined {
     const record = this.stored(key);
-    return record !== undefined && this.#isVisible(record) ? record : undefined;
+    return record !== undefined && this.isVisible(record, key) ? record : undefined;
   }
 
   /** Returns a page of visible keys. */
   range(query: RangeQuery): RangePage {
-    const pin = this.#pinned.pin(this.#version, (record) => this.#isVisible(record));
+    const pin = this.#pinned.pin(this.#version, (record, key) => this.isVisible(record, key));
     const page = pin.range(query);
     pin.end('the page has been read');
     return page;
   }
 
-  /** Yields the visible records in a range, in key order. Nothing may be written until the scan ends. */
-  *visibleIn(range: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
+  /** Yields the records in a range in key order, including hidden ones. Nothing may be written until the scan ends. */
+  *storedIn(range: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
     const key = onlyKeyOf(range);
     if (key !== null) {
-      const record = this.visible(key);
+      const record = this.stored(key);
       if (record !== undefined) yield [key, record];
       return undefined;
     }
     const end = range.end === null ? RECORDS.end : recordKey(range.end);
-    for (const [storageKey, record] of this.#storage.range({ start: recordKey(range.start), end })) {
-      if (this.#isVisible(record)) yield [storageKey.slice(1), record];
-    }
+    for (const [storageKey, record] of this.#storage.range({ start: recordKey(range.start), end }))
+      yield [storageKey.slice(1), record];
     return undefined;
   }
 
   /** Yields the records in a range that `count` includes. */
-  *unflushedIn({ start, end }: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
-    const range = { start: recordKey(start), end: end === null ? RECORDS.end : recordKey(end) };
-    for (const [key, record] of this.#storage.range(range))
-      if (!this.isFlushed(record)) yield [key.slice(1), record];
+  *unflushedIn(range: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
+    for (const entry of this.storedIn(range)) if (!this.isFlushed(entry[1])) yield entry;
+    return undefined;
+  }
+
+  *visibleIn(range: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
+    for (const entry of this.storedIn(range)) if (this.isVisible(entry[1], entry[0])) yield entry;
     return undefined;
   }
 
@@ -212,8 +229,9 @@ export class KeySpace {
     const flushedThrough = this.#flushedThrough;
     const goneThroughMs = this.#goneThroughMs;
     const endedLeases = this.#leases.endedBy(goneThroughMs);
-    return this.#pinned.pin(this.#version, (record) => {
-      if (recordVersion(record) < flushedThrough) return false;
+    const tombstones = this.tombstones.list;
+    return this.#pinned.pin(this.#version, (record, key) => {
+      if (recordVersion(record) < flushedThrough || isHiddenBy(tombstones, key, record)) return false;
       const expiresAtMs = recordExpiresAtMs(record);
       return (expiresAtMs === 0 || expiresAtMs > goneThroughMs) && !endedLeases.has(recordLease(record));
     });
@@ -224,10 +242,10 @@ export class KeySpace {
     return this.#pinned;
   }
 
-  /** Returns the stored `record` as a write at `stampMs` sees it. An expired or flushed record is removed first. */
+  /** Returns the stored `record` as a write at `stampMs` sees it. A hidden or expired record is removed first. */
   current(key: string, stampMs: number, record: Uint8Array | undefined): Uint8Array | undefined {
     if (record === undefined) return undefined;
-    if (!this.isFlushed(record) && !this.#isDue(record, stampMs)) return record;
+    if (!this.#isDeleted(record, key) && !this.#isDue(record, stampMs)) return record;
     this.removeGone(key, record);
     return undefined;
   }
@@ -271,6 +289,8 @@ export class KeySpace {
   restart(version: number): void {
     assert(this.#count + this.#flushedCount === 0, 'the store has no records');
     this.#flushedThrough = 0;
+    this.tombstones.clear();
+    this.#quotas.countAllVersions();
     this.#skipTo(Math.max(this.#version, version));
   }
 
@@ -295,9 +315,27 @@ export class KeySpace {
     this.#remove(key, old, 'delete');
   }
 
+  /** Deletes the keys of a range with one change. Their records stay until they are removed. */
+  deleteRange(range: KeyRange): void {
+    this.tombstones.add(range, this.#version + 1);
+    this.announce(range);
+    this.#quotas.rangeDeleted(range, this.#version);
+    this.#storage.prepareScan?.(namespaces.record);
+  }
+
+  /** Records the change by which keys have just been hidden. See `Announcement`. */
+  announce(range: KeyRange | null): void {
+    this.#version++;
+    this.hasNewDeadlines = true;
+    const value = range === null ? undefined : Buffer.from(JSON.stringify({ start: range.start, end: range.end }));
+    this.#history.append('announcement', '', value);
+    this.#onChange(this.#version, range === null ? NO_KEY : ANY_KEY);
+  }
+
   /** Removes all keys. Their records stay until they are purged. */
   flush(): void {
     this.#flushedThrough = this.#change('flush', '', null, undefined);
+    this.tombstones.clear();
     this.#flushedCount += this.#count;
     this.#count = 0;
     this.hasNewDeadlines = true;
@@ -311,10 +349,19 @@ export class KeySpace {
     this.#history.goneThroughMs = stampMs;
   }
 
-  /** Removes an expired or flushed record. */
-  removeGone(key: string, record: Uint8Array): void {
-    if (this.isFlushed(record)) this.#purge(key, record);
-    else this.#remove(key, record, 'expire');
+  /** Removes a hidden or expired record. `endsLease` is true within the transaction that ends the record's lease. */
+  removeGone(key: string, record: Uint8Array, endsLease = false): void {
+    if (this.isFlushed(record)) return this.#purge(key, record);
+    const { list, announcesLeases } = this.tombstones;
+    if (isHiddenBy(list, key, record)) return this.#remove(key, record, 'announcedDelete');
+    const lease = recordLease(record);
+    const isAnnounced =
+      announcesLeases && !endsLease && lease !== 0 && !this.#leases.isAlive(lease, this.#goneThroughMs);
+    this.#remove(key, record, isAnnounced ? 'announcedExpire' : 'expire');
+  }
+
+  isVisible(record: Uint8Array, key: string): boolean {
+    return !this.#isDeleted(record, key) && !this.#isDue(record, this.#goneThroughMs);
   }
 
   isFlushed(record: Uint8Array): boolean {
@@ -335,8 +382,8 @@ export class KeySpace {
     return this.#lastRecordKey;
   }
 
-  #isVisible(record: Uint8Array): boolean {
-    return !this.isFlushed(record) && !this.#isDue(record, this.#goneThroughMs);
+  #isDeleted(record: Uint8Array, key: string): boolean {
+    return this.isFlushed(record) || isHiddenBy(this.tombstones.list, key, record);
   }
 
   /** True if the record or its lease has expired by `stampMs`, or the lease was revoked. */
@@ -347,9 +394,9 @@ export class KeySpace {
     return lease !== 0 && !this.#leases.isAlive(lease, stampMs);
   }
 
-  #remove(key: string, old: Uint8Array, type: 'delete' | 'expire'): void {
+  #remove(key: string, old: Uint8Array, type: Exclude<KeyChangeType, 'put' | 'flush'>): void {
     this.#change(type, key, null, old);
-    if (type === 'expire') this.#redis.expired(key);
+    if (type === 'expire' || type === 'announcedExpire') this.#redis.expired(key);
     this.#count--;
     if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, undefined);
     this.#replace(key, old, undefined);
@@ -363,10 +410,10 @@ export class KeySpace {
   }
 
   /** Records a change and returns its version. */
-  #change(type: ChangeType, key: string, record: Uint8Array | null, old: Uint8Array | undefined): number {
+  #change(type: KeyChangeType, key: string, record: Uint8Array | null, old: Uint8Array | undefined): number {
     this.#version++;
     if (this.#history.isOn) this.#history.append(type, type === 'flush' ? '' : this.#recordKey(key), old);
-    else this.#changes.append(this.#version, type, key, record);
+    else this.#changes.append(this.#version, type as ChangeType, key, record);
     this.#onChange(this.#version, key);
     return this.#version;
   }

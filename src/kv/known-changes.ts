@@ -1,7 +1,8 @@
-import type { ChangeEvent } from './change-event.ts';
+import type { Change } from './change-event.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
 import { changedKeys, type ChangesQuery, readChanges } from './history/changes.ts';
-import type { HistoryParts } from './history/old-keys.ts';
+import { OldKeys, type HistoryParts } from './history/old-keys.ts';
+import type { RangePage, RangeQuery } from './range.ts';
 
 /**
  * The changes that watches resume from. Changes made at release 1 are in the change log, and later ones are
@@ -17,7 +18,7 @@ export class KnownChanges {
   }
 
   /** Returns `compacted` if the first change, or its previous record if requested, is no longer available. */
-  read(query: ChangesQuery): ChangeEvent[] | 'compacted' {
+  read(query: ChangesQuery): Change[] | 'compacted' {
     const { from, limit, bytesMax, withPrevious } = query;
     const { history } = this.#parts;
     if (from > this.#version) return [];
@@ -36,6 +37,14 @@ export class KnownChanges {
     if (from > this.#version) return [];
     if (!history.isOn) return this.#log.keys(from, limit);
     return from < history.firstChange ? 'compacted' : changedKeys(history, from, limit);
+  }
+
+  /** Returns a page of the keys that disappeared with a flush or an announcement, as they were before it. */
+  hiddenBy(version: number, query: RangeQuery): RangePage | 'compacted' {
+    const { history } = this.#parts;
+    if (!history.isOn || !history.hasPrevious(version)) return 'compacted';
+    const before = new OldKeys(this.#parts, history.after(version - 1));
+    return before.hiddenNext(new OldKeys(this.#parts, history.after(version)), query);
   }
 
   /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */

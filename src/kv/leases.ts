@@ -54,8 +54,8 @@ export const MEMBER_AT = 1 + 8;
  * The leases. All are kept in memory, and each is written through to one storage entry. A record names its
  * lease, and an index in the storage has one entry for each leased key.
  *
- * Every write treats an expired lease as ended and its keys as absent. Expire commands remove the keys, and
- * then the lease itself. Revoking a lease just marks it as expired, however many keys it has.
+ * Every write treats an expired lease as ended and its keys as absent. Revoking a lease just marks it as
+ * expired. `AtomicRemoval` or later expire commands remove the keys, and then the lease itself.
  */
 export class Leases {
   readonly #storage: StateStorage;
@@ -205,6 +205,11 @@ export class Leases {
     return this.#expiry.due(stampMs, limit).map(({ key }) => parseSortableNumber(key, 0));
   }
 
+  /** Like `due`, but without the leases that had already expired by `afterMs`, which must never decrease between calls. */
+  dueAfter(afterMs: number, stampMs: number, limit: number): number[] {
+    return this.#expiry.dueAfter(afterMs, stampMs, limit).map(({ key }) => parseSortableNumber(key, 0));
+  }
+
   /** Returns all leases that have expired by this log time but are still stored. */
   endedBy(stampMs: number): ReadonlySet<number> {
     const ended = new Set<number>();
@@ -225,6 +230,13 @@ export class Leases {
     const range = { start: leaseMemberKey(id, ''), end: leaseMemberKey(id + 1, '') };
     for (const [member] of this.#storage.range(range)) yield member.slice(MEMBER_AT);
     return undefined;
+  }
+
+  /** Returns the first and the last key of a lease, or nothing if it has none. */
+  outerKeysOf(id: number): string[] {
+    const range = { start: leaseMemberKey(id, ''), end: leaseMemberKey(id + 1, ''), limit: 1 };
+    const members = [...this.#storage.range(range), ...this.#storage.range({ ...range, reverse: true })];
+    return members.map(([member]) => member.slice(MEMBER_AT));
   }
 
   /** Returns up to `limit` keys of an ended lease, in key order. */

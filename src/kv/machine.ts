@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import type { AccessView } from './access/access.ts';
 import type { Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
-import type { ChangeEvent } from './change-event.ts';
+import type { Change } from './change-event.ts';
 import {
   decodeCommand,
   encodeCommand,
@@ -10,10 +10,11 @@ import {
   type Command,
   type ManagingCommand,
 } from './commands.ts';
-import type { History, HistoryLimits } from './history/history.ts';
+import type { HistoryLimits } from './history/history.ts';
 import { changesOfKey, type KeyChange } from './history/changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';
-import { OldKeys, versionError } from './history/old-keys.ts';
+import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
+import { Revisions } from './history/revisions.ts';
 import { Holdings } from './holdings.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Lease } from './leases.ts';
@@ -61,6 +62,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Answers read-only Redis requests. */
   readonly redis: Pick<RedisExecutor, 'read' | 'peek'>;
   readonly pubsub: PubSubView;
+  readonly revisions: Revisions;
   /** The number of keys read on this server, for statistics. */
   readCount = 0;
 
@@ -74,6 +76,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.access = parts.access;
     this.quotas = parts.quotas;
     this.redis = parts.redisExecutor;
+    this.revisions = new Revisions(parts.past, this);
     this.holdings = new Holdings(storage, parts.leases, parts.sessions);
     this.pubsub = parts.redis.pubsub;
   }
@@ -100,6 +103,8 @@ export class KvStateMachine implements StateMachine<Reply> {
       this.#parts.keys.hasNewDeadlines = true;
       this.#parts.keys.beginHistory();
     }
+    // From release 3, a history that was never compacted includes the empty store.
+    if (this.#release < 3 && release >= 3 && this.#parts.history.compactedTo === 1) this.#parts.history.compactedTo = 0;
     this.#release = Math.max(this.#release, release);
   }
 
@@ -187,7 +192,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   leaseName(id: number): bigint {
-    return this.#parts.leases.nameOf(id);
+    const isRemoved = this.#parts.leases.get(id) === undefined;
+    return (isRemoved ? formerLeaseName(this.#parts.history, id) : undefined) ?? this.#parts.leases.nameOf(id);
   }
 
   /** Returns all live leases, ordered by expiry. */
@@ -263,7 +269,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     limit: number,
     bytesMax = Infinity,
     { withPrevious = false } = {},
-  ): ChangeEvent[] | 'compacted' {
+  ): Change[] | 'compacted' {
     return this.#parts.known.read({ from, limit, bytesMax, withPrevious });
   }
 
@@ -272,12 +278,9 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.history.isOn ? changesOfKey(this.#parts.past, key, before, limit) : [];
   }
 
-  /**
-   * Returns the version range of the transaction that made a change. The change must be between
-   * `oldestVersion` and `version`.
-   */
-  transactionOf(version: number): ReturnType<History['transactionOf']> {
-    return this.#parts.history.transactionOf(version);
+  /** See `KnownChanges`. */
+  hiddenBy(version: number, query: RangeQuery): RangePage | 'compacted' {
+    return this.#parts.known.hiddenBy(version, query);
   }
 
   /**

@@ -3,7 +3,7 @@ import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 
 /** The names of all notes. */
-const names = ['backup', 'restore'] as const;
+const names = ['backup', 'restore', 'tombstones'] as const;
 type Name = (typeof names)[number];
 
 /** Yields the storage entries of all notes in a state. */

@@ -34,7 +34,13 @@ export interface KvOptions {
    */
   readonly expiredKeysMax: number;
   readonly expiredBytesMax: number;
-  /** The maximum number of records and bytes that one expire command examines when purging flushed records. */
+  /**
+   * The maximum number of keys, and bytes of records, that the deletion of a range, the end of a lease or an expiry removes
+   * at once. With more, the keys are hidden and removed later. From release 3.
+   */
+  readonly eagerKeysMax: number;
+  readonly eagerBytesMax: number;
+  /** The maximum number of records and bytes that one expire command examines when purging flushed or deleted records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
 }
@@ -51,6 +57,8 @@ export const defaultKvOptions: KvOptions = {
   changeLogBytesMax: limits.changeLogBytesMax,
   expiredKeysMax: 500,
   expiredBytesMax: 16 * 1024 * 1024,
+  eagerKeysMax: 2_000,
+  eagerBytesMax: 8 * 1024 * 1024,
   purgedRecordsMax: 1_000,
   purgedBytesMax: 4 * 1024 * 1024,
 };

@@ -1,6 +1,7 @@
 /** Creates the parts of the key-value state machine and connects them. */
 import type { StateStorage } from '../store/store.ts';
 import { Access } from './access/access.ts';
+import { AtomicRemoval } from './atomic-removal.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { KeySpace } from './key-space.ts';
 import { KnownChanges } from './known-changes.ts';
@@ -51,10 +52,11 @@ export function createParts(storage: StateStorage, options: KvOptions, limits: H
     redis,
   };
   const keys = new KeySpace(base);
-  const past = { storage, history, leases };
+  const past = { storage, history, leases, tombstones: keys.tombstones };
   const known = new KnownChanges(changes, past);
   const removal = new Removal(storage, keys, leases);
-  const state = { ...base, keys, past, known, removal };
+  const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
+  const state = { ...base, keys, past, known, removal, atomicRemoval };
   const txn: Txn = new Txn({ ...state, runRedis: (request) => redisExecutor.run(request) });
   const redisExecutor = new RedisExecutor({ storage, txn, keys, access, state: redis });
   const raiseIds = (above: number): void => {

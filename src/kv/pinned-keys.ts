@@ -16,7 +16,7 @@ const OVERHEAD_BYTES = 160;
 const RECORDS_END = String.fromCharCode(namespaces.record.charCodeAt(0) + 1);
 
 /** Decides whether a stored record was visible at one point in time. */
-export type Visibility = (record: Uint8Array) => boolean;
+export type Visibility = (record: Uint8Array, key: string) => boolean;
 
 /**
  * Point-in-time views of the keys, for reads that span event-loop iterations.
@@ -60,7 +60,7 @@ export class PinnedKeys {
       version,
       get: (key) => {
         const record = this.#read(at(), key);
-        return record === undefined || !isVisible(record) ? undefined : decodeRecord(record);
+        return record === undefined || !isVisible(record, key) ? undefined : decodeRecord(record);
       },
       range: (query) => takePage(this.#scan(at(), query), query, isVisible),
       end: (reason) => this.#end(pin, reason),

@@ -15,8 +15,9 @@ import {
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
 import { prefixEnd } from './range.ts';
-import { contentBytes, recordKey } from './records.ts';
+import { contentBytes, recordKey, recordVersion } from './records.ts';
 import type { OpStatus } from './replies.ts';
+import { includesRange, type KeyRange } from './transactions/transaction.ts';
 
 /** The number of keys and the total size of keys and values. Expired keys count until they are removed. */
 export interface Usage {
@@ -34,6 +35,8 @@ export interface Quota {
   cursor: string | null;
   /** The log time at which the next batch of keys is counted. */
   dueMs: number;
+  /** The version of a range tombstone over the whole prefix. Older records are not counted. From release 3. */
+  countsFrom?: number;
 }
 
 /** A key's record before and after a change, or undefined if the key is absent. */
@@ -164,9 +167,9 @@ export class Quotas {
 
   /** Updates usage after a key's record changed from `old` to `next` (undefined if absent). */
   changed(key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
-    const { keys, bytes } = growthOf(key, old, next);
     for (const quota of this.matching(key)) {
       if (quota.cursor !== null && key >= quota.cursor) continue;
+      const { keys, bytes } = growthOf(key, ifCounted(quota, old), ifCounted(quota, next));
       quota.keys += keys;
       quota.bytes += bytes;
       this.#unsaved.add(quota);
@@ -178,6 +181,24 @@ export class Quotas {
     this.#nextMs = undefined;
     for (const quota of this.#quotas.values())
       this.#unsaved.add(Object.assign(quota, { keys: 0, bytes: 0, cursor: null }));
+  }
+
+  /** Resets the usage of the prefixes that a range tombstone includes. Other quotas count its records until they are removed. */
+  rangeDeleted(range: KeyRange, version: number): void {
+    this.#nextMs = undefined;
+    for (const quota of this.#quotas.values()) {
+      if (!includesRange(range, { start: quota.prefix, end: prefixEnd(quota.prefix) })) continue;
+      this.#unsaved.add(Object.assign(quota, { keys: 0, bytes: 0, cursor: null, countsFrom: version }));
+    }
+  }
+
+  /** Counts records of any version again, as a restore needs. The store must be empty. */
+  countAllVersions(): void {
+    for (const quota of this.#quotas.values()) {
+      if (quota.countsFrom === undefined) continue;
+      delete quota.countsFrom;
+      this.#unsaved.add(quota);
+    }
   }
 
   /** The log time at which the next batch of keys is counted, or null. */
@@ -228,10 +249,11 @@ export class Quotas {
 
   /** The numbers that the state hash covers. */
   get counters(): readonly number[] {
-    return [...this.#quotas.values()].flatMap(({ prefix, limits, keys, bytes, cursor, dueMs }) => [
+    return [...this.#quotas.values()].flatMap(({ prefix, limits, keys, bytes, cursor, dueMs, countsFrom }) => [
       textSum(prefix),
       ...[limits.keys, limits.bytes, limits.requests].map((limit) => (limit === undefined ? 0 : limit + 1)),
       ...[keys, bytes, cursor === null ? 0 : textSum(cursor) + 1, dueMs],
+      ...(countsFrom === undefined ? [] : [countsFrom]),
     ]);
   }
 
@@ -278,6 +300,9 @@ const growthOf = (key: string, old: Uint8Array | undefined, next: Uint8Array | u
   keys: (next === undefined ? 0 : 1) - (old === undefined ? 0 : 1),
   bytes: sizeOf(key, next) - sizeOf(key, old),
 });
+
+const ifCounted = ({ countsFrom }: Quota, record: Uint8Array | undefined): Uint8Array | undefined =>
+  countsFrom !== undefined && record !== undefined && recordVersion(record) < countsFrom ? undefined : record;
 
 const sizeOf = (key: string, record: Uint8Array | undefined): number =>
   record === undefined ? 0 : key.length + contentBytes(record);

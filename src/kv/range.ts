@@ -74,7 +74,7 @@ export function prefixEnd(prefix: string): string | null {
 export function takePage(
   records: Iterable<[key: string, record: Uint8Array | null]>,
   { limit, bytesMax, reverse = false, keysOnly = false, withFacts = false, withHistory = false }: RangeQuery,
-  isVisible: (record: Uint8Array) => boolean,
+  isVisible: (record: Uint8Array, key: string) => boolean,
 ): RangePage {
   const entries: RangeEntry[] = [];
   let lookedAt = 0;
@@ -91,7 +91,7 @@ export function takePage(
     lookedAt++;
     last = key;
     if (record === null) continue;
-    if (!isVisible(record)) {
+    if (!isVisible(record, key)) {
       passedBytes += record.length;
       continue;
     }

@@ -4,7 +4,8 @@ import type { KeySpace } from './key-space.ts';
 import type { Leases } from './leases.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
-import { recordExpiresAtMs, recordKey, recordLease } from './records.ts';
+import type { RangeTombstone } from './range-tombstones.ts';
+import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from './records.ts';
 
 /** The saved state of a `Removal`. */
 export interface RemovalState {
@@ -37,7 +38,7 @@ interface Budget {
 const isUsedUp = ({ keys, bytes }: Budget): boolean => keys <= 0 || bytes <= 0;
 
 /**
- * Removes the records of expired and flushed keys, one batch per expire command, so that no log entry stalls
+ * Removes the records of expired, flushed and deleted keys, one batch per expire command, so that no log entry stalls
  * the servers.
  */
 export class Removal {
@@ -83,7 +84,7 @@ export class Removal {
 
   /** The log time of the next purge, or null. */
   get nextPurgeMs(): number | null {
-    return this.#keys.flushedCount === 0 ? null : this.#purgeDueMs;
+    return this.#keys.flushedCount + this.#keys.tombstones.list.length === 0 ? null : this.#purgeDueMs;
   }
 
   /** Removes all keys. */
@@ -96,11 +97,10 @@ export class Removal {
   }
 
   /**
-   * Hides the keys that have expired by `stampMs`, and removes one batch of expired and flushed records. The
-   * purge of flushed records examines at most `purges` records.
+   * Removes one batch of the records that expiry has hidden, and one of flushed or deleted records. The latter
+   * examines at most `purges` records.
    */
   run(stampMs: number, options: KvOptions, purges: number): void {
-    this.#keys.expire(stampMs);
     if (this.#waitingSinceMs === 0) this.#keys.expiringWrites = 0;
     if (stampMs >= this.#removalDueMs) this.#removeEnded(stampMs, options);
     this.#waitingSinceMs = this.#hasEnded ? this.#waitingSinceMs || stampMs : 0;
@@ -165,38 +165,48 @@ export class Removal {
     this.#keys.removeGone(key, record);
   }
 
-  /** Removes flushed records, within the record and byte limits. A smaller batch is followed by a shorter pause. */
+  /** Removes deleted or flushed records, within the record and byte limits. A smaller batch is followed by a shorter pause. */
   #purge(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions, recordsMax: number): void {
     const share = Math.min(1, recordsMax / purgedRecordsMax);
-    const flushed: [key: string, record: Uint8Array][] = [];
-    let cursor = '';
-    let records = 0;
-    let bytes = 0;
-    const start = recordKey(this.#purgeCursor);
-    for (const [storageKey, record] of this.#storage.range({ ...RECORDS, start })) {
-      const key = storageKey.slice(1);
-      if (records >= Math.min(recordsMax, purgedRecordsMax) || bytes >= share * purgedBytesMax) {
-        cursor = key;
-        break;
-      }
-      records++;
-      bytes += record.length;
-      if (this.#keys.isFlushed(record)) flushed.push([key, record]);
-    }
-    for (const [key, record] of flushed) this.#keys.removeGone(key, record);
-    this.#recordGap(start, cursor === '' ? RECORDS.end : recordKey(cursor));
-    this.#purgeCursor = this.#keys.flushedCount === 0 ? '' : cursor;
+    const budget = { keys: Math.min(recordsMax, purgedRecordsMax), bytes: share * purgedBytesMax };
+    const [tombstone] = this.#keys.tombstones.list;
+    if (tombstone === undefined) this.#purgeFlushed(budget);
+    else this.#removeDeleted(tombstone, budget);
     this.#purgeDueMs = stampMs + Math.ceil(share * REMOVAL_INTERVAL_MS);
-    assert(cursor !== '' || this.#keys.flushedCount === 0, 'a complete purge finds every flushed record');
   }
 
-  /**
-   * Scans the range that was just purged, so that the storage records it as a gap (`Gaps`). After another
-   * flush, the purge restarts at the first key and would otherwise skip all earlier tombstones in one step.
-   */
-  #recordGap(start: string, end: string): void {
-    for (const [, record] of this.#storage.range({ start, end })) {
-      assert(!this.#keys.isFlushed(record), 'a purge leaves no flushed record in its range');
+  #purgeFlushed(budget: Budget): void {
+    const isFlushed = (record: Uint8Array): boolean => this.#keys.isFlushed(record);
+    const cursor = this.#sweep(this.#purgeCursor, null, budget, isFlushed);
+    this.#purgeCursor = this.#keys.flushedCount === 0 ? '' : (cursor ?? '');
+    assert(cursor !== null || this.#keys.flushedCount === 0, 'a complete purge finds every flushed record');
+  }
+
+  #removeDeleted({ cursor, end, version }: RangeTombstone, budget: Budget): void {
+    this.#keys.tombstones.advance(this.#sweep(cursor, end, budget, (record) => recordVersion(record) < version));
+  }
+
+  /** Removes the hidden records among the first of a range. Returns the key at which the budget ran out, or null. */
+  #sweep(from: string, to: string | null, budget: Budget, isHidden: (record: Uint8Array) => boolean): string | null {
+    const hidden: [key: string, record: Uint8Array][] = [];
+    const start = recordKey(from);
+    let end = to === null ? RECORDS.end : recordKey(to);
+    let cursor: string | null = null;
+    for (const [storageKey, record] of this.#storage.range({ start, end })) {
+      if (isUsedUp(budget)) {
+        end = storageKey;
+        cursor = storageKey.slice(1);
+        break;
+      }
+      budget.keys--;
+      budget.bytes -= record.length;
+      if (isHidden(record)) hidden.push([storageKey.slice(1), record]);
     }
+    for (const [key, record] of hidden) this.#keys.removeGone(key, record);
+    // Scan again, so that the storage records the range as a gap (`Gaps`). After another flush, the purge restarts
+    // at the first key and would otherwise skip all earlier tombstones in one step.
+    for (const [, record] of this.#storage.range({ start, end }))
+      assert(!isHidden(record), 'a purge leaves no hidden record in its range');
+    return cursor;
   }
 }

@@ -199,7 +199,7 @@ export function runLeaseKeepAlive(txn: Txn, { lease }: ops.LeaseOp<'lease-keep-a
 
 export function runLeaseRevoke(txn: Txn, { lease }: ops.LeaseOp<'lease-revoke'>): OpResult {
   return {
-    status: txn.unbuffered().leases.revoke(lease, txn.stampMs) ? 'ok' : 'lease-not-found',
+    status: txn.unbuffered().atomicRemoval.revoke(lease, txn.stampMs) ? 'ok' : 'lease-not-found',
     version: 0,
   };
 }

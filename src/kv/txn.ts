@@ -6,14 +6,18 @@
  * limits here are replicated behaviour: a change needs a new release.
  */
 
+import { assert } from '../base/assert.ts';
 import type { Access } from './access/access.ts';
+import type { Allowance, AtomicRemoval } from './atomic-removal.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from './leases.ts';
 import type { BatchCommand, KeyOp } from './ops.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas, RecordChange } from './quotas.ts';
+import { RANGE_TOMBSTONES_MAX } from './range-tombstones.ts';
 import { permanentRecord, transientRecords, type RecordOptions } from './records.ts';
 import type { RedisRequest } from './redis/request.ts';
+import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from './removal.ts';
 import { failed, type OpResult } from './replies.ts';
 import { isInRange, type KeyRange } from './transactions/transaction.ts';
@@ -28,6 +32,7 @@ interface TxnState {
   readonly quotas: Quotas;
   readonly leases: Leases;
   readonly removal: Removal;
+  readonly atomicRemoval: AtomicRemoval;
   readonly access: Access;
   /** Passed in, so that the client, which imports the table of operations, does not load the Redis commands. */
   readonly runRedis: (request: RedisRequest) => OpResult;
@@ -39,17 +44,22 @@ interface TxnState {
  * - `single`: one operation on one key. It is admitted before it runs, and charged if it changes the key.
  * - `steps`: operations that run through `step`. Each is admitted and charged as it runs.
  * - `whole`: all writes are admitted and charged together, by `commit`.
+ * - `large`: like `whole`, but the first transaction of an entry is admitted whatever it costs.
  */
-type Mode = 'single' | 'steps' | 'whole';
+type Mode = 'single' | 'steps' | 'whole' | 'large';
 
 interface Write extends RecordChange {
-  /** A `touch` replaces the record without taking a version; a `lock` is a put that acquires a lock. */
-  readonly kind: 'put' | 'lock' | 'touch' | 'delete';
+  /** A `touch` replaces the record without taking a version; a `lock` is a put that acquires a lock; `hide` has no key. */
+  readonly kind: 'put' | 'lock' | 'touch' | 'delete' | 'hide';
+  /** Only for `hide`. */
+  readonly range?: KeyRange;
   /** The store's version after this write. */
   readonly version: number;
   /** The index of the `step` call that made this write. */
   readonly step: number;
 }
+
+type Visitor = (key: string, record: Uint8Array) => boolean;
 
 export class Txn {
   readonly options: KvOptions;
@@ -75,6 +85,8 @@ export class Txn {
   #steps = 0;
   #scannedKeys = 0;
   readonly #writes: Write[] = [];
+  /** The range of each `hide` write, in order. */
+  readonly #hidden: KeyRange[] = [];
   /** The last write of each key among the first `#indexed` writes. Only a read after a write builds it. */
   #index: Map<string, Write> | null = null;
   #indexed = 0;
@@ -94,6 +106,7 @@ export class Txn {
   renewBudgets(): void {
     this.#plainBudget.renew();
     this.#atomicBudget.renew();
+    this.#state.atomicRemoval.renew();
   }
 
   /** Prepares for a batch. Returns false if users or roles have changed since its permissions were checked: it must not run. */
@@ -104,6 +117,7 @@ export class Txn {
     this.#release = release;
     this.#budget = atomic ? this.#atomicBudget : this.#plainBudget;
     this.#replyBytes = 0;
+    this.#state.atomicRemoval.expireLeases(stampMs);
     return (access?.version ?? 0) === this.#state.access.version;
   }
 
@@ -128,7 +142,7 @@ export class Txn {
   /** Hides all keys that have expired by `stampMs` from reads. */
   hideExpired(): void {
     this.#keys.hasNewDeadlines = true;
-    if (this.#keys.goneThroughMs < this.stampMs) this.#keys.expire(this.stampMs);
+    if (this.#keys.goneThroughMs < this.stampMs) this.#state.atomicRemoval.expire(this.stampMs);
   }
 
   /** Removes the key's record if it has expired or was flushed; otherwise returns it. Expiry takes a version. */
@@ -170,6 +184,7 @@ export class Txn {
   get(key: string): Uint8Array | undefined {
     const write = this.#writes.length === 0 ? undefined : this.#lastWrites().get(key);
     if (write !== undefined) return write.record;
+    if (this.#hidden.length > 0 && this.#isHidden(key)) return undefined;
     if (key !== this.#readKey) {
       this.#readKey = key;
       this.#readRecord = this.#keys.visible(key);
@@ -181,7 +196,16 @@ export class Txn {
    * Visits the keys of a range in order. Returns false if `visit` returned false or the scan budget ran out. `visit` must not
    * write.
    */
-  scan(range: KeyRange, visit: (key: string, record: Uint8Array) => boolean): boolean {
+  scan(range: KeyRange, visit: Visitor): boolean {
+    return this.#scan(range, visit, null);
+  }
+
+  /** Like `scan`, but also returns false once the range turns out to be too large to delete or return at once. */
+  scanIfSmall(range: KeyRange, visit: Visitor): boolean {
+    return this.#scan(range, visit, this.#state.atomicRemoval.allowance());
+  }
+
+  #scan(range: KeyRange, visit: Visitor, allowance: Allowance | null): boolean {
     const written = this.#lastWrites();
     const pending = [...written.values()].filter(({ key }) => isInRange(range, key));
     pending.sort((a, b) => (a.key < b.key ? 1 : -1));
@@ -193,9 +217,11 @@ export class Txn {
       }
       return true;
     };
-    for (const [key, record] of this.#keys.visibleIn(range)) {
-      if (++this.#scannedKeys > SCANNED_KEYS_MAX || !visitPending(key)) return false;
-      if (!written.has(key) && !visit(key, record)) return false;
+    for (const [key, record] of this.#keys.storedIn(range)) {
+      if (allowance?.take(record.length) === false) return false;
+      if (!this.#keys.isVisible(record, key)) continue;
+      if ((allowance === null && ++this.#scannedKeys > SCANNED_KEYS_MAX) || !visitPending(key)) return false;
+      if (!written.has(key) && !this.#isHidden(key) && !visit(key, record)) return false;
     }
     return visitPending(null);
   }
@@ -219,6 +245,25 @@ export class Txn {
     return this.#state.runRedis(request);
   }
 
+  /** Deletes all keys of a range, however many. Returns their number, or null if there are too many to count. From release 3. */
+  deleteRange(range: KeyRange): number | null {
+    const keys: string[] = [];
+    if (!this.scanIfSmall(range, (key) => keys.push(key) > 0)) {
+      this.hideRange(range);
+      return null;
+    }
+    for (const key of keys) this.delete(key);
+    return keys.length;
+  }
+
+  /** Deletes a large range with a tombstone, which takes one version. `commit` is deferred while there are too many. */
+  hideRange(range: KeyRange): void {
+    assert(this.#release >= 3 && this.#mode !== 'single', 'this transaction can delete a range');
+    const version = this.version + 1;
+    this.#hidden.push(range);
+    this.#writes.push({ kind: 'hide', range, key: '', old: undefined, record: undefined, version, step: this.#steps - 1 });
+  }
+
   isLeaseAlive(lease: number): boolean {
     return this.#state.leases.isAlive(lease, this.stampMs);
   }
@@ -227,7 +272,7 @@ export class Txn {
    * Returns the state other than keys. Changes to it take effect immediately, so they cannot be part of an
    * atomic batch.
    */
-  unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'access' | 'quotas'> {
+  unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'atomicRemoval' | 'access' | 'quotas'> {
     this.#keys.hasNewDeadlines = true;
     return this.#state;
   }
@@ -270,16 +315,18 @@ export class Txn {
     if (this.stepOverQuota() !== null) return this.abort(failed('quota-exceeded'));
     const replyBytes = result.value?.length ?? 0;
     if (!this.fitsReply(replyBytes)) return this.abort(failed('reply-too-large'));
-    const charged = this.#charge();
+    const charged = this.#hidden.length === 0 ? this.#charge() : this.#chargeWithTombstones();
     if (charged !== 'ok') return this.abort(failed(charged));
     this.#replyBytes += replyBytes;
     const keys = this.#keys;
     // Before release 3, a single touch reused the versions of the previous transaction, which a restart loses.
     if (this.#mode !== 'single' || this.#release >= 3) keys.beginTransaction(this.version - keys.version);
-    for (const { kind, key, old, record } of this.#writes) {
-      if (record === undefined) keys.delete(key, old as Uint8Array);
+    for (const { kind, key, old, record, range } of this.#writes) {
+      if (range !== undefined) keys.deleteRange(range);
+      else if (record === undefined) keys.delete(key, old as Uint8Array);
       else if (kind === 'touch') keys.touch(key, old as Uint8Array, record);
-      else keys.put(key, old, record, kind === 'lock');
+      // A put into a range that this transaction has hidden replaces the hidden record.
+      else keys.put(key, this.#hidden.length > 0 ? keys.unflushed(key) : old, record, kind === 'lock');
     }
     this.#reset();
     return result;
@@ -296,8 +343,20 @@ export class Txn {
     let cost = 0;
     for (const { old } of this.#writes) cost += this.#budget.costOf(old);
     if (this.#mode === 'whole') return this.#budget.take(cost);
+    if (this.#mode === 'large' && !this.#budget.allows(cost)) return 'deferred';
     this.#budget.spend(cost);
     return 'ok';
+  }
+
+  /** A transaction waits until earlier tombstones are gone if it would exceed their limit. */
+  #chargeWithTombstones(): 'ok' | 'deferred' | 'too-large' {
+    const others = this.#keys.tombstones.countOutside(this.#hidden);
+    return others > 0 && others + this.#hidden.length > RANGE_TOMBSTONES_MAX ? 'deferred' : this.#charge();
+  }
+
+  #isHidden(key: string): boolean {
+    for (const range of this.#hidden) if (isInRange(range, key)) return true;
+    return false;
   }
 
   #write(kind: Write['kind'], key: string, record: Uint8Array | undefined, version: number): void {
@@ -308,7 +367,8 @@ export class Txn {
     const index = (this.#index ??= new Map<string, Write>());
     for (; this.#indexed < this.#writes.length; this.#indexed++) {
       const write = this.#writes[this.#indexed] as Write;
-      index.set(write.key, write);
+      if (write.range === undefined) index.set(write.key, write);
+      else for (const key of index.keys()) if (isInRange(write.range, key)) index.delete(key);
     }
     return index;
   }
@@ -316,7 +376,7 @@ export class Txn {
   /** Discards all writes except the first `count`. */
   #rollBack(count: number): void {
     // Unlike setting the length, this keeps the array's memory.
-    while (this.#writes.length > count) this.#writes.pop();
+    while (this.#writes.length > count) if (this.#writes.pop()?.kind === 'hide') this.#hidden.pop();
     if (this.#indexed <= count) return;
     this.#index = null;
     this.#indexed = 0;
@@ -331,50 +391,3 @@ export class Txn {
   }
 }
 
-type RewriteLimits = Pick<KvOptions, 'longValueBytes' | 'rewrittenBytesMax'>;
-
-/**
- * Bounds the cost of changing large values in one log entry. An append rewrites the whole value, and even a delete reads it, so a
- * few bytes of requests could cause gigabytes of work.
- */
-class RewriteBudget {
-  readonly #limits: RewriteLimits;
-  #bytes = 0;
-
-  constructor(limits: RewriteLimits) {
-    this.#limits = limits;
-  }
-
-  get isUnused(): boolean {
-    return this.#bytes === 0;
-  }
-
-  renew(): void {
-    this.#bytes = 0;
-  }
-
-  /** The cost of replacing or removing the record. Small values are free. */
-  costOf(record: Uint8Array | undefined): number {
-    return record === undefined || record.length <= this.#limits.longValueBytes ? 0 : record.length;
-  }
-
-  /** Whether one operation of this cost may run in this entry. The first one always may. */
-  allows(cost: number): boolean {
-    return cost === 0 || this.#bytes === 0 || this.#bytes + cost <= this.#limits.rewrittenBytesMax;
-  }
-
-  spend(cost: number): void {
-    this.#bytes += cost;
-  }
-
-  /**
-   * Spends the cost of several changes if it fits. Returns `deferred` if it would fit in another entry, and
-   * `too-large` if in none.
-   */
-  take(cost: number): 'ok' | 'deferred' | 'too-large' {
-    if (cost > this.#limits.rewrittenBytesMax) return 'too-large';
-    if (this.#bytes + cost > this.#limits.rewrittenBytesMax) return 'deferred';
-    this.#bytes += cost;
-    return 'ok';
-  }
-}

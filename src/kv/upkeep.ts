@@ -1,5 +1,6 @@
 import type { StateStorage } from '../store/store.ts';
 import type { Access } from './access/access.ts';
+import type { AtomicRemoval } from './atomic-removal.ts';
 import type { ExpireCommand } from './commands.ts';
 import type { History } from './history/history.ts';
 import type { KeySpace } from './key-space.ts';
@@ -27,6 +28,7 @@ interface UpkeepParts {
   readonly history: History;
   readonly known: KnownChanges;
   readonly removal: Removal;
+  readonly atomicRemoval: AtomicRemoval;
   readonly migration: Migration;
   readonly quotas: Quotas;
   readonly sessions: Sessions;
@@ -82,6 +84,7 @@ export class Upkeep {
     const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
     if (oldest !== undefined) known.compact(oldest);
     const before = keys.count;
+    this.#parts.atomicRemoval.expire(stampMs);
     removal.run(stampMs, options, walks === false ? 0 : purges);
     access.expireDue(stampMs);
     redis.removeDiscarded(stampMs);

@@ -61,9 +61,9 @@ export class RangeCounts {
     for (let next = since + 1; next <= through;) {
       const changes = this.#machine.changes(next, through + 1 - next, Infinity, { withPrevious: true });
       if (changes === 'compacted' || changes.length === 0) return null;
-      for (const { type, key, previous } of changes) {
-        if (type === 'flush') return null;
-        if (key < start || (end !== null && key >= end)) continue;
+      for (const { type, key, previous, isAnnounced = false } of changes) {
+        if (type === 'flush' || type === 'announcement') return null;
+        if (isAnnounced || key < start || (end !== null && key >= end)) continue;
         if (type !== 'put') growth--;
         else if (previous === null) growth++;
       }

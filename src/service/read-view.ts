@@ -157,14 +157,6 @@ export class ReadView {
     return this.#source.machine.versionAt(logTimeMs);
   }
 
-  /** The last version up to this one that is not in the middle of a transaction. */
-  wholeVersion(version: number): number {
-    const { machine } = this.#source;
-    if (version < machine.oldestVersion || version >= machine.version) return version;
-    const { first, last } = machine.transactionOf(version);
-    return last === version ? version : (first ?? machine.oldestVersion) - 1;
-  }
-
   #current(key: string): RecordView | undefined {
     const { machine } = this.#source;
     const record = machine.get(key);

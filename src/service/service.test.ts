@@ -98,7 +98,7 @@ test('every method of a view that returns data requires authentication', () => {
     leaseKeys: (view) => view.leaseKeys(1),
     accessPage: (view) => view.accessPage(''),
   };
-  const withoutData = ['constructor', 'metadata', 'versionAt', 'wholeVersion'];
+  const withoutData = ['constructor', 'metadata', 'versionAt'];
   assert.deepEqual(
     Object.getOwnPropertyNames(ReadView.prototype).toSorted(),
     [...Object.keys(reads), ...withoutData].toSorted(),

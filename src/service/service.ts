@@ -251,6 +251,7 @@ export class Service {
       KvStateMachine,
       | 'version'
       | 'oldestVersion'
+      | 'revisions'
       | 'hasHistory'
       | 'keyCount'
       | 'release'

@@ -1,7 +1,8 @@
 import type { StateKey } from '../../store/store.ts';
-import type { ChangeEvent, ChangeType } from '../change-event.ts';
+import { ANY_KEY, NO_KEY, type Change, type ChangeEvent } from '../change-event.ts';
 import { decodeRecord, decodeWithHistory, recordKey, type RecordView } from '../records.ts';
-import { changeTypeOf, entryType, takesVersion } from './entry-log.ts';
+import type { KeyRange } from '../transactions/transaction.ts';
+import { changeTypeOf, entryType, isAnnounced, takesVersion } from './entry-log.ts';
 import type { History } from './history.ts';
 import type { MutableMoment } from './moment.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
@@ -22,7 +23,8 @@ export interface ChangesQuery {
 interface FoundChange {
   readonly version: number;
   readonly transaction: number;
-  readonly type: ChangeType;
+  /** One of `entryType`. */
+  readonly type: number;
   readonly storageKey: StateKey;
   readonly before: Uint8Array;
   /** The record that this change wrote, if a later change in the same scan replaced it. */
@@ -33,27 +35,36 @@ interface FoundChange {
  * Returns up to `limit` changes from version `from`, within `bytesMax` but at least one if any exists. The
  * history must contain all of them.
  */
-export function readChanges(parts: HistoryParts, query: ChangesQuery): ChangeEvent[] {
+export function readChanges(parts: HistoryParts, query: ChangesQuery): Change[] {
   const { withPrevious, bytesMax } = query;
-  const events: ChangeEvent[] = [];
+  const events: Change[] = [];
   const moment: MutableMoment = { ...parts.history.after(query.from - 1) };
   const found = findChanges(parts.history, moment, query);
   const keys = new OldKeys(parts, moment);
   let bytes = 0;
-  for (const { version, transaction, type, storageKey, before, left } of found) {
-    const record = type === 'put' ? (left ?? keys.stored(storageKey)) : undefined;
+  for (const { version, transaction: last, type: entry, storageKey, before, left } of found) {
+    const record = entry === entryType.put ? (left ?? keys.stored(storageKey)) : undefined;
     bytes += storageKey.length + (record?.length ?? 0) + (withPrevious ? before.length : 0);
     if (events.length > 0 && bytes > bytesMax) break;
     const key = storageKey.slice(1);
-    if (!withPrevious) events.push({ version, key, type, record: record ? decodeRecord(record) : null });
-    else
-      events.push({
-        ...{ version, key, type, record: viewOf(record) },
-        ...{ previous: viewOf(before), transaction: Math.max(version, transaction) },
-      });
+    const type = changeTypeOf(entry);
+    const transaction = Math.max(version, last);
+    if (entry === entryType.announcement)
+      events.push({ version, key, type: 'announcement', record: null, transaction, range: rangeIn(before) });
+    else if (!withPrevious) events.push({ version, key, type, record: record ? decodeRecord(record) : null });
+    else {
+      const view = viewOf(record);
+      // A put that creates a key can replace a record that its own transaction has hidden.
+      const previous = view?.history?.changes === 1 ? null : viewOf(before);
+      const event = { version, key, type, record: view, previous, transaction };
+      events.push(isAnnounced(entry) ? { ...event, isAnnounced: true } : event);
+    }
   }
   return events;
 }
+
+const rangeIn = (value: Uint8Array): KeyRange | null =>
+  value.length === 0 ? null : (JSON.parse(Buffer.from(value).toString('utf8')) as KeyRange);
 
 /**
  * Collects changes and advances `moment` past them. The record that a change wrote is the previous record of
@@ -73,7 +84,7 @@ function findChanges(
     last.delete(storageKey);
     if (!takesVersion(type)) continue;
     const { version, transaction } = moment;
-    const change = { version, transaction, type: changeTypeOf(type), storageKey, before, left: undefined };
+    const change = { version, transaction, type, storageKey, before, left: undefined };
     found.push(change);
     if (type === entryType.put) last.set(storageKey, change);
     bytes += storageKey.length + before.length;
@@ -83,16 +94,16 @@ function findChanges(
 }
 
 /**
- * The keys of the changes from version `from` on, in order. A flush has the empty key. With a finite `limit`, returns at most that
+ * The keys of the changes from version `from` on, in order. A flush has the empty key, and an announcement has `ANY_KEY` or `NO_KEY`. With a finite `limit`, returns at most that
  * many keys, and fewer if their entries are large, but at least one.
  */
 export function changedKeys(history: History, from: number, limit: number): string[] {
   const keys: string[] = [];
   const moment = { ...history.after(from - 1) };
   const end = limit === Infinity ? Infinity : moment.position + KEY_SCAN_BYTES_MAX;
-  for (const { type, key } of history.scan(moment)) {
+  for (const { type, key, value } of history.scan(moment)) {
     if (!takesVersion(type)) continue;
-    keys.push(key.slice(1));
+    keys.push(type !== entryType.announcement ? key.slice(1) : value.length === 0 ? NO_KEY : ANY_KEY);
     if (keys.length >= limit || moment.position >= end) break;
   }
   return keys;

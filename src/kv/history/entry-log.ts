@@ -20,20 +20,31 @@ export const entryType = {
   lease: 5,
   /** See `encodeMark`. */
   mark: 6,
+  /** These three are changes too, from release 3. An announcement has no key, and its range as JSON or nothing as its value. */
+  announcement: 7,
+  announcedDelete: 8,
+  announcedExpire: 9,
+  /** The range tombstones changed. */
+  note: 10,
 } as const;
 
 export type EntryType = keyof typeof entryType;
 
+/** Returns the change type of an entry that takes a version, other than an announcement. */
+export const changeTypeOf = (type: number): ChangeType =>
+  changes[isAnnounced(type) ? type - entryType.announcement : type] as ChangeType;
+
 const changes: readonly ChangeType[] = ['put', 'delete', 'expire', 'flush'];
 
-/** Returns the change type of an entry that takes a version. */
-export const changeTypeOf = (type: number): ChangeType => changes[type] as ChangeType;
+export const isAnnounced = (type: number): boolean =>
+  type === entryType.announcedDelete || type === entryType.announcedExpire;
 
-export const takesVersion = (type: number): boolean => type <= entryType.flush;
+export const takesVersion = (type: number): boolean =>
+  type <= entryType.flush || type === entryType.announcement || isAnnounced(type);
 
 /** True if an entry of this type removes an existing key. */
 export const removesKey = (type: number): boolean =>
-  type === entryType.delete || type === entryType.expire || type === entryType.purge;
+  type === entryType.delete || type === entryType.expire || type === entryType.purge || isAnnounced(type);
 
 /** Large enough to make disk writes rare, and small enough to still be in the CPU cache when it is written. */
 const BUFFER_BYTES = 256 * 1024;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { append, bytes, checkSaved, Client, expire, open, remove, run, set } from '../kv.test-support.ts';
-import type { ChangeEvent } from '../change-event.ts';
+import type { Change } from '../change-event.ts';
 import type { KvStateMachine } from '../machine.ts';
 import { NaiveModel } from '../naive-model.test-support.ts';
 import type { Op } from '../ops.ts';
@@ -69,8 +69,8 @@ function readAt(machine: KvStateMachine, at: number, reverse: boolean): unknown[
 }
 
 /** Returns the events that a watcher receives when it reads `limit` changes at a time. */
-function changesFrom(machine: KvStateMachine, from: number, limit: number): ChangeEvent[] {
-  const seen: ChangeEvent[] = [];
+function changesFrom(machine: KvStateMachine, from: number, limit: number): Change[] {
+  const seen: Change[] = [];
   while (from + seen.length <= machine.version) {
     const events = machine.changes(from + seen.length, limit);
     assert(events !== 'compacted' && events.length > 0);
@@ -119,12 +119,12 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
     if (before !== undefined) assert.deepEqual(previous && textual(previous), before.keys.get(key) ?? null);
   }
   for (const key of keys) {
-    const listed: ChangeEvent[] = [];
+    const listed: Change[] = [];
     for (let page = machine.changesOf(key, Infinity, 3); page.length > 0;) {
       listed.push(...page);
       page = machine.changesOf(key, listed.at(-1)?.version ?? 0, 3);
     }
-    const shown = ({ version, type, record, previous }: ChangeEvent): unknown => [
+    const shown = ({ version, type, record, previous }: Change): unknown => [
       version,
       type,
       record,
@@ -132,7 +132,7 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
     ];
     assert.deepEqual(listed.toReversed().map(shown), events.filter((event) => event.key === key).map(shown));
   }
-  const reported = ({ version, key, type, record }: ChangeEvent): unknown => [
+  const reported = ({ version, key, type, record }: Change): unknown => [
     ...[version, key, type, record && textual(record)],
   ];
   assert.deepEqual(changesFrom(machine, oldestVersion, 3).map(reported), events.map(reported));

@@ -163,7 +163,7 @@ export class History {
   dueVersion(nowMs: number): number | null {
     const next = this.nextMs();
     if (next === null || next > nowMs) return null;
-    const byBytes = this.#isTooLong ? this.#at(1).first.version + 1 : 0;
+    const byBytes = this.#isTooLong ? this.#firstSegmentEnd + 1 : 0;
     const byTime = this.#limits.msMax === Infinity ? 0 : (this.versionAt(nowMs - this.#limits.msMax) ?? 0);
     return Math.min(this.#now.version, Math.max(byBytes, byTime));
   }
@@ -335,15 +335,22 @@ export class History {
     return (
       this.#segments.length > 1 &&
       this.bytes > this.#limits.bytesMax - this.#segmentBytes &&
-      this.#at(1).first.version >= this.compactedTo
+      this.#firstSegmentEnd >= this.compactedTo &&
+      this.#firstSegmentEnd < this.#now.version
     );
+  }
+
+  /** The last version of the last transaction that starts in the oldest segment, which must not be the only segment. */
+  get #firstSegmentEnd(): number {
+    const { version, transaction } = this.#at(1).first;
+    return Math.max(version, transaction);
   }
 
   /** Removes the files of compacted segments, except those that hold the recent changes kept for watches. */
   #dropCompacted(): void {
     while (this.#segments.length > 1) {
-      const { version, position } = this.#at(1).first;
-      if (version >= this.compactedTo || this.#now.position - position < this.#watchedBytes) return;
+      const isWatched = this.#now.position - this.#at(1).first.position < this.#watchedBytes;
+      if (this.#firstSegmentEnd >= this.compactedTo || isWatched) return;
       this.#sealedBytes -= this.#segments.shift()?.bytes ?? 0;
       this.#storage.files.remove(nameOf(this.#number++));
     }

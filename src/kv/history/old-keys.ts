@@ -1,9 +1,10 @@
 import { KvraftError } from '../../base/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey, StateStorage } from '../../store/store.ts';
-import { leaseEndOf, leaseKey, type Leases } from '../leases.ts';
+import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases.ts';
 import { namespaces } from '../namespaces.ts';
 import { type RangePage, type RangeQuery, takePage } from '../range.ts';
+import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../range-tombstones.ts';
 import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from '../records.ts';
 import type { History } from './history.ts';
 import type { Moment } from './moment.ts';
@@ -12,6 +13,7 @@ export interface HistoryParts {
   readonly storage: StateStorage;
   readonly history: History;
   readonly leases: Pick<Leases, 'endsAtMs'>;
+  readonly tombstones: Pick<RangeTombstones, 'at'>;
 }
 
 const RECORDS_END = String.fromCharCode(namespaces.record.charCodeAt(0) + 1);
@@ -30,6 +32,12 @@ export function versionError(
   return new KvraftError('COMPACTED', message, { version: oldestVersion });
 }
 
+/** Returns the client-chosen name of a lease that has been removed, or undefined if it had none or is no longer in the history. */
+export function formerLeaseName(history: History, lease: number): bigint | undefined {
+  const [removal] = history.isOn ? history.entriesOf(leaseKey(lease), history.present) : [];
+  return removal && decodeLease(removal.value)?.name;
+}
+
 /**
  * The keys as they were at one moment in the history. An update that took no version, such as a new TTL,
  * appears at the version of the record that it modified.
@@ -37,6 +45,9 @@ export function versionError(
 export class OldKeys {
   readonly #parts: HistoryParts;
   readonly #moment: Moment;
+  #tombstones: readonly RangeTombstone[] | null = null;
+  /** Caches the last lease, because neighbouring keys often share one. */
+  #lease = { id: 0, isAlive: true };
 
   constructor(parts: HistoryParts, moment: Moment) {
     this.#parts = parts;
@@ -46,7 +57,7 @@ export class OldKeys {
   /** Returns the key's record as a reader saw it, or undefined if it was missing, expired or flushed. */
   visible(key: string): Uint8Array | undefined {
     const record = this.stored(recordKey(key));
-    return record !== undefined && this.#isVisible(record) ? record : undefined;
+    return record !== undefined && this.#isVisible(record, key) ? record : undefined;
   }
 
   /** Returns the record that was stored under a storage key, even if it was expired or flushed. */
@@ -61,7 +72,17 @@ export class OldKeys {
 
   /** Returns a page of the keys that were visible. */
   range(query: RangeQuery): RangePage {
-    return takePage(this.#scan(query), query, (record) => this.#isVisible(record));
+    return takePage(this.#scan(query), query, (record, key) => this.#isVisible(record, key));
+  }
+
+  /**
+   * Returns a page of the keys that disappeared with the next change, a flush or an announcement. `after` is the state that it
+   * left. TTLs do not count, because watches learn of an expired key only when it is removed.
+   */
+  hiddenNext(after: OldKeys, query: RangeQuery): RangePage {
+    const isHidden = (record: Uint8Array, key: string): boolean =>
+      !this.#isDeleted(record, key) && after.#isDeleted(record, key);
+    return takePage(this.#scan(query), query, isHidden);
   }
 
   /** Scans the current keys merged with the keys removed since the moment. */
@@ -79,13 +100,20 @@ export class OldKeys {
     return undefined;
   }
 
-  #isVisible(record: Uint8Array): boolean {
-    const { flushedThrough, goneThroughMs } = this.#moment;
-    if (recordVersion(record) < flushedThrough) return false;
+  #isVisible(record: Uint8Array, key: string): boolean {
     const expiresAtMs = recordExpiresAtMs(record);
-    if (expiresAtMs !== 0 && expiresAtMs <= goneThroughMs) return false;
-    const lease = recordLease(record);
-    return lease === 0 || this.#leaseEndMs(lease) > goneThroughMs;
+    return (expiresAtMs === 0 || expiresAtMs > this.#moment.goneThroughMs) && !this.#isDeleted(record, key);
+  }
+
+  /** True if a flush, a range tombstone or the end of its lease had hidden the record. */
+  #isDeleted(record: Uint8Array, key: string): boolean {
+    const { flushedThrough, goneThroughMs } = this.#moment;
+    this.#tombstones ??= this.#parts.tombstones.at(this.#moment);
+    if (recordVersion(record) < flushedThrough || isHiddenBy(this.#tombstones, key, record)) return true;
+    const id = recordLease(record);
+    if (id === 0) return false;
+    if (id !== this.#lease.id) this.#lease = { id, isAlive: this.#leaseEndMs(id) > goneThroughMs };
+    return !this.#lease.isAlive;
   }
 
   #leaseEndMs(lease: number): number {

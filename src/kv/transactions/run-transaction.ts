@@ -4,7 +4,7 @@ import { historyOf, recordLease, recordValue, recordVersion } from '../records.t
 import { failed, type OpResult, type OpStatus } from '../replies.ts';
 import { put } from '../run-op.ts';
 import type { Txn } from '../txn.ts';
-import { selectKeys } from './select-keys.ts';
+import { satisfies, selectKeys } from './select-keys.ts';
 import {
   comparedBy,
   onlyKeyOf,
@@ -20,6 +20,8 @@ import {
 import { encodeResult, OWN_VERSION } from './transaction-codec.ts';
 
 const NOTHING = new Uint8Array(0);
+/** With `omitsLarge`, the share of the reply limit that a transaction's keys and values can use. */
+const INLINE_SHARE = 1 / 4;
 
 /** The result's version is the store's version after the transaction. */
 export function runTransaction(txn: Txn, { transaction }: TransactionOp): OpResult {
@@ -29,10 +31,12 @@ export function runTransaction(txn: Txn, { transaction }: TransactionOp): OpResu
   const isTooLarge = txn.isScanExhausted;
   const steps = stepsOf(branch);
   const putKeys = steps.flatMap((step) => (step.step === 'put' ? [step.key] : []));
-  txn.begin('whole', putKeys, putKeys.length !== 1 || steps.some(({ step }) => step === 'delete'));
+  const { omitsLarge = false } = transaction;
+  const isGrouped = putKeys.length !== 1 || steps.some(({ step }) => step === 'delete');
+  txn.begin(omitsLarge ? 'large' : 'whole', putKeys, isGrouped);
   if (isTooLarge) return txn.abort(failed('too-large'));
   try {
-    const runner = new StepRunner(txn);
+    const runner = new StepRunner(txn, omitsLarge);
     const outcome = runner.run(branch);
     const value = encodeResult(outcome);
     // The reply size is checked here because its error takes precedence over an exceeded quota.
@@ -75,33 +79,14 @@ function choose(txn: Txn, { conditions, ifHeld, otherwise }: Transaction): Branc
 const stepsOf = ({ steps }: Branch): Step[] =>
   steps.flatMap((step) => ('held' in step ? stepsOf(step) : step));
 
-function holds(txn: Txn, { range, by, relation, operand }: Comparison): boolean {
+function holds(txn: Txn, condition: Comparison): boolean {
   let count = 0;
-  const holdsForAll = txn.scan(range, (key, record) => {
+  const holdsForAll = txn.scan(condition.range, (key, record) => {
     count++;
     // Release 2 accepts any property of the list (such as `length`) as a choice, so logs may contain such a value.
-    return comparedBy.includes(by) && isRelated(foundKey(key, record)[by], relation, operand);
+    return comparedBy.includes(condition.by) && satisfies(foundKey(key, record), condition);
   });
-  return holdsForAll && (count > 0 || (by !== 'value' && isRelated(0, relation, operand)));
-}
-
-function isRelated(
-  value: number | Uint8Array,
-  relation: Comparison['relation'],
-  operand: number | Uint8Array,
-): boolean {
-  const order =
-    typeof value === 'number' ? value - (operand as number) : Buffer.compare(value, operand as Uint8Array);
-  switch (relation) {
-    case 'equal':
-      return order === 0;
-    case 'greater':
-      return order > 0;
-    case 'less':
-      return order < 0;
-    case 'not-equal':
-      return order !== 0;
-  }
+  return holdsForAll && (count > 0 || satisfies(null, condition));
 }
 
 const foundKey = (key: string, record: Uint8Array): FoundKey => ({
@@ -114,13 +99,15 @@ const foundKey = (key: string, record: Uint8Array): FoundKey => ({
 /** Runs steps and builds their results. Throws `Abort`. */
 class StepRunner {
   readonly #txn: Txn;
+  readonly #omitsLarge: boolean;
   /** Bytes of the keys and values in the results. */
   #resultBytes = 0;
   /** The keys in the results that this transaction wrote. */
   readonly #own: { created: number; modified: number }[] = [];
 
-  constructor(txn: Txn) {
+  constructor(txn: Txn, omitsLarge: boolean) {
     this.#txn = txn;
+    this.#omitsLarge = omitsLarge;
   }
 
   run({ held, steps }: Branch): TransactionResult {
@@ -138,30 +125,37 @@ class StepRunner {
 
   #runStep(step: Step | Branch): StepResult {
     if ('held' in step) return { step: 'transaction', ...this.run(step) };
-    switch (step.step) {
-      case 'get':
-        return this.#get(step.selection);
-      case 'put':
-        return this.#put(step);
-      case 'delete': {
-        const found = this.#keysIn(step.range);
-        const previous = step.withPrevious ? found.map((each) => this.#report(each)) : [];
-        for (const { key } of found) this.#txn.delete(key);
-        return { step: 'delete', deleted: found.length, previous };
-      }
-    }
+    const at = this.#txn.version;
+    const result =
+      step.step === 'get' ? this.#get(step.selection) : step.step === 'put' ? this.#put(step) : this.#delete(step);
+    return result ?? { step: 'omitted', at };
   }
 
-  #get(selection: Selection): StepResult {
+  // These return null if the step's result is omitted.
+
+  #get(selection: Selection): StepResult | null {
     const all = this.#keysIn(selection.range);
+    if (all === null) return null;
     const count = all.length;
     if (selection.what === 'count') return { step: 'get', found: [], isMore: false, count };
     const { found, isMore } = selectKeys(all, selection);
     const shown = selection.what === 'keys' ? found.map((each) => ({ ...each, value: NOTHING })) : found;
-    return { step: 'get', found: shown.map((each) => this.#report(each)), isMore, count };
+    return this.#report(shown) ? { step: 'get', found: shown, isMore, count } : null;
   }
 
-  #put({ key, value, lease, withPrevious }: Extract<Step, { step: 'put' }>): StepResult {
+  #delete({ range, withPrevious }: Extract<Step, { step: 'delete' }>): StepResult | null {
+    const found = this.#keysIn(range);
+    if (found === null) {
+      this.#txn.hideRange(range);
+      return null;
+    }
+    const previous = withPrevious ? found : [];
+    const isReported = this.#report(previous);
+    for (const { key } of found) this.#txn.delete(key);
+    return isReported ? { step: 'delete', deleted: found.length, previous } : null;
+  }
+
+  #put({ key, value, lease, withPrevious }: Extract<Step, { step: 'put' }>): StepResult | null {
     const old = this.#txn.get(key);
     if (old === undefined && (value === null || lease === null)) throw new Abort('not-found');
     const { status } = put(this.#txn, key, {
@@ -171,22 +165,21 @@ class StepRunner {
       ttlMs: 0,
     });
     if (status !== 'ok') throw new Abort(status);
-    const previous = withPrevious && old !== undefined ? this.#report(this.#found(key, old)) : null;
-    return { step: 'put', previous };
+    const previous = withPrevious && old !== undefined ? this.#found(key, old) : null;
+    return previous === null || this.#report([previous]) ? { step: 'put', previous } : null;
   }
 
-  #keysIn(range: KeyRange): FoundKey[] {
+  /** Returns null if the range is too large, and the result can be omitted. */
+  #keysIn(range: KeyRange): FoundKey[] | null {
     const onlyKey = onlyKeyOf(range);
     if (onlyKey !== null) {
       const record = this.#txn.get(onlyKey);
       return record === undefined ? [] : [this.#found(onlyKey, record)];
     }
     const found: FoundKey[] = [];
-    const isComplete = this.#txn.scan(range, (key, record) => {
-      found.push(this.#found(key, record));
-      return true;
-    });
-    if (!isComplete) throw new Abort('too-large');
+    const visit = (key: string, record: Uint8Array): boolean => found.push(this.#found(key, record)) > 0;
+    if (this.#omitsLarge) return this.#txn.scanIfSmall(range, visit) ? found : null;
+    if (!this.#txn.scan(range, visit)) throw new Abort('too-large');
     return found;
   }
 
@@ -201,11 +194,14 @@ class StepRunner {
     };
   }
 
-  /** Accounts for a key that goes into the results. */
-  #report(found: FoundKey): FoundKey {
-    this.#resultBytes += found.key.length + found.value.length;
-    if (this.#resultBytes > this.#txn.options.sessionReplyBytesMax) throw new Abort('too-large');
-    if (found.modified === OWN_VERSION) this.#own.push(found);
-    return found;
+  /** Accounts for keys that go into the results. Returns false if they must be omitted. */
+  #report(keys: readonly FoundKey[]): boolean {
+    const { sessionReplyBytesMax } = this.#txn.options;
+    const bytes = keys.reduce((sum, { key, value }) => sum + key.length + value.length, this.#resultBytes);
+    if (this.#omitsLarge && bytes > INLINE_SHARE * sessionReplyBytesMax) return false;
+    if (bytes > sessionReplyBytesMax) throw new Abort('too-large');
+    this.#resultBytes = bytes;
+    for (const found of keys) if (found.modified === OWN_VERSION) this.#own.push(found);
+    return true;
   }
 }

@@ -1,4 +1,4 @@
-import type { FoundKey, Selection } from './transaction.ts';
+import type { Comparison, FoundKey, Selection } from './transaction.ts';
 
 const isWithin = (value: number, min: number, max: number): boolean =>
   value >= min && (max === 0 || value <= max);
@@ -37,4 +37,22 @@ export function selectKeys(
 function compare(a: string | number | Uint8Array, b: string | number | Uint8Array): number {
   if (typeof a === 'object') return Buffer.compare(a, b as Uint8Array);
   return a === b ? 0 : a < b ? -1 : 1;
+}
+
+/** Whether a condition holds for one key of its range or, with null, for an empty range. */
+export function satisfies(found: FoundKey | null, { by, relation, operand }: Comparison): boolean {
+  if (found === null && by === 'value') return false;
+  const value = found === null ? 0 : found[by];
+  const order =
+    typeof value === 'number' ? value - (operand as number) : Buffer.compare(value, operand as Uint8Array);
+  switch (relation) {
+    case 'equal':
+      return order === 0;
+    case 'greater':
+      return order > 0;
+    case 'less':
+      return order < 0;
+    case 'not-equal':
+      return order !== 0;
+  }
 }

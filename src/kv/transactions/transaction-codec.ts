@@ -32,7 +32,7 @@ const wanted = ['all', 'keys', 'count'] as const;
 /** The bound of a range may be one byte longer than any key. */
 const BOUND_BYTES_MAX = limits.keyBytesCeiling + 1;
 
-export const encodeTransaction = (transaction: Transaction): Uint8Array => packr.pack(fieldsOf(transaction));
+export const encodeTransaction = (transaction: Transaction): Uint8Array => packr.pack(transaction.omitsLarge ? [...fieldsOf(transaction), true] : fieldsOf(transaction));
 
 const fieldsOf = ({ conditions, ifHeld, otherwise }: Transaction): unknown[] => [
   conditions.map(({ range, by, relation, operand }) => [
@@ -73,7 +73,10 @@ function stepFields(step: TransactionStep): unknown[] {
 export function decodeTransaction(bytes: Uint8Array): Transaction | null {
   try {
     const fields: unknown = packr.unpack(bytes);
-    return Array.isArray(fields) ? parse(fields, limits.transactionDepthMax) : null;
+    if (!Array.isArray(fields)) return null;
+    const omitsLarge = fields.length === 4 && fields[3] === true;
+    const transaction = parse(omitsLarge ? fields.slice(0, 3) : fields, limits.transactionDepthMax);
+    return transaction !== null && omitsLarge ? { ...transaction, omitsLarge } : transaction;
   } catch {
     // Invalid MessagePack, or a choice that cannot be converted to an index.
     return null;
@@ -169,7 +172,7 @@ function parseSelection(fields: readonly unknown[]): Selection | null {
 /** A placeholder for the version of the transaction that produced a result. It compares above all real versions. */
 export const OWN_VERSION = Number.MAX_SAFE_INTEGER;
 
-// Encoded results carry no step types: the decoder takes them from the transaction.
+// Encoded results carry no step types: the decoder takes them from the transaction. Only an omitted result has one field.
 
 export const encodeResult = (result: TransactionResult): Uint8Array => packr.pack(resultFields(result));
 
@@ -186,6 +189,8 @@ function stepResultFields(result: StepResult): unknown[] {
       return result.previous === null ? [] : foundFields(result.previous);
     case 'delete':
       return [result.deleted, result.previous.map(foundFields)];
+    case 'omitted':
+      return [result.at];
     case 'transaction':
       return resultFields(result);
   }
@@ -238,6 +243,7 @@ function readResult(
 }
 
 function readStep(step: TransactionStep, version: number, fields: readonly unknown[]): StepResult {
+  if (fields.length === 1) return { step: 'omitted', at: fields[0] as number };
   const read = ([key, value, created, changes, changed, lease]: Found): FoundKey => ({
     ...{ key: textOf(key), value, changes, lease },
     created: created === OWN_VERSION ? version : created,

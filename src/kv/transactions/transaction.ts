@@ -10,6 +10,16 @@ export const oneKey = (key: string): KeyRange => ({ start: key, end: `${key}\0` 
 export const isInRange = ({ start, end }: KeyRange, key: string): boolean =>
   key >= start && (end === null || key < end);
 
+export const includesRange = (outer: KeyRange, { start, end }: KeyRange): boolean =>
+  start >= outer.start && (outer.end === null || (end !== null && end <= outer.end));
+
+/** Returns the keys that both ranges contain, or null if there are none. */
+export function intersectionOf(a: KeyRange, b: KeyRange): KeyRange | null {
+  const start = a.start > b.start ? a.start : b.start;
+  const end = a.end === null || (b.end !== null && b.end < a.end) ? b.end : a.end;
+  return end === null || start < end ? { start, end } : null;
+}
+
 /** Returns the key if the range can contain only one, and null otherwise. */
 export const onlyKeyOf = ({ start, end }: KeyRange): string | null =>
   end !== null && end.length === start.length + 1 && end.endsWith('\0') && end.startsWith(start)
@@ -70,6 +80,11 @@ export interface Transaction {
   readonly conditions: readonly Comparison[];
   readonly ifHeld: readonly TransactionStep[];
   readonly otherwise: readonly TransactionStep[];
+  /**
+   * Lets a step with a large result be `omitted`, instead of failing the transaction. Only for the outermost transaction. From
+   * release 3.
+   */
+  readonly omitsLarge?: true;
 }
 
 /** A key as returned by a transaction. */
@@ -95,6 +110,8 @@ export type StepResult =
     }
   | { readonly step: 'put'; readonly previous: FoundKey | null }
   | { readonly step: 'delete'; readonly deleted: number; readonly previous: readonly FoundKey[] }
+  /** The step ran, but its result was large. It follows from the keys at version `at`, just before the step. */
+  | { readonly step: 'omitted'; readonly at: number }
   | ({ readonly step: 'transaction' } & TransactionResult);
 
 export interface TransactionResult {

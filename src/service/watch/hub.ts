@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import type { ChangeEvent } from '../../kv/change-event.ts';
+import { ANY_KEY, type Change } from '../../kv/change-event.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { PrefixIndex } from './prefix-index.ts';
 
@@ -49,6 +49,8 @@ class Scan extends PrefixIndex<Watcher> {
  */
 export class WatchHub {
   readonly machine: KvStateMachine;
+  /** The size of the changes that all readers hold back until their transactions are complete. */
+  heldBytes = 0;
   readonly #clock: Clock;
   #live = new Scan(1);
   /** The keys of the changes that the live scan has not seen. Reading them back from the history would add 5% to each write. */
@@ -65,7 +67,7 @@ export class WatchHub {
   #lowestResumeFrom = Infinity;
   #progressTimer: Timer | null = null;
   /** The last chunk that was read with previous records, and without. It is valid while the store is at version `at`. */
-  readonly #chunks = new Map<boolean, { from: number; at: number; changes: readonly ChangeEvent[] }>();
+  readonly #chunks = new Map<boolean, { from: number; at: number; changes: readonly Change[] }>();
 
   /** Takes over `onChange`, `onKeyChange` and `isWatched` of the machine. */
   constructor(machine: KvStateMachine, clock: Clock) {
@@ -107,7 +109,7 @@ export class WatchHub {
   }
 
   /** A chunk of the changes from version `from` on: at least one, if there is one. */
-  changes(from: number, withPrevious: boolean): readonly ChangeEvent[] | 'compacted' {
+  changes(from: number, withPrevious: boolean): readonly Change[] | 'compacted' {
     const at = this.machine.version;
     if (from > at) return [];
     const last = this.#chunks.get(withPrevious);
@@ -193,8 +195,9 @@ export class WatchHub {
   #match(scan: Scan, keys: readonly string[]): void {
     for (const key of keys) {
       const version = scan.next++;
-      for (const watcher of key === '' ? scan.items : scan.matching(key)) {
-        if (watcher.next <= version && (key === '' || watcher.covers(key))) this.#wake(watcher, version);
+      const isForAll = key === '' || key === ANY_KEY;
+      for (const watcher of isForAll ? scan.items : scan.matching(key)) {
+        if (watcher.next <= version && (isForAll || watcher.covers(key))) this.#wake(watcher, version);
       }
     }
   }

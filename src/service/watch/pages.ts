@@ -3,12 +3,11 @@
  * applies the read scope.
  */
 import type { KeyRange } from '../../kv/access/access-change.ts';
-import type { ChangeEvent, ChangeType } from '../../kv/change-event.ts';
+import { ANY_KEY, type Change, type ChangeEvent } from '../../kv/change-event.ts';
+import { intersectionOf } from '../../kv/transactions/transaction.ts';
 import type { WatchHub } from './hub.ts';
 import type { ReadScope } from './read-scope.ts';
 
-/** A flush of more watched keys than this is not reported key by key. */
-const FLUSHED_KEYS_MAX = 1_000;
 const SUMMARY_CHANGES_MAX = 16_384;
 
 /** The position and filter of a watch. */
@@ -26,6 +25,8 @@ export interface Page {
   readonly isEmpty: boolean;
   /** The first version after the page. */
   readonly next: number;
+  /** True if the page ends inside a transaction, where there is no progress to report. */
+  readonly isOpen?: boolean;
 }
 
 /** Returns `compacted` if the changes at the cursor are no longer kept. */
@@ -35,7 +36,7 @@ export interface ChangePage extends Page {
   readonly changes: readonly ChangeEvent[];
 }
 
-/** One change, or one transaction, always fits in a page. */
+/** One change always fits in a page. */
 export interface PageLimits {
   readonly changesMax: number;
   readonly bytesMax: number;
@@ -44,7 +45,16 @@ export interface PageLimits {
 export const bytesOf = ({ key, record, previous }: ChangeEvent): number =>
   key.length + (record?.value.length ?? 0) + (previous?.value.length ?? 0);
 
-/** Reads individual changes. A page can end within a transaction. */
+const isEvent = (change: Change): change is ChangeEvent => change.type !== 'announcement';
+
+/** The parts of the watched ranges in which a flush or an announcement has hidden keys. Empty for any other change. */
+export function hiddenRanges({ ranges }: Cursor, change: Change): readonly KeyRange[] {
+  if (isEvent(change)) return change.type === 'flush' ? ranges : [];
+  const { range: announced } = change;
+  return announced === null ? [] : ranges.flatMap((range) => intersectionOf(range, announced) ?? []);
+}
+
+/** Reads individual changes. A page can end within a transaction, and announced keys are reported as they are removed. */
 export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits): ChangePage | 'compacted' {
   const { hub, ranges, scope } = cursor;
   let { next } = cursor;
@@ -54,13 +64,14 @@ export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits
   if (
     chunk.length <= changesMax &&
     scope.isWhole &&
-    ranges.some(({ start, end }) => start === '' && end === null)
+    ranges.some(({ start, end }) => start === '' && end === null) &&
+    chunk.every(isEvent)
   )
     return { changes: chunk, isEmpty: chunk.length === 0, next: next + chunk.length };
   const changes: ChangeEvent[] = [];
   let bytes = 0;
   for (const change of chunk) {
-    if (change.type === 'flush' || (cursor.covers(change.key) && scope.has(change.key))) {
+    if (isEvent(change) && (change.type === 'flush' || (cursor.covers(change.key) && scope.has(change.key)))) {
       bytes += bytesOf(change);
       if (changes.length > 0 && (bytes > bytesMax || changes.length >= changesMax)) break;
       changes.push(change);
@@ -70,50 +81,13 @@ export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits
   return { changes, isEmpty: changes.length === 0, next };
 }
 
-/** The changes of whole transactions, of the wanted types. A flush becomes a delete of each key. Needs `byTransaction`. */
-export function readTransactions(
-  cursor: Cursor,
-  { changesMax, bytesMax }: PageLimits,
-  isWanted: (type: ChangeType) => boolean,
-): ChangePage | 'compacted' {
-  const changes: ChangeEvent[] = [];
-  let { next } = cursor;
-  let bytes = 0;
-  let isComplete = true;
-  do {
-    const chunk = cursor.hub.changes(next, true);
-    if (chunk === 'compacted') return chunk;
-    for (const change of chunk) {
-      const { type, key, version, transaction = version } = change;
-      next = version + 1;
-      isComplete = transaction === version;
-      if (isWanted(type) && (type === 'flush' || cursor.covers(key))) {
-        const added = type === 'flush' ? deletesOf(cursor, version, bytesMax) : [change];
-        if (added === 'compacted') return added;
-        for (const each of added) bytes += bytesOf(each);
-        changes.push(...added);
-      }
-      if (isComplete && (changes.length >= changesMax || bytes >= bytesMax)) break;
-    }
-  } while (!isComplete);
-  return { changes, isEmpty: changes.length === 0, next };
-}
-
-/** The keys that a flush removed; `compacted` if there are too many, or they are no longer known. */
-function deletesOf(
-  { hub: { machine }, ranges }: Cursor,
-  version: number,
-  bytesMax: number,
-): ChangeEvent[] | 'compacted' {
-  const at = version - 1;
-  if (at < machine.oldestVersion) return 'compacted';
-  const pages = ranges.map((range) =>
-    machine.range({ ...range, limit: FLUSHED_KEYS_MAX, bytesMax, withHistory: true }, { at }),
-  );
-  if (pages.some(({ next }) => next !== null)) return 'compacted';
-  return pages.flatMap(({ entries }) =>
-    entries.map(({ key, record: previous }) => ({ type: 'delete', key, version, record: null, previous })),
-  );
+/** A page that is empty unless the next changes affect a watched key. */
+export function readAnyChange(cursor: Cursor): Page | 'compacted' {
+  const chunk = cursor.hub.changes(cursor.next, false);
+  if (chunk === 'compacted') return chunk;
+  const affects = (change: Change): boolean =>
+    change.key === '' ? hiddenRanges(cursor, change).length > 0 : cursor.covers(change.key);
+  return { isEmpty: !chunk.some(affects), next: cursor.next + chunk.length };
 }
 
 export interface SummaryPage<T> extends Page {
@@ -140,12 +114,12 @@ export function readSummaries<T>(
   const summaries = ranges.flatMap(({ start: prefix }) => {
     const indexes: number[] = [];
     for (const [i, key] of keys.entries())
-      if (key === '' || (key.startsWith(prefix) && scope.has(key))) indexes.push(i);
+      if (key === '' || (key < ANY_KEY && key.startsWith(prefix) && scope.has(key))) indexes.push(i);
     const listed = newestOf(keys, indexes, prefix, newest).flatMap((i) => {
       const changes = machine.changes(from + i, 1);
       return changes === 'compacted'
         ? []
-        : changes.map((change) => format(change, () => machine.madeAtMs(from + i)));
+        : changes.filter(isEvent).map((change) => format(change, () => machine.madeAtMs(from + i)));
     });
     return indexes.length === 0 ? [] : [{ prefix, changes: indexes.length, newest: listed }];
   });

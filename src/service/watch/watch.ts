@@ -67,6 +67,8 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   readonly #request: WatchRequest;
   readonly #sink: WatchSink<P>;
   #isClosed = false;
+  /** True until a watch by transaction has found the first change of the transaction at its start. */
+  #isSeeking: boolean;
 
   constructor(hub: WatchHub, policy: WatchPolicy, clock: Clock, request: WatchRequest, sink: WatchSink<P>) {
     const { principal, ranges, from, needsFullAccess = false } = request;
@@ -81,6 +83,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     this.withPrevious = request.withPrevious ?? false;
     this.start = from === 0 ? hub.machine.version + 1 : from;
     this.next = this.start;
+    this.#isSeeking = request.byTransaction ?? false;
     this.resumeFrom = request.wantsProgress ? this.start : Infinity;
     this.isAdmitted = request.isResumed ?? false;
   }
@@ -137,14 +140,15 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   #run(): void {
     if (!this.#sink.hasCapacity()) return this.#sink.blocked();
     if (this.#refusal() !== null) return this.#recheck();
-    const refusal =
-      this.#request.byTransaction === true && this.next < this.start ? this.#seekTransaction() : null;
+    // A watch that the hub has moved to its start or beyond has missed nothing.
+    this.#isSeeking &&= this.next < this.start;
+    const refusal = this.#isSeeking ? this.#seekTransaction() : null;
     if (refusal !== null) return this.#fail(refusal);
     const page = this.#sink.read(this);
     if (page === 'compacted') return this.#fail(compacted(this.next));
-    const { next, isEmpty } = page;
+    const { next, isEmpty, isOpen = false } = page;
     this.next = next;
-    if (isEmpty && (next <= this.resumeFrom || this.resumeFrom >= this.hub.progressThreshold))
+    if (isEmpty && (isOpen || next <= this.resumeFrom || this.resumeFrom >= this.hub.progressThreshold))
       return this.resume();
     if (this.#request.wantsProgress) this.resumeFrom = next;
     this.#sink.deliver(page);
@@ -157,11 +161,10 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   /** Moves to the first change of the transaction at `start`. Until that is applied, the watch waits at the end and seeks again. */
   #seekTransaction(): KvraftError | null {
     const { machine } = this.hub;
-    const isPast = this.start <= machine.version;
-    if (isPast && this.start < machine.oldestVersion) return compacted(this.start);
-    const first = isPast ? machine.transactionOf(this.start).first : machine.version + 1;
-    if (first === null) return compacted(this.start);
-    this.next = first;
+    const first = machine.revisions.firstChangeAt(this.start);
+    if (first === 'compacted') return compacted(this.start);
+    this.#isSeeking = first === 'future';
+    this.next = first === 'future' ? machine.version + 1 : first;
     return null;
   }
 

@@ -8,7 +8,8 @@ import { rangeOf } from '../../kv/access/permissions.ts';
 import { Client, open, remove, run, set } from '../../kv/kv.test-support.ts';
 import { ManualClock } from '../../protocols/text/connection.test-support.ts';
 import { TestService } from '../service.test-support.ts';
-import { readChanges, readTransactions, type ChangePage } from './pages.ts';
+import { readChanges, type ChangePage } from './pages.ts';
+import { TransactionReader } from './transaction-reader.ts';
 import type { Watch, WatchRequest } from './watch.ts';
 
 const PAGE = { changesMax: 100, bytesMax: Infinity };
@@ -67,12 +68,14 @@ class Bench {
   open(prefix: string, from: number, options: Partial<WatchRequest> = {}): Follower | KvraftError {
     const pages: ChangePage[] = [];
     const errors: string[] = [];
+    const wants = { wantsPuts: true, wantsDeletes: true, wantsPrevious: true };
+    const reader = new TransactionReader({ ...PAGE, ...wants, heldBytesMax: Infinity });
     const watch: Watch<ChangePage> | KvraftError = this.service.watch.open<ChangePage>(
       { principal: this.service.self, ranges: [rangeOf(prefix)], from, wantsProgress: true, ...options },
       {
         read: (cursor) =>
           options.byTransaction === true
-            ? readTransactions(cursor, PAGE, () => true)
+            ? reader.read(cursor)
             : readChanges(cursor, PAGE),
         hasCapacity: () => true,
         blocked: () => assert.fail('there is capacity'),
@@ -237,8 +240,9 @@ test('after any compaction, a watch from the oldest transaction gets all of it, 
     const bench = new Bench({ changeLogBytesMax: 100 }, undefined, { bytesMax: 16_000, msMax: Infinity });
     for (let i = 0; i < 30; i++) bench.write('abcdefg'.split(''), true);
     run(bench.machine, { command: 'compact', version }, 1);
-    const oldest = bench.service.watch.oldestTransaction;
-    if (oldest > version) dropped++;
+    const oldest = bench.machine.revisions.oldestWatchable || 1;
+    assert.equal(oldest, version, 'compaction keeps the start of its transaction');
+    if (bench.machine.changes(1, 1) === 'compacted') dropped++;
     const follower = bench.follow('', oldest, LIKE_ETCD);
     bench.settle();
     const first = oldest - ((oldest - 1) % 7);
@@ -249,7 +253,7 @@ test('after any compaction, a watch from the oldest transaction gets all of it, 
     if (oldest > 1) assert.throws(() => bench.follow('', oldest - 1, LIKE_ETCD), { code: 'COMPACTED' });
     assert.equal(bench.service.watch.count, 1);
   }
-  assert(dropped > 0 && dropped < 40, `the start of ${dropped} transactions was dropped`);
+  assert(dropped > 40, `only ${dropped} compactions dropped a file`);
 });
 
 test('watches, waits for a change and waits for a lock share one limit, and release it', () => {

@@ -4,7 +4,7 @@ import type { KeyRange } from '../../kv/access/access-change.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessOptions } from '../requests.ts';
 import type { WatchHub, Watcher } from './hub.ts';
-import { readChanges, type Page } from './pages.ts';
+import { readAnyChange, type Page } from './pages.ts';
 import { ReadScope } from './read-scope.ts';
 import { Watch, type WatchPolicy, type WatchRequest, type WatchSink } from './watch.ts';
 
@@ -35,15 +35,6 @@ export class Watches {
   /** The number of watches and waiters that count toward `limits.watchesMax`. */
   get count(): number {
     return this.#hub.count;
-  }
-
-  /** The oldest version from which a watch with `byTransaction` can start. */
-  get oldestTransaction(): number {
-    const { machine } = this.#hub;
-    const { oldestVersion } = machine;
-    if (oldestVersion > machine.version) return oldestVersion;
-    const { first, last } = machine.transactionOf(oldestVersion);
-    return first === null ? last + 1 : oldestVersion;
   }
 
   /** Returns a watch, which the caller must close, or the reason to refuse it. A refusal that needs a read barrier goes to the sink. */
@@ -93,7 +84,7 @@ export class Watches {
     const watch = this.open<Page>(
       { principal, ranges: [range], from, isResumed: true, needsFullAccess: true, wantsProgress: false },
       {
-        read: (cursor) => readChanges(cursor, { changesMax: 1, bytesMax: 0 }),
+        read: readAnyChange,
         ...{ hasCapacity: () => true, blocked: done, deliver: done, fail: done },
       },
     );

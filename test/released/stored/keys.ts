@@ -58,7 +58,7 @@ export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs:
       return { id: parseSortableNumber(id, 0), ...lease };
     }),
     sessions: loadSessions(storage),
-    changes,
+    changes: changes.filter((change) => change.type !== 'announcement'),
     flushAtMs,
     lastSession,
     lastLease,

@@ -1,26 +1,26 @@
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import {
   onlyKeyOf,
   type FoundKey,
-  type Selection,
   type Transaction,
   type TransactionResult,
 } from '../../../kv/transactions/transaction.ts';
 import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service.ts';
-import type { Answers } from '../calls.ts';
+import type { Answers, Call } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { checkKeys, checkSize } from '../kv/check-transaction.ts';
-import { bytesOf, earlierRangesIn, kept, type EarlierRanges } from '../kv/earlier-ranges.ts';
 import { keyValueOf, leaseOf } from '../kv/key-values.ts';
-import { RangeReader, type Found } from '../kv/range-reader.ts';
-import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, txnResponse } from '../kv/transactions.ts';
-import type { ValueOf } from '../wire/message.ts';
-import type { RangeRequest, TxnRequest } from '../wire/messages/kv.ts';
+import { RangeReader, readKey, ResponseMemory, type Found } from '../kv/range-reader.ts';
+import { earlierRangesIn, isComplete, readModeOf, ResultReader, stateAt } from '../kv/transaction-results.ts';
+import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, TxnResponder } from '../kv/transactions.ts';
+import type { RequestOp, TxnRequest, TxnResponse } from '../wire/messages/kv.ts';
 import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.ts';
 
+type Reader = Asked & Pick<Call<unknown>, 'onAbandoned'>;
+
 /** Implements etcd's KV service. */
-export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.KV'>> {
+export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;
   const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
@@ -36,68 +36,88 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       else call.fail(failure(op, result));
     });
 
+  /** Writes a transaction through the log, and then reads what its result lacks. */
   const transact = (
-    transaction: Transaction,
-    call: Asked,
+    request: TxnRequest,
+    steps: Transaction,
+    call: Reader,
     done: (result: TransactionResult, version: number) => void,
+    hasEarlierRanges = false,
   ): void => {
+    const transaction: Transaction = store.release >= 3 ? { ...steps, omitsLarge: true } : steps;
     carryOut({ op: 'transaction', transaction }, call, ({ status, version, outcome }) => {
-      if (outcome !== undefined) done(outcome, version);
-      else if (status === 'not-found') call.fail(refusal('keyNotFound'));
-      else call.fail(new EtcdError('invalidArgument', `the cluster rejected the transaction: ${status}`));
+      if (status === 'not-found') return call.fail(refusal('keyNotFound'));
+      if (outcome === undefined)
+        return call.fail(new EtcdError('invalidArgument', `the cluster rejected the transaction: ${status}`));
+      if (!hasEarlierRanges && isComplete(outcome)) return done(outcome, version);
+      // The usual errors would tell the client that nothing was written.
+      const fail = ({ message }: Error): void =>
+        call.fail(new EtcdError('unknown', `kvraft: the request was applied, but its response failed: ${message}`));
+      const complete = (view: ReadView): void => {
+        const reader = new RangeReader(clock, memory);
+        const reading = new ResultReader(reader, view, store).complete(request, outcome);
+        reader.run(reading, call, (result) => done(result, version), failing({ fail }));
+      };
+      read(backend, { principal: call.principal, deadlineMs: call.deadlineMs, fail }, complete, true);
     });
   };
 
-  const versionAt = (revision: number, view: ReadView): number => {
-    const { version, oldestVersion } = store;
-    if (revision <= 0) return version;
-    const wanted = versionOf(revision);
-    if (wanted > version) throw refusal('futureRevision');
-    const at = view.wholeVersion(wanted);
-    if (at < oldestVersion && at !== version) throw refusal('compacted');
-    return at;
+  /** Admits the ranges of a branch at earlier revisions. Returns the error for the first one that cannot be read. */
+  const checkEarlier = (ops: readonly RequestOp[], view: ReadView, call: Asked): EtcdError | KvraftError | null => {
+    let first: EtcdError | KvraftError | null = null;
+    for (const range of earlierRangesIn(ops)) {
+      view.scan(selectionOf(range).range, { isStep: call.isStep ?? false });
+      attempt({ fail: (error) => (first ??= error) }, () => stateAt(store, range.revision));
+    }
+    return first;
   };
 
-  const readRange = (
-    view: ReadView,
-    selection: Selection,
-    revision: number,
-    call: Asked,
-    done: (found: Found) => void,
-  ): void => {
-    const scan = view.scan(selection.range, call.isStep === true ? { isStep: true } : undefined);
-    new RangeReader(scan, clock, selection, versionAt(revision, view)).read(
-      call.principal.guard,
-      done,
-      (error) =>
-        attempt(call, () => {
-          throw error;
-        }),
-    );
+  const checked = (request: TxnRequest): Transaction => {
+    const transaction = transactionOf(request, store);
+    checkKeys(transaction);
+    return transaction;
   };
 
-  /**
-   * Reads the ranges that a transaction requests at earlier revisions. If one is unavailable, the whole
-   * transaction fails.
-   */
-  const readEarlier = (request: TxnRequest, call: Asked, done: (earlier: EarlierRanges) => void): void => {
-    const ranges = [...earlierRangesIn(request)];
-    const earlier = new Map<ValueOf<typeof RangeRequest>, Found>();
-    let bytesLeft: number = limits.sessionReplyBytesMax;
-    const next = (view: ReadView): void => {
-      const range = ranges.pop();
-      if (range === undefined) return done(earlier);
-      readRange(view, selectionOf(range), range.revision, call, (found) =>
-        attempt(call, () => {
-          bytesLeft -= bytesOf(found);
-          if (bytesLeft < 0) throw refusal('requestTooLarge');
-          earlier.set(range, kept(found));
-          next(view);
-        }),
+  const answerTxn = (call: Call<TxnResponse>, result: TransactionResult, version: number): void =>
+    call.answer({ header: header(revisionOf(version)), ...new TxnResponder(store, result, version).response() });
+
+  /** A transaction without writes is a read, but the policy treats it like any other transaction. */
+  const readTxn = (request: TxnRequest, call: Call<TxnResponse>, isStale: boolean): void => {
+    // Reject an invalid request without contacting other servers.
+    checked(request);
+    const evaluate = (view: ReadView, transaction: Transaction): void => {
+      checkEarlier([...request.success, ...request.failure], view, call);
+      const { version } = store;
+      const reader = new RangeReader(clock, memory);
+      const reading = new ResultReader(reader, view, store).evaluate(request, transaction, version);
+      reader.run(reading, call, (result) => answerTxn(call, result, version), failing(call));
+    };
+    const admit = (view: ReadView): void => {
+      // The read barrier may have revealed more leases.
+      const transaction = transactionOf(request, store);
+      const ops = [{ op: 'transaction', transaction } as const];
+      ifAllowed(backend, { type: 'write', ops, isStep: call.isStep ?? false }, call, () =>
+        call.whenCapacity(() => attempt(call, () => evaluate(view, transaction))),
       );
     };
-    if (ranges.length === 0) done(earlier);
-    else read(backend, call, next);
+    read(backend, call, admit, isStale);
+  };
+
+  const writeTxn = (request: TxnRequest, call: Call<TxnResponse>): void => {
+    const transaction = checked(request);
+    if (earlierRangesIn([...request.success, ...request.failure]).length === 0)
+      return transact(request, transaction, call, (result, version) => answerTxn(call, result, version));
+    read(backend, call, (view) => {
+      // A branch with a revision that cannot be read does nothing, and is an error only if it is taken.
+      const [ifHeld, otherwise] = [request.success, request.failure].map((ops) => checkEarlier(ops, view, call));
+      const safe = { ...transaction, ...(ifHeld && { ifHeld: [] }), ...(otherwise && { otherwise: [] }) };
+      const done = (result: TransactionResult, version: number): void => {
+        const error = result.held ? ifHeld : otherwise;
+        if (error) call.fail(error);
+        else answerTxn(call, result, version);
+      };
+      transact(request, safe, call, done, true);
+    });
   };
 
   /** Uses a read barrier if a request names an unknown lease, which another server may have just granted. */
@@ -122,9 +142,14 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       const { revision, serializable } = request;
       const answer = (view: ReadView): void => {
         const own = header();
-        readRange(view, selection, revision, call, ({ found, isMore, count }) =>
-          call.answer({ header: own, kvs: found.map(toKeyValue), more: isMore, count }),
-        );
+        const scan = view.scan(selection.range, call.isStep === true ? { isStep: true } : undefined);
+        const at = revision <= 0 ? store.version : stateAt(store, revision);
+        const done = ({ found, isMore, count }: Found): void =>
+          call.answer({ header: own, kvs: found.map(toKeyValue), more: isMore, count });
+        const key = onlyKeyOf(selection.range);
+        if (key !== null) return done(readKey(scan, key, selection, at));
+        const reader = new RangeReader(clock, memory);
+        reader.run(reader.select(scan, selection, at), call, done, failing(call));
       };
       read(backend, call, (view) => call.whenCapacity(() => attempt(call, () => answer(view))), serializable);
     }),
@@ -141,7 +166,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
             call.answer({ header: header(revisionOf(version)) }),
           );
         }
-        transact({ conditions: [], ifHeld: [put], otherwise: [] }, call, ({ results: [result] }, version) => {
+        transact(alone({ request_put: request }), { conditions: [], ifHeld: [put], otherwise: [] }, call, ({ results: [result] }, version) => {
           const previous = result?.step === 'put' ? result.previous : null;
           const own = header(revisionOf(version));
           call.answer(previous === null ? { header: own } : { header: own, prev_kv: toKeyValue(previous) });
@@ -157,38 +182,32 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
           call.answer(
             status === 'deleted'
               ? { header: header(revisionOf(version)), deleted: 1 }
-              : { header: header(), deleted: 0 },
+              : // A later write in the same log entry may have created the key.
+                { header: header(revisionOf(store.revisions.lastWithout(key) ?? store.version)), deleted: 0 },
           ),
         );
       }
-      transact({ conditions: [], ifHeld: [step], otherwise: [] }, call, ({ results: [result] }, version) => {
+      transact(alone({ request_delete_range: request }), { conditions: [], ifHeld: [step], otherwise: [] }, call, ({ results: [result] }, version) => {
         if (result?.step !== 'delete') return;
         const { deleted, previous } = result;
         call.answer({ header: header(revisionOf(version)), deleted, prev_kvs: previous.map(toKeyValue) });
       });
     }),
 
-    Txn: withLeases(leasesIn, (request, call) => {
+    Txn: guarded((request, call) => {
       checkSize(request);
-      const transaction = transactionOf(request, store);
-      checkKeys(transaction);
-      readEarlier(request, call, (earlier) =>
-        transact(transaction, call, (result, version) =>
-          call.answer({
-            header: header(revisionOf(version)),
-            ...txnResponse(request, result, { version, names: store, earlier }),
-          }),
-        ),
-      );
+      const mode = readModeOf(request);
+      if (mode === null) withLeases(leasesIn, writeTxn)(request, call);
+      else readTxn(request, call, mode === 'serializable');
     }),
 
     Compact({ revision }, call) {
       const compact = (): void => {
-        const version = versionOf(revision);
-        const { oldestVersion } = store;
-        if (version > store.version) throw refusal('futureRevision');
-        // A new store has its full history, so compacting at its first revision is allowed and has no effect.
-        if (version < oldestVersion || (version === oldestVersion && version > 1)) throw refusal('compacted');
+        const { oldest } = store.revisions;
+        // A new store has its full history, so compacting at revision 0 or 1 is allowed and has no effect.
+        if (oldest === 0 && (revision === 0 || revision === 1)) return call.answer({ header: header() });
+        const version = stateAt(store, revision);
+        if (versionOf(revision) === oldest) throw refusal('compacted');
         if (!backend.compacts) return call.answer({ header: header() });
         service.submit(call.principal, { command: 'compact', version }, call.deadlineMs, (outcome) => {
           if (!outcome.ok) call.fail(outcome.error);
@@ -201,6 +220,17 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     },
   };
 }
+
+/** A transaction with one operation. */
+const alone = (op: Partial<RequestOp>): TxnRequest => ({ compare: [], success: [op as RequestOp], failure: [] });
+
+/** Returns a function that fails the call with an expected error, and throws any other. */
+const failing =
+  (call: Pick<Asked, 'fail'>) =>
+  (error: unknown): void => {
+    if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
+    call.fail(error);
+  };
 
 const guarded =
   <Request, C extends Asked>(answer: (request: Request, call: C) => void) =>

@@ -23,13 +23,13 @@ const inner = (steps: readonly TransactionStep[]): TransactionStep => ({
   transaction: all(steps),
 });
 
-test('a put conflicts exactly with the deletes that contain its key', () => {
+test('a put conflicts exactly with the deletes that contain its key and, as in etcd, have an end', () => {
   const key = fc.constantFrom(...'abcdefgh'.split(''));
   const ranges = fc.array(fc.record({ start: key, end: fc.option(key) }), { maxLength: 4 });
   fc.assert(
     fc.property(ranges, ranges, key, (outer, nested, key) => {
       const check = (): void => checkKeys(all([...outer.map(remove), inner(nested.map(remove)), put(key)]));
-      if ([...outer, ...nested].some(({ start, end }) => key >= start && (end === null || key < end)))
+      if ([...outer, ...nested].some(({ start, end }) => key >= start && end !== null && key < end))
         assert.throws(check, /duplicate key/);
       else check();
     }),

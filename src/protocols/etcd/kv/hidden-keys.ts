@@ -5,7 +5,7 @@
 import { prefixEnd } from '../../../kv/range.ts';
 import type { KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
-import type { ChangePage } from '../../../service/watch/pages.ts';
+import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import { isHidden, LOAD_PREFIX } from '../../../wire/own-keys.ts';
 
 export type VisibleScan = Pick<Scan, 'version' | 'get' | 'page' | 'knownCount' | 'cacheCount'>;
@@ -49,8 +49,8 @@ function withoutHidden(scan: Scan, range: KeyRange): VisibleScan {
   };
 }
 
-export function visibleChanges(page: ChangePage | 'compacted', range: KeyRange): ChangePage | 'compacted' {
+export function visibleChanges(page: TransactionPage | 'compacted', range: KeyRange): TransactionPage | 'compacted' {
   if (page === 'compacted' || !hasHidden(range)) return page;
   const changes = page.changes.filter(({ key }) => !isHidden(key));
-  return { ...page, changes, isEmpty: changes.length === 0 };
+  return { ...page, changes, isEmpty: changes.length === 0 && page.fragment !== 'last' };
 }

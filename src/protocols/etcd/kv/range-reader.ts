@@ -1,145 +1,205 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { Guard } from '../../../base/guard.ts';
+import { limits } from '../../../base/limits.ts';
+import type { RangePage } from '../../../kv/range.ts';
+import { isPlain, satisfies, selectKeys } from '../../../kv/transactions/select-keys.ts';
 import {
   onlyKeyOf,
+  type Comparison,
   type FoundKey,
   type Selection,
   type StepResult,
 } from '../../../kv/transactions/transaction.ts';
-import { isPlain, selectKeys } from '../../../kv/transactions/select-keys.ts';
+import type { Scan } from '../../../service/kv-service.ts';
+import type { Call } from '../calls.ts';
+import { EtcdError, refusal } from '../etcd-error.ts';
 import { visibleScan, type VisibleScan } from './hidden-keys.ts';
 import { foundKeyOf } from './key-values.ts';
-import type { RangePage } from '../../../kv/range.ts';
-import type { Scan } from '../../../service/kv-service.ts';
 
 /** The time budget for one event-loop iteration. */
 const TURN_MS_MAX = 5;
 const PAGE_KEYS = 1_000;
 const COUNTED_KEYS = 4_000;
 const PAGE_BYTES = 1024 * 1024;
+/** The approximate heap overhead of a key in a response. */
+const KEY_OVERHEAD_BYTES = 256;
 
 const NOTHING = new Uint8Array(0);
+const NO_KEYS: RangePage = { entries: [], next: null };
 
 const withoutValue = (found: FoundKey): FoundKey => ({ ...found, value: NOTHING });
 
+const bytesOf = (keys: readonly FoundKey[]): number =>
+  keys.reduce((bytes, { key, value }) => bytes + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
+
 export type Found = Omit<Extract<StepResult, { step: 'get' }>, 'step'>;
 
+/** A read that yields wherever it can be paused. */
+export type Reading<T> = Generator<undefined, T, undefined>;
+
+/** The memory that all readers of a server share. */
+export class ResponseMemory {
+  readonly bytesMax: number;
+  bytes = 0;
+
+  constructor(bytesMax: number = limits.etcdResponseBytesMax) {
+    this.bytesMax = bytesMax;
+  }
+}
+
+/** The read options for a version. A read of the current version needs no history. */
+const momentOf = (scan: VisibleScan, at: number): { readonly at?: number } => (at === scan.version ? {} : { at });
+
+/** The fast path for a single key, which needs no scan. The value is valid only in this iteration. */
+export function readKey(scan: Scan, key: string, selection: Selection, at: number): Found {
+  const { what } = selection;
+  // The history does not hold version 0, the empty store.
+  const record = at === 0 ? undefined : scan.get(key, { ...momentOf(scan, at), withHistory: true });
+  const all = record === undefined ? [] : [foundKeyOf(key, record)];
+  const { found, isMore } = selectKeys(what === 'count' ? [] : all, selection);
+  return { found: what === 'keys' ? found.map(withoutValue) : found, isMore, count: all.length };
+}
+
 /**
- * Reads a selection of keys at one version. A large range is read over several event-loop iterations, so that
- * it does not block other clients.
+ * Reads the keys for one response. Large ranges are read over several event-loop iterations, so that they do not block other
+ * clients, and reading stops if the client cancels its call.
  */
 export class RangeReader {
-  readonly #scan: VisibleScan;
   readonly #clock: Clock;
-  readonly #selection: Selection;
-  readonly #at: number;
-  readonly #isPlain: boolean;
-  readonly #found: FoundKey[] = [];
-  /**
-   * The number of results whose values were copied. The other values belong to the store and are valid only
-   * in this iteration.
-   */
-  #copied = 0;
-  #start: string;
-  #count = 0;
+  readonly #memory: ResponseMemory;
+  /** This reader's part of `#memory`. */
+  #bytes = 0;
+  /** The kept keys whose values still belong to the store, and are valid only in this iteration. */
+  readonly #borrowed: { value: Uint8Array }[] = [];
 
-  constructor(scan: Scan, clock: Clock, selection: Selection, at: number) {
-    this.#scan = visibleScan(scan, selection.range);
+  constructor(clock: Clock, memory: ResponseMemory) {
     this.#clock = clock;
-    this.#selection = selection;
-    this.#at = at;
-    this.#isPlain = isPlain(selection);
-    this.#start = selection.range.start;
+    this.#memory = memory;
   }
 
   /**
-   * Calls `done`, synchronously if one iteration is enough. The values are valid only during that call.
-   * `failed` receives any exception from the store.
+   * Calls `done`, synchronously if one iteration is enough. The values are valid only during that call. `failed` receives any
+   * exception. Neither is called once the call is abandoned.
    */
-  read(guard: Guard, done: (found: Found) => void, failed: (error: unknown) => void): void {
-    let found: Found | null;
-    const key = onlyKeyOf(this.#selection.range);
-    try {
-      found = key === null ? this.#turn() : this.#one(key);
-    } catch (error) {
-      return failed(error);
-    }
-    if (found !== null) done(found);
-    else this.#clock.nextTurn(() => guard.run(() => this.read(guard, done, failed)));
-  }
-
-  /** The fast path for a single key, which needs no scan. */
-  #one(key: string): Found {
-    const { what } = this.#selection;
-    const record = this.#scan.get(key, { ...this.#moment, withHistory: true });
-    const all = record === undefined ? [] : [foundKeyOf(key, record)];
-    const { found, isMore } = selectKeys(what === 'count' ? [] : all, this.#selection);
-    return { found: what === 'keys' ? found.map(withoutValue) : found, isMore, count: all.length };
-  }
-
-  /** The read options. A read of the current version needs no history. */
-  get #moment(): { readonly at?: number } {
-    return this.#at === this.#scan.version ? {} : { at: this.#at };
-  }
-
-  /** Reads for one iteration. Returns null if the range is not finished. */
-  #turn(): Found | null {
-    const endMs = this.#clock.monotonicMs() + TURN_MS_MAX;
-    for (;;) {
-      if (this.#isCounting) {
-        const count = this.#scan.knownCount(this.#at);
-        if (count !== null) return this.#result(count);
+  run<T>(
+    reading: Reading<T>,
+    call: Pick<Call<unknown>, 'principal' | 'onAbandoned'>,
+    done: (result: T) => void,
+    failed: (error: unknown) => void,
+  ): void {
+    let isAbandoned = false;
+    const turn = (): void => {
+      if (isAbandoned) return this.#charge(-this.#bytes);
+      const endMs = this.#clock.monotonicMs() + TURN_MS_MAX;
+      let step: IteratorResult<undefined, T>;
+      try {
+        do step = reading.next();
+        while (step.done !== true && this.#clock.monotonicMs() < endMs);
+      } catch (error) {
+        this.#charge(-this.#bytes);
+        return failed(error);
       }
-      const { next } = this.#page();
-      if (next === null) return this.#result(this.#count);
-      this.#start = next;
-      if (this.#clock.monotonicMs() >= endMs) break;
-    }
-    for (; this.#copied < this.#found.length; this.#copied++) {
-      const found = this.#found[this.#copied] as FoundKey;
-      this.#found[this.#copied] = { ...found, value: Buffer.from(found.value) };
-    }
-    return null;
-  }
-
-  /** True if the remaining keys only need counting, such as those beyond the limit. */
-  get #isCounting(): boolean {
-    const { what, limit } = this.#selection;
-    return what === 'count' || (this.#isPlain && limit > 0 && this.#count >= limit);
-  }
-
-  #page(): RangePage {
-    const { range, what, sortedBy, limit } = this.#selection;
-    const left = limit === 0 || !this.#isPlain ? Infinity : limit - this.#count;
-    const isCounted = this.#isCounting;
-    const page = this.#scan.page(
-      {
-        ...{ start: this.#start, end: range.end, bytesMax: PAGE_BYTES, withHistory: !isCounted },
-        limit: isCounted ? COUNTED_KEYS : Math.min(left, PAGE_KEYS),
-        keysOnly: isCounted || (what === 'keys' && sortedBy !== 'value'),
-      },
-      this.#moment,
-    );
-    this.#count += page.entries.length;
-    if (!isCounted) for (const { key, record } of page.entries) this.#found.push(foundKeyOf(key, record));
-    return page;
-  }
-
-  /** `count` is the number of keys in the whole range. */
-  #result(count: number): Found {
-    const { limit, what } = this.#selection;
-    this.#scan.cacheCount(this.#at, count);
-    const last = this.#found.at(-1);
-    // Also cache the count for the range at which the next page starts.
-    if (this.#isPlain && last !== undefined)
-      this.#scan.cacheCount(this.#at, count - this.#found.length, `${last.key}\0`);
-    if (this.#isPlain)
-      return { found: this.#found, isMore: what !== 'count' && limit > 0 && count > limit, count };
-    const { found, isMore } = selectKeys(this.#found, this.#selection);
-    return {
-      found: what === 'keys' ? found.map(withoutValue) : found,
-      isMore,
-      count,
+      if (step.done === true) {
+        this.#charge(-this.#bytes);
+        return done(step.value);
+      }
+      for (const found of this.#borrowed.splice(0)) if (found.value.length > 0) found.value = Buffer.from(found.value);
+      call.onAbandoned = () => (isAbandoned = true);
+      this.#clock.nextTurn(() => call.principal.guard.run(turn));
     };
+    turn();
+  }
+
+  /** Keeps these keys valid until the end of the reading, by replacing their values. Throws if there is no memory for them. */
+  keep(keys: readonly FoundKey[]): void {
+    this.#charge(bytesOf(keys));
+    for (const found of keys) this.#borrowed.push(found);
+    const { bytes, bytesMax } = this.#memory;
+    if (bytes <= bytesMax) return;
+    if (this.#bytes <= bytesMax) throw refusal('tooManyRequests');
+    const message = `kvraft: the response needs more than ${bytesMax} bytes of memory: read the keys in pages, with a limit`;
+    throw new EtcdError('resourceExhausted', message);
+  }
+
+  /** Reads a selection of keys at one version. */
+  *select(whole: Scan, selection: Selection, at: number): Reading<Found> {
+    const { range, what, sortedBy, limit } = selection;
+    const onlyKey = onlyKeyOf(range);
+    if (onlyKey !== null) {
+      const result = readKey(whole, onlyKey, selection, at);
+      this.keep(result.found);
+      yield;
+      return result;
+    }
+    if (at === 0) return { found: [], isMore: false, count: 0 };
+    const scan = visibleScan(whole, range);
+    const isInOrder = isPlain(selection);
+    const filter: Selection = { ...selection, limit: 0, sortedBy: 'key', isDescending: false };
+    let found: FoundKey[] = [];
+    let count = 0;
+    for (let start: string | null = range.start; start !== null; ) {
+      // The keys beyond the limit only need counting.
+      const isCounted = what === 'count' || (isInOrder && limit > 0 && count >= limit);
+      const known = isCounted ? scan.knownCount(at) : null;
+      if (known !== null) {
+        count = known;
+        break;
+      }
+      const left = limit === 0 || !isInOrder ? Infinity : limit - count;
+      const page: RangePage = scan.page(
+        {
+          ...{ start, end: range.end, bytesMax: PAGE_BYTES, withHistory: !isCounted },
+          limit: isCounted ? COUNTED_KEYS : Math.min(left, PAGE_KEYS),
+          keysOnly: isCounted || (what === 'keys' && sortedBy !== 'value'),
+        },
+        momentOf(scan, at),
+      );
+      count += page.entries.length;
+      start = page.next;
+      if (!isCounted) {
+        const matching = selectKeys(page.entries.map(({ key, record }) => foundKeyOf(key, record)), filter).found;
+        this.keep(matching);
+        found.push(...matching);
+        if (!isInOrder && limit > 0 && found.length > 2 * limit) found = this.#best(found, selection);
+      }
+      if (start !== null) yield;
+    }
+    scan.cacheCount(at, count);
+    if (isInOrder) {
+      const last = found.at(-1);
+      // Also cache the count for the range at which the next page starts.
+      if (last !== undefined) scan.cacheCount(at, count - found.length, `${last.key}\0`);
+      return { found, isMore: what !== 'count' && limit > 0 && count > limit, count };
+    }
+    const { found: sorted, isMore } = selectKeys(found, selection);
+    // The keys are changed in place, because `keep` refers to them.
+    if (what === 'keys') for (const each of sorted) Object.assign(each, { value: NOTHING });
+    return { found: sorted, isMore, count };
+  }
+
+  /** Evaluates a condition at one version. */
+  *holds(scan: Scan, condition: Comparison, at: number): Reading<boolean> {
+    const { range, by } = condition;
+    const query = { end: range.end, limit: PAGE_KEYS, bytesMax: PAGE_BYTES, withHistory: true, keysOnly: by !== 'value' };
+    let isEmpty = true;
+    for (let start: string | null = range.start; start !== null; ) {
+      const page: RangePage = at === 0 ? NO_KEYS : scan.page({ ...query, start }, momentOf(scan, at));
+      if (!page.entries.every(({ key, record }) => satisfies(foundKeyOf(key, record), condition))) return false;
+      isEmpty &&= page.entries.length === 0;
+      start = page.next;
+      yield;
+    }
+    return !isEmpty || satisfies(null, condition);
+  }
+
+  /** Discards the keys that can no longer be within the limit, except for one that shows that there are more. */
+  #best(found: readonly FoundKey[], selection: Selection): FoundKey[] {
+    const best = [...selectKeys(found, { ...selection, limit: selection.limit + 1 }).found];
+    this.#charge(bytesOf(best) - bytesOf(found));
+    return best;
+  }
+
+  #charge(bytes: number): void {
+    this.#bytes += bytes;
+    this.#memory.bytes += bytes;
   }
 }

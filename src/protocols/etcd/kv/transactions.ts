@@ -1,4 +1,5 @@
 /** Converts etcd requests to store transactions, and their results to etcd responses. */
+import { KvraftError } from '../../../base/errors.ts';
 import type {
   Comparison,
   FoundKey,
@@ -8,6 +9,7 @@ import type {
   TransactionResult,
   TransactionStep,
 } from '../../../kv/transactions/transaction.ts';
+import type { KvService } from '../../../service/kv-service.ts';
 import { refusal } from '../etcd-error.ts';
 import { revisionOf, versionOf } from '../etcd-backend.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
@@ -21,7 +23,6 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../wire/messages/kv.ts';
-import { isEarlier, nothingOf, type EarlierRanges } from './earlier-ranges.ts';
 import { keyToPut, rangeOf } from './key-ranges.ts';
 import { keyValueOf, leaseOf, type LeaseNames } from './key-values.ts';
 
@@ -41,8 +42,8 @@ const bound = (revision: number): number => (revision <= 0 ? 0 : versionOf(revis
 
 export function selectionOf(request: ValueOf<typeof RangeRequest>, release?: number): Selection {
   if (request.key.length === 0) throw refusal('emptyKey');
-  // The first key of a store has revision 2, so a maximum of 1 matches nothing.
-  const isNone = request.max_mod_revision === 1 || request.max_create_revision === 1;
+  // The first key of a store has revision 2, so a lower maximum matches nothing.
+  const isNone = [request.max_mod_revision, request.max_create_revision].some((max) => max !== 0 && max < 2);
   return {
     range: rangeOf(request, release),
     limit: Math.max(0, request.limit),
@@ -63,14 +64,12 @@ export function putOf(
   const key = keyToPut(request.key, store.release);
   if (request.ignore_value && request.value.length > 0) throw refusal('valueProvided');
   if (request.ignore_lease && request.lease !== 0n) throw refusal('leaseProvided');
-  const lease = leaseOf(store, request.lease);
-  if (lease === 0 && request.lease !== 0n) throw refusal('leaseNotFound');
   return {
     step: 'put',
     key,
     withPrevious: request.prev_kv,
     value: request.ignore_value ? null : request.value,
-    lease: request.ignore_lease ? null : lease,
+    lease: request.ignore_lease ? null : leaseIn(store, request.lease),
   };
 }
 
@@ -118,13 +117,16 @@ function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Compariso
         range,
         by: 'lease',
         relation: holds,
-        operand: compare.lease === 0n ? 0 : leaseOf(store, compare.lease) || NEVER,
+        operand: leaseIn(store, compare.lease),
       };
   }
 }
 
 /** A number that no version or lease id ever has. */
 const NEVER = Number.MAX_SAFE_INTEGER;
+
+/** A lease that does not exist is an error only for a put that runs, so the state machine decides. */
+const leaseIn = (store: Store, id: bigint): number => (id === 0n ? 0 : leaseOf(store, id) || NEVER);
 
 /** Converts a numeric comparison. Both etcd and kvraft use 0 for a missing key; other numbers go through `convert`. */
 function compareTo(
@@ -145,7 +147,10 @@ function compareTo(
 function stepOf(op: RequestOp, store: Store): TransactionStep {
   if (op.request_range !== undefined) {
     const selection = selectionOf(op.request_range, store.release);
-    return { step: 'get', selection: isEarlier(op.request_range) ? nothingOf(selection) : selection };
+    if (op.request_range.revision <= 0) return { step: 'get', selection };
+    // No command reads the history, so an empty range stands in for one at an earlier revision.
+    const { start } = selection.range;
+    return { step: 'get', selection: { ...selection, range: { start, end: start }, what: 'count' } };
   }
   if (op.request_put !== undefined) return putOf(op.request_put, store);
   if (op.request_delete_range !== undefined) return deleteOf(op.request_delete_range, store);
@@ -154,47 +159,46 @@ function stepOf(op: RequestOp, store: Store): TransactionStep {
   throw refusal('keyNotFound');
 }
 
-/** The context needed to build a transaction's response. */
-interface TxnContext {
+/** Builds the response to a transaction from its complete result. */
+export class TxnResponder {
+  readonly #store: Pick<KvService['store'], 'leaseName' | 'revisions'>;
   /** The version of the store right after the transaction. */
-  readonly version: number;
-  readonly names: LeaseNames;
-  readonly earlier: EarlierRanges;
+  readonly #version: number;
+  /** True if the transaction changes a key, but not in the steps so far. */
+  #isBeforeChange: boolean;
+  readonly #result: TransactionResult;
+
+  constructor(store: KvService['store'], result: TransactionResult, version: number) {
+    this.#store = store;
+    this.#result = result;
+    this.#version = version;
+    this.#isBeforeChange = result.results.some(changesKeys);
+  }
+
+  response({ held, results } = this.#result): Draft<TxnResponse> {
+    return { succeeded: held, responses: results.map((result) => this.#responseOf(result)) };
+  }
+
+  #responseOf(result: StepResult): Draft<ResponseOp> {
+    if (result.step === 'transaction') return { response_txn: { header: {}, ...this.response(result) } };
+    this.#isBeforeChange &&= !changesKeys(result);
+    const before = this.#isBeforeChange ? this.#store.revisions.stateAt(this.#version - 1) : null;
+    const header = { revision: revisionOf(typeof before === 'number' ? before : this.#version) };
+    const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, this.#store);
+    switch (result.step) {
+      case 'get':
+        return { response_range: { header, kvs: result.found.map(toKeyValue), more: result.isMore, count: result.count } };
+      case 'put':
+        return { response_put: { header, ...(result.previous && { prev_kv: toKeyValue(result.previous) }) } };
+      case 'delete':
+        return { response_delete_range: { header, deleted: result.deleted, prev_kvs: result.previous.map(toKeyValue) } };
+      case 'omitted':
+        throw new KvraftError('INTERNAL', 'the result of a transaction is incomplete');
+    }
+  }
 }
 
-export const txnResponse = (
-  { success, failure }: TxnRequest,
-  { held, results }: TransactionResult,
-  context: TxnContext,
-): Draft<TxnResponse> => ({
-  succeeded: held,
-  responses: results.map((result, i) =>
-    responseOf((held ? success : failure)[i] as RequestOp, result, context),
-  ),
-});
-
-function responseOf(asked: RequestOp, result: StepResult, context: TxnContext): Draft<ResponseOp> {
-  const { version, names, earlier } = context;
-  const header = { revision: revisionOf(version) };
-  const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, names);
-  switch (result.step) {
-    case 'get': {
-      const {
-        found,
-        isMore: more,
-        count,
-      } = (asked.request_range && earlier.get(asked.request_range)) ?? result;
-      return { response_range: { header, kvs: found.map(toKeyValue), more, count } };
-    }
-    case 'put':
-      return { response_put: { header, ...(result.previous && { prev_kv: toKeyValue(result.previous) }) } };
-    case 'delete': {
-      const { deleted, previous } = result;
-      return { response_delete_range: { header, deleted, prev_kvs: previous.map(toKeyValue) } };
-    }
-    case 'transaction':
-      return {
-        response_txn: { header: {}, ...txnResponse(asked.request_txn as TxnRequest, result, context) },
-      };
-  }
+function changesKeys(result: StepResult): boolean {
+  if (result.step === 'transaction') return result.results.some(changesKeys);
+  return result.step === 'put' || (result.step === 'delete' && result.deleted > 0);
 }

@@ -1,8 +1,8 @@
 import type { Timer } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
-import type { ChangeEvent, ChangeType } from '../../../kv/change-event.ts';
+import type { ChangeEvent } from '../../../kv/change-event.ts';
 import type { KeyRange } from '../../../kv/transactions/transaction.ts';
-import { readTransactions, type ChangePage } from '../../../service/watch/pages.ts';
+import { TransactionReader, type TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import type { Watch } from '../../../service/watch/watch.ts';
 import type { Receiver, Stream } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
@@ -25,15 +25,23 @@ const PAGE_LIMITS = { changesMax: 1_000, bytesMax: 1024 * 1024 };
 /** The limits of one response, if the client accepts fragments. */
 const FRAGMENT_EVENTS = 500;
 const FRAGMENT_BYTES = 1024 * 1024;
+/** A revision that needs more memory than this is sent in fragments even if the client has not asked for them. */
+const UNFRAGMENTED_BYTES_MAX = 32 * 1024 * 1024;
+/** The limit on the responses that wait for the last fragment of a revision. */
+const QUEUED_MAX = 65_536;
 
 /** One stream of etcd's Watch service, which multiplexes watches. */
 export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   readonly #backend: EtcdBackend;
   readonly #stream: Stream<ValueOf<typeof WatchResponse>>;
-  readonly #watches = new Map<number, Watch<ChangePage>>();
-  readonly #blocked = new Set<Watch<ChangePage>>();
+  readonly #watches = new Map<number, Watch<TransactionPage>>();
+  readonly #readers = new Map<number, TransactionReader>();
+  readonly #blocked = new Set<Watch<TransactionPage>>();
   /** The ids of the watches with `progress_notify`, and whether each has sent a response in the current interval. */
   readonly #hasSent = new Map<number, boolean>();
+  /** The watch that is in the middle of a fragmented revision. etcd's Go client loses events if another response interrupts it. */
+  #fragmenting: number | null = null;
+  readonly #queued: Response[] = [];
   #nextId = 0;
   #timer: Timer | null = null;
   #isProgressRequested = false;
@@ -60,6 +68,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   }
 
   abandoned(): void {
+    this.#fragmenting = null;
     for (const id of this.#watches.keys()) this.#close(id);
     this.#isProgressRequested = false;
     this.#timer?.cancel();
@@ -77,7 +86,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     const id = request.watch_id === 0 ? this.#nextId : request.watch_id;
     const watch = this.#invalid(request, range) ?? this.#open(id, range, request);
     if (typeof watch === 'string' || (watch instanceof KvraftError && watch.code !== 'COMPACTED')) {
-      const reason = typeof watch === 'string' ? watch : reasonOf(watch);
+      const reason = typeof watch === 'string' ? watch : this.#refusalOf(watch);
       return this.#answer({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason });
     }
     if (request.watch_id === 0) this.#nextId++;
@@ -95,7 +104,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     return isDuplicate ? 'mvcc: duplicate watch ID provided on the WatchStream' : null;
   }
 
-  #open(id: number, range: KeyRange, request: CreateRequest): Watch<ChangePage> | KvraftError {
+  #open(id: number, range: KeyRange, request: CreateRequest): Watch<TransactionPage> | KvraftError {
     const {
       start_revision: revision,
       filters,
@@ -104,24 +113,46 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
       fragment,
     } = request;
     const from = revision === 0 ? 0 : Math.max(1, versionOf(revision));
-    const isWanted = (type: ChangeType): boolean => !filters.includes(type === 'put' ? 'NOPUT' : 'NODELETE');
+    const reader = new TransactionReader({
+      ...{ ...PAGE_LIMITS, wantsPuts: !filters.includes('NOPUT'), wantsDeletes: !filters.includes('NODELETE') },
+      ...{ wantsPrevious: withPrevKv, heldBytesMax: fragment ? FRAGMENT_BYTES : UNFRAGMENTED_BYTES_MAX },
+    });
     const semantics = { needsFullAccess: true, withPrevious: true, byTransaction: true };
-    return this.#backend.service.watch.open<ChangePage>(
+    const { service } = this.#backend;
+    const watch = service.watch.open<TransactionPage>(
       { principal: this.#stream.principal, ranges: [range], from, wantsProgress, ...semantics },
       {
-        read: (cursor) => visibleChanges(readTransactions(cursor, PAGE_LIMITS, isWanted), range),
-        hasCapacity: () => this.#stream.hasCapacity,
-        blocked: () => this.#blocked.add(this.#watches.get(id) as Watch<ChangePage>),
-        deliver: ({ changes, next }) => {
+        read: (cursor) => visibleChanges(reader.read(cursor), range),
+        hasCapacity: () => this.#stream.hasCapacity && (this.#fragmenting ?? id) === id,
+        blocked: () => this.#blocked.add(this.#watches.get(id) as Watch<TransactionPage>),
+        deliver: ({ changes, version, isOpen = false }) => {
           if (wantsProgress) this.#hasSent.set(id, true);
           const events = changes.map((change) => this.#eventOf(change, withPrevKv));
-          this.#send(id, events, next - 1, fragment);
+          this.#send(id, events, version, fragment, isOpen);
+          if (isOpen) this.#fragmenting = id;
+          else this.#endFragments();
           this.#watches.get(id)?.resume();
         },
         fail: (error) => this.#failed(id, error),
         waiting: () => this.#answerProgressSoon(),
       },
     );
+    if (watch instanceof KvraftError) return watch;
+    // The first revision has no changes, so the service cannot be asked for it.
+    if (revision === 1 && service.store.revisions.firstChangeAt(0) === 'compacted') {
+      watch.close();
+      return new KvraftError('COMPACTED', 'the first revision has been compacted');
+    }
+    this.#readers.set(id, reader);
+    return watch;
+  }
+
+  /** etcd reports a denied watch with the text of a gRPC error, which its Go client compares. */
+  #refusalOf(error: KvraftError): string {
+    if (error.code !== 'PERMISSION_DENIED' && error.code !== 'UNAUTHENTICATED') return reasonOf(error);
+    const { isSilent } = this.#stream.principal;
+    const code = error.code === 'PERMISSION_DENIED' ? 'PermissionDenied' : isSilent ? 'InvalidArgument' : 'Unauthenticated';
+    return `rpc error: code = ${code} desc = ${etcdErrorOf(error, isSilent).message}`;
   }
 
   #eventOf(
@@ -135,7 +166,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     return { type: 'DELETE', kv: { key: bytesOf(key), mod_revision: revisionOf(transaction) }, ...before };
   }
 
-  #send(id: number, events: readonly Event[], version: number, isFragmented = false): void {
+  #send(id: number, events: readonly Event[], version: number, isFragmented = false, isOpen = false): void {
     const common = { header: this.#backend.header(revisionOf(version)), watch_id: id };
     let first = 0;
     let bytes = 0;
@@ -147,17 +178,26 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
       }
       bytes += (kv?.value?.length ?? 0) + (before?.value?.length ?? 0);
     }
-    this.#stream.send({ ...common, events: events.slice(first) });
+    this.#stream.send({ ...common, events: events.slice(first), ...(isOpen && { fragment: true }) });
+  }
+
+  /** Sends what has waited for the last fragment. */
+  #endFragments(): void {
+    if (this.#fragmenting === null) return;
+    this.#fragmenting = null;
+    for (const response of this.#queued.splice(0)) this.#stream.send(response);
+    this.onCapacity();
   }
 
   #failed(id: number, error: KvraftError): void {
     if (error.code !== 'COMPACTED') return this.#cancel(id, { cancel_reason: reasonOf(error) });
-    this.#cancel(id, { compact_revision: revisionOf(this.#backend.service.watch.oldestTransaction) });
+    this.#cancel(id, { compact_revision: revisionOf(this.#backend.service.store.revisions.oldestWatchable) });
   }
 
   #cancel(id: number, response: Response): void {
     this.#close(id);
     this.#answer({ watch_id: id, canceled: true, ...response });
+    if (this.#fragmenting === id) this.#endFragments();
     this.#answerProgressSoon();
   }
 
@@ -166,11 +206,18 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     watch?.close();
     if (watch !== undefined) this.#blocked.delete(watch);
     this.#watches.delete(id);
+    this.#readers.get(id)?.close();
+    this.#readers.delete(id);
     this.#hasSent.delete(id);
   }
 
   #answer(response: Response): void {
-    this.#stream.send({ header: this.#backend.header(), ...response });
+    const whole = { header: this.#backend.header(), ...response };
+    if (this.#fragmenting === null) this.#stream.send(whole);
+    else if (this.#queued.push(whole) > QUEUED_MAX) {
+      this.abandoned();
+      this.#stream.fail(refusal('tooManyRequests'));
+    }
   }
 
   /** Answers a progress request once every watch has sent all its events up to the current revision. */
@@ -198,7 +245,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
       for (const [id, hasSent] of this.#hasSent) {
         this.#hasSent.set(id, false);
         const version =
-          hasSent || !this.#stream.hasCapacity ? null : (this.#watches.get(id)?.progress ?? null);
+          hasSent || !this.#stream.hasCapacity || this.#fragmenting !== null ? null : (this.#watches.get(id)?.progress ?? null);
         if (version !== null) this.#stream.principal.guard.run(() => this.#send(id, [], version));
       }
       this.#notifyProgressLater();

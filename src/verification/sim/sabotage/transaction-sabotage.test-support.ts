@@ -12,9 +12,9 @@ export const transactionSabotages: readonly Sabotage[] = [
     seedsMax: 2,
     world,
     apply: () =>
-      patch(KeySpace.prototype, 'visibleIn', (visibleIn) => {
+      patch(KeySpace.prototype, 'storedIn', (storedIn) => {
         return function (this: KeySpace) {
-          return visibleIn.call(this, { start: '', end: '' });
+          return storedIn.call(this, { start: '', end: '' });
         };
       }),
   },

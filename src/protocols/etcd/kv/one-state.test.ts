@@ -1,0 +1,253 @@
+/** Compares the etcd port with a model in which every deletion is immediate, however the store spreads out the work. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { createPrng, type Prng } from '../../../base/prng.ts';
+import { decodeBlock } from '../../../kv/backup-block.ts';
+import { heldAt } from '../../../kv/backup.test-support.ts';
+import { StateBackup } from '../../../kv/backup.ts';
+import { bytes, set } from '../../../kv/kv.test-support.ts';
+import { isInRange, type KeyRange } from '../../../kv/transactions/transaction.ts';
+import type { Draft, ValueOf } from '../wire/message.ts';
+import type { KeyValue } from '../wire/messages/header.ts';
+import type { RequestOp } from '../wire/messages/kv.ts';
+import { boundsOf, KvBench, textOf, type Watching } from './kv-bench.test-support.ts';
+
+const seeds = process.env['KVRAFT_TEST_FULL'] === undefined ? 12 : 1_000;
+const OPTIONS = { eagerKeysMax: 3, expiredKeysMax: 1, purgedRecordsMax: 2, sessionReplyBytesMax: 600, sessionTtlMs: 1e12 };
+/** Keys with a TTL, whose deletions watches can get late. */
+const WITH_TTL = 't';
+const ALL: KeyRange = { start: '', end: null };
+
+type Pairs = readonly (readonly [key: string, value: string])[];
+
+const pairsOf = (kvs: readonly ValueOf<typeof KeyValue>[]): Pairs => kvs.map(({ key, value }) => [textOf(key), textOf(value)]);
+const sorted = (pairs: Iterable<readonly [string, string]>): Pairs => [...pairs].sort(([a], [b]) => (a < b ? -1 : 1));
+const inRange = (pairs: Pairs, range: KeyRange): Pairs => pairs.filter(([key]) => isInRange(range, key));
+const withoutTtl = (pairs: Pairs): Pairs => pairs.filter(([key]) => !key.startsWith(WITH_TTL));
+
+class Run {
+  readonly bench = new KvBench(OPTIONS);
+  readonly #prng: Prng;
+  readonly #keys = new Map<string, { value: string; lease: number; endMs: number }>();
+  /** The log time at which each lease ends. */
+  readonly #leases = new Map<number, number>();
+  readonly #states = new Map<number, Pairs>([[1, []]]);
+  readonly #watches: (Watching & { range: KeyRange; after: number })[] = [];
+  readonly #pins: { pin: ReturnType<KvBench['opened']['machine']['pin']>; state: Pairs }[] = [];
+  #values = 0;
+
+  constructor(seed: number) {
+    this.#prng = createPrng(seed);
+    for (const prefix of ['a', 'b1']) this.bench.write({ op: 'access', change: { action: 'set-quota', prefix, keys: 1_000 } });
+  }
+
+  step(): void {
+    const prng = this.#prng;
+    const { bench } = this;
+    const choice = prng.below(100);
+    if (choice < 40) for (let i = prng.below(6); i >= 0; i--) this.#put(this.#key());
+    else if (choice < 45) for (let i = prng.below(7); i >= 0; i--) this.#put(`${WITH_TTL}${prng.below(9)}`, 30);
+    else if (choice < 52) this.#leases.set(bench.write({ op: 'lease-grant', ttlMs: 100 })[0]?.lease ?? 0, bench.stampMs + 100);
+    else if (choice < 56) this.#revoke();
+    else if (choice < 72) this.#transact();
+    else if (choice < 88) this.#pass(prng.below(40));
+    else if (choice < 89) {
+      bench.write({ op: 'flush' });
+      this.#keys.clear();
+    } else if (choice < 91) {
+      bench.restart();
+      this.#pins.length = 0;
+    } else if (choice < 94) this.#pins.push({ pin: bench.opened.machine.pin(), state: this.#state });
+    else this.#watch();
+    this.#check();
+  }
+
+  /** Lets the store finish its work, and checks everything that has seen the run. */
+  finish(): void {
+    const { bench } = this;
+    const { machine, storage } = bench.opened;
+    do this.#pass(200);
+    while ((machine.nextDeadlineMs() ?? Infinity) < 1e11);
+    this.#check();
+    bench.settle();
+    assert.equal([...storage.range({ start: 'k', end: 'l' })].length, this.#keys.size, 'no hidden record is left');
+    for (const { prefix, used } of machine.quotas)
+      assert.equal(used.keys, this.#state.filter(([key]) => key.startsWith(prefix)).length);
+    for (const { pin, state } of this.#pins) {
+      const { entries } = pin.range({ ...ALL, limit: Infinity, bytesMax: Infinity });
+      assert.deepEqual(entries.map(({ key, record }) => [key, textOf(record.value)]), state);
+    }
+    for (const watch of this.#watches) this.#replay(watch);
+    this.#replayRemovals();
+    bench.restart();
+  }
+
+  get #state(): Pairs {
+    return sorted([...this.#keys].map(([key, { value }]) => [key, value]));
+  }
+
+  #pick<T>(items: Iterable<T>): T | undefined {
+    const all = [...items];
+    return all[this.#prng.below(all.length || 1)];
+  }
+
+  #key(): string {
+    return `${this.#pick('abc')}${this.#prng.below(3)}${this.#prng.below(3)}`;
+  }
+
+  #range(): KeyRange {
+    const start = this.#key().slice(0, this.#prng.below(3));
+    return { start, end: this.#prng.chance(0.3) ? null : `${start}~` };
+  }
+
+  #value(): string {
+    return String(this.#values++).padEnd(this.#prng.chance(0.2) ? 100 : 1, '.');
+  }
+
+  #put(key: string, ttlMs = 0, lease = this.#prng.chance(0.7) ? (this.#pick(this.#leases.keys()) ?? 0) : 0): void {
+    const value = this.#value();
+    assert.equal(this.bench.write(set(key, value, { lease, ttlMs }))[0]?.status, 'ok');
+    this.#keys.set(key, { value, lease, endMs: ttlMs === 0 ? Infinity : this.bench.stampMs + ttlMs });
+    this.#record(this.bench.revision);
+  }
+
+  #revoke(): void {
+    const lease = this.#pick(this.#leases.keys());
+    if (lease === undefined) return;
+    this.bench.write({ op: 'lease-revoke', lease });
+    this.#leases.set(lease, 0);
+    this.#expire();
+  }
+
+  #expire(): void {
+    const { stampMs } = this.bench;
+    for (const [lease, endMs] of this.#leases) if (endMs <= stampMs) this.#leases.delete(lease);
+    for (const [key, { lease, endMs }] of this.#keys)
+      if (endMs <= stampMs || (lease !== 0 && !this.#leases.has(lease))) this.#keys.delete(key);
+  }
+
+  /** Either an expire command or a write is the first to see the new time. */
+  #pass(ms: number): void {
+    const { bench } = this;
+    bench.stampMs += ms;
+    const isLeaseDue = [...this.#leases.values()].some((endMs) => endMs <= bench.stampMs);
+    this.#expire();
+    if (isLeaseDue && this.#prng.chance(0.5)) this.#put(this.#key(), 0, 0);
+    else bench.expire();
+  }
+
+  #transact(): void {
+    const prng = this.#prng;
+    const success: Draft<RequestOp>[] = [];
+    const expected: { count: number; kvs: Pairs }[] = [];
+    const written = new Set<string>();
+    // A transaction can put keys into a range that it deletes only if that range has no end.
+    const hasPuts = prng.chance(0.5);
+    for (let i = prng.below(4); i >= 0; i--) {
+      const prev_kv = prng.chance(0.5);
+      const key = this.#key();
+      const kind = this.#pick(['get', 'delete', ...(hasPuts && !written.has(key) ? ['put', 'put'] : [])]);
+      const range = kind === 'put' ? { start: key, end: `${key}\0` } : { ...this.#range(), ...(hasPuts && kind === 'delete' && { end: null }) };
+      const before = inRange(this.#state, range);
+      expected.push({ count: kind === 'put' ? 0 : before.length, kvs: kind === 'get' || prev_kv ? before : [] });
+      if (kind === 'get') success.push({ request_range: boundsOf(range.start, range.end) });
+      else if (kind === 'delete') {
+        success.push({ request_delete_range: { ...boundsOf(range.start, range.end), prev_kv } });
+        for (const [key] of before) this.#keys.delete(key);
+      } else {
+        const value = this.#value();
+        success.push({ request_put: { key: bytes(key), value: bytes(value), prev_kv } });
+        written.add(key);
+        this.#keys.set(key, { value, lease: 0, endMs: Infinity });
+      }
+    }
+    const { header, responses } = this.bench.ask('Txn', { success });
+    const results = responses.map(({ response_range: get, response_delete_range: remove, response_put: put }) => ({
+      count: get?.count ?? remove?.deleted ?? 0,
+      kvs: pairsOf(get?.kvs ?? remove?.prev_kvs ?? (put?.prev_kv ? [put.prev_kv] : [])),
+    }));
+    assert.deepEqual(results, expected);
+    this.#record(header?.revision ?? 0);
+  }
+
+  #watch(): void {
+    const range = this.#range();
+    const after = this.#pick(this.#states.keys()) ?? 1;
+    const request = { ...boundsOf(range.start, range.end), start_revision: after + 1, prev_kv: true };
+    this.#watches.push({ ...this.bench.watch(request), range, after });
+  }
+
+  #record(revision: number): void {
+    const state = this.#state;
+    assert.deepEqual(state, this.#states.get(revision) ?? state, `revision ${revision} has one state`);
+    this.#states.set(revision, state);
+  }
+
+  #check(): void {
+    const { bench } = this;
+    const { header, kvs } = bench.ask('Range', boundsOf('', null));
+    assert.deepEqual(pairsOf(kvs), this.#state);
+    this.#record(header?.revision ?? 0);
+    assert.equal(bench.ask('Range', { ...boundsOf('', null), count_only: true }).count, this.#keys.size);
+    const [revision, state] = this.#pick(this.#states) ?? assert.fail();
+    const range = this.#range();
+    const earlier = bench.ask('Range', { ...boundsOf(range.start, range.end), revision });
+    assert.deepEqual(pairsOf(earlier.kvs), inRange(state, range), `revision ${revision}`);
+    if (!this.#prng.chance(0.1)) return;
+    const backup = new StateBackup(heldAt(bench.opened, bench.stampMs)).next(Infinity);
+    const saved = (decodeBlock(backup ?? Buffer.of()) ?? []).flatMap(([key]) => (key.startsWith('k') ? [key.slice(1)] : []));
+    assert.deepEqual(saved, this.#state.map(([key]) => key));
+  }
+
+  /** A watch has the state of every revision right after that revision's events, which arrive together. */
+  #replay({ responses, range, after }: Watching & { range: KeyRange; after: number }): void {
+    const seen = new Map(inRange(this.#states.get(after) ?? [], range));
+    const events = responses.flatMap(({ events }) => events);
+    let through = after;
+    for (const { header, events } of responses.slice(1)) {
+      assert(events.every(({ kv }) => (kv?.mod_revision ?? 0) > through), 'a revision is in one response');
+      through = header?.revision ?? 0;
+    }
+    for (const [revision, state] of [...this.#states].sort(([a], [b]) => a - b)) {
+      if (revision < after) continue;
+      while ((events[0]?.kv?.mod_revision ?? Infinity) <= revision) {
+        const { type, kv, prev_kv: previous } = events.shift() ?? assert.fail();
+        const key = textOf(kv?.key);
+        if (!key.startsWith(WITH_TTL)) assert.equal(previous && textOf(previous.value), seen.get(key), key);
+        if (type === 'PUT') seen.set(key, textOf(kv?.value));
+        else assert(seen.delete(key) || key.startsWith(WITH_TTL), `${key} is deleted once`);
+      }
+      assert.deepEqual(withoutTtl(sorted(seen)), withoutTtl(inRange(state, range)), `a watch at revision ${revision}`);
+    }
+    assert.deepEqual(sorted(seen), inRange(this.#state, range));
+  }
+
+  /** The watches of the other protocols get each removal instead of the announcements. */
+  #replayRemovals(): void {
+    const changes = this.bench.opened.machine.changes(1, Infinity);
+    assert(changes !== 'compacted');
+    const seen = new Map<string, string>();
+    for (const { type, key, record } of changes) {
+      if (type === 'flush') seen.clear();
+      else if (record !== null) seen.set(key, textOf(record.value));
+      else if (type !== 'announcement') assert(seen.delete(key), 'a removed key existed');
+    }
+    assert.deepEqual(sorted(seen), this.#state);
+  }
+}
+
+test('every revision is one state for reads, transactions, watches, pins and backups', () => {
+  let announcements = 0;
+  for (let seed = 1; seed <= seeds; seed++) {
+    const run = new Run(seed);
+    try {
+      for (let step = 0; step < 120; step++) run.step();
+      run.finish();
+    } catch (cause) {
+      throw new Error(`seed ${seed} failed`, { cause });
+    }
+    const changes = run.bench.opened.machine.changes(1, Infinity);
+    if (changes !== 'compacted') announcements += changes.filter(({ type }) => type === 'announcement').length;
+  }
+  assert(announcements > 5 * seeds, `only ${announcements} deletions were spread out`);
+});
