@@ -7,6 +7,7 @@ import { Admission } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import { RpcService, type AcceptedConnection } from '../../protocols/rpc/rpc-service.ts';
 import { Service } from '../../service/service.ts';
+import { recordAnnouncements } from './announcements.ts';
 import { memberId, NO_MEMBER, type ConfState, type MemberId } from '../../raft/types.ts';
 import { Identity } from '../../replica/members/identity.ts';
 import { openReplica, type OpenReplica } from '../../replica/open-replica.ts';
@@ -213,6 +214,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       open.addressBook.addressesOf(server).some((endpoints) => endpoints.host === host);
     this.member = open.replica.node.id;
     this.#service = new Service({ ...open, serverId, clock, passwords: passwords(clock) });
+    recordAnnouncements(open.machine, world);
     this.#rpc = this.#rpcService(open, this.#service, clock);
     return open;
   }

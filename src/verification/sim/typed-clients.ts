@@ -2,6 +2,7 @@ import { createPrng, type Prng } from '../../base/prng.ts';
 import type { ClientCore } from '../../client/core.ts';
 import { checkHistory, HistoryRecorder } from '../linearizability/index.ts';
 import type { WriteOp } from '../../service/kv-service.ts';
+import { announcementsOf } from './announcements.ts';
 import { isAccessError } from './access/access-setting.ts';
 import { TYPED_USER } from './access/named-clients.ts';
 import { AtomicBatches } from './atomic-batches.ts';
@@ -84,7 +85,7 @@ export class TypedClients {
   /** Checks everything that the clients saw. Returns the violation, or null. */
   check(): string | null {
     let wrong = this.#checkTokens();
-    for (const { log } of this.#watching) wrong ??= log.check(this.#confirmed, this.#tokens);
+    for (const { log } of this.#watching) wrong ??= log.check(this.#confirmed, this.#tokens, [...announcementsOf(this.#world)]);
     if (wrong !== null) return wrong;
     for (const { verdict, keys, versionFaults } of [
       checkHistory(this.#recorder.history(), { stepsMax: CHECK_STEPS_MAX }),

@@ -85,17 +85,18 @@ export class WatchLog {
   /**
    * Checks that each stretch has its changes in order and without duplicates, includes all acknowledged
    * writes, and transforms its first range into every later one. Returns the violation, or null.
+   * `announcements` are the versions that this watch skips, and after which it gets deletions late.
    */
-  check(confirmed: readonly ConfirmedVersion[], lasting: LastingKeys): string | null {
+  check(confirmed: readonly ConfirmedVersion[], lasting: LastingKeys, announcements: readonly number[] = []): string | null {
     for (const stretch of this.#stretches) {
       const wrong =
-        this.#wrong ?? this.#checkChanges(stretch, confirmed) ?? this.#checkStates(stretch, lasting);
+        this.#wrong ?? this.#checkChanges(stretch, confirmed, announcements) ?? this.#checkStates(stretch, lasting, announcements);
       if (wrong !== null) return `the watch on '${this.#prefix}' ${wrong}`;
     }
     return null;
   }
 
-  #checkChanges({ start, changes, through }: Stretch, confirmed: readonly ConfirmedVersion[]): string | null {
+  #checkChanges({ start, changes, through }: Stretch, confirmed: readonly ConfirmedVersion[], announcements: readonly number[]): string | null {
     /** The keys changed at each version. */
     const keys = new Map<number, string[]>();
     let last = start.version;
@@ -107,8 +108,9 @@ export class WatchLog {
       last = version;
     }
     if (last > through) return `resumes from ${through + 1} after change ${last}`;
-    // Each version is a change of one key.
-    if (this.#prefix === '' && changes.length !== through - start.version)
+    // Each other version is a change of one key.
+    const skipped = announcements.filter((version) => version > start.version && version <= through).length;
+    if (this.#prefix === '' && changes.length + skipped !== through - start.version)
       return `reported ${changes.length} changes from ${start.version + 1} to ${through}`;
     for (const { key, version } of confirmed) {
       const isExpected = version > start.version && version <= through && key.startsWith(this.#prefix);
@@ -118,8 +120,8 @@ export class WatchLog {
     return null;
   }
 
-  #checkStates({ start, changes, through }: Stretch, lasting: LastingKeys): string | null {
-    const state = new KeyStates(start, lasting);
+  #checkStates({ start, changes, through }: Stretch, lasting: LastingKeys, announcements: readonly number[]): string | null {
+    const state = new KeyStates(start, lasting, announcements);
     // Skip ranges with the same version as the first: they may be older, and show keys that expired in between.
     const ranges = this.#ranges.filter(({ version }) => version > start.version && version <= through);
     ranges.sort((a, b) => b.version - a.version);
@@ -144,14 +146,18 @@ class KeyStates {
    * but no other change of the key may precede it.
    */
   readonly #expired = new Map<string, number>();
+  readonly #announcements: readonly number[];
 
-  constructor(start: SeenRange, lasting: LastingKeys) {
+  constructor(start: SeenRange, lasting: LastingKeys, announcements: readonly number[]) {
+    this.#announcements = announcements;
     this.#records = new Map(start.records);
     this.#lasting = lasting;
   }
 
-  apply({ version, key, value, isExpiry, previous }: SeenChange): string | null {
+  apply({ version, key, value, previous, ...change }: SeenChange): string | null {
     const before = this.#records.get(key);
+    const isAnnounced = value === null && this.#announcements.some((at) => at > (before?.version ?? 0) && at < version);
+    const isExpiry = change.isExpiry || isAnnounced;
     const isOther = previous?.version !== before?.version || previous?.value !== before?.value;
     // Ranges omit an expired key, but its expiry event still reports the previous record.
     if (previous !== undefined && isOther && !(isExpiry && before === undefined))

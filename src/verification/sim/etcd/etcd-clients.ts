@@ -1,5 +1,5 @@
 import { createPrng, type Prng } from '../../../base/prng.ts';
-import { filled } from '../../../protocols/etcd/answers/calling.ts';
+import { filled, write } from '../../../protocols/etcd/answers/calling.ts';
 
 import {
   CompactionRequest,
@@ -28,6 +28,7 @@ import { bytesOf, drawTransaction, found, textOf, txnOf, txnResult } from './req
 const CHECK_STEPS_MAX = 500_000;
 const PREFIX = 'etcd-';
 const KEYS = ['a', 'b', 'c'].map((name) => PREFIX + name);
+const LEASED_KEYS = ['1', '2', '3', '4'].map((name) => `${PREFIX}leased-${name}`);
 const ALL = { key: bytesOf(PREFIX), range_end: bytesOf(`${PREFIX}\xff`) };
 
 /** The maximum extra delay before a client's next request after a failure. */
@@ -140,6 +141,8 @@ export class EtcdClients {
     this.#scheduler.schedule(0.1 + waitMs + backoffMs, () => {
       if (!this.#working) return;
       if (prng.chance(0.03)) this.#compact(actor);
+      // Before release 3, the end of a lease is not atomic.
+      else if (!this.#world.mixesReleases && prng.chance(0.1)) this.#lease(actor);
       else this.#operate(actor);
     });
   }
@@ -159,6 +162,33 @@ export class EtcdClients {
         this.#pending--;
         // Revision r is version r - 1, which stays readable, so only versions up to r - 2 are compacted.
         if (ending === true || ending === 'compacted') this.#past.gone(revision - 2);
+        this.#next(actor);
+      },
+    );
+  }
+
+  /** Attaches a few keys to a new lease, and revokes it or lets it expire. Only the watchers check these keys. */
+  #lease(actor: Actor): void {
+    const { name, prng } = actor;
+    const keys = LEASED_KEYS.filter(() => prng.chance(0.6));
+    const ttlMs = 20 + prng.below(300);
+    const isRevoked = prng.chance(0.5);
+    this.#pending++;
+    this.#transcript.add(`${name} leases ${keys.length} keys`);
+    this.#caller.ask<true>(
+      prng,
+      ({ backend }, makeCall) => {
+        const call = makeCall<object>(() => true);
+        write(backend, { op: 'lease-grant', ttlMs }, call, ({ lease = 0 }) => {
+          const ifHeld = keys.map((key) => ({ step: 'put', key, value: bytesOf(name), lease, withPrevious: false }) as const);
+          write(backend, { op: 'transaction', transaction: { conditions: [], ifHeld, otherwise: [] } }, call, () => {
+            if (isRevoked) write(backend, { op: 'lease-revoke', lease }, call, () => call.answer({}));
+            else call.answer({});
+          });
+        });
+      },
+      () => {
+        this.#pending--;
         this.#next(actor);
       },
     );

@@ -1,4 +1,4 @@
-import { EtcdError, refusal } from '../../../protocols/etcd/etcd-error.ts';
+import { EtcdError, grpcCode, refusal } from '../../../protocols/etcd/etcd-error.ts';
 import { revisionOf, type EtcdBackend, type EtcdCluster } from '../../../protocols/etcd/etcd-backend.ts';
 import type { Answers, Call } from '../../../protocols/etcd/calls.ts';
 import { within } from '../../../protocols/etcd/answers/calling.ts';
@@ -71,7 +71,8 @@ function endingOf(error: EtcdError | KvraftError): 'compacted' | 'failed' | 'unk
   if (error.message === FUTURE)
     throw new SimFailure('a server does not know a revision that another server has reported');
   if (error.message === COMPACTED) return 'compacted';
-  // An etcd protocol error means that the request had no effect.
+  if (error instanceof EtcdError && error.code === grpcCode.unknown) return 'unknown';
+  // Any other etcd protocol error means that the request had no effect.
   return error instanceof EtcdError || error.outcome === 'not-applied' ? 'failed' : 'unknown';
 }
 

@@ -10,6 +10,7 @@ import { SimMachine, type MachineOptions, type OpenParts, type Surroundings } fr
 import type { SimProcess } from '../process.ts';
 import { HISTORY_LIMITS, machineOptions } from '../world-options.ts';
 import { plainPasswords } from '../access/plain-passwords.ts';
+import { recordAnnouncements } from '../announcements.ts';
 
 const DIRECTORY = 'data';
 
@@ -56,6 +57,7 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
       timings,
     });
     this.#service = new Service({ ...open, clock, passwords: plainPasswords(clock) });
+    recordAnnouncements(open.machine, world);
     return open;
   }
 

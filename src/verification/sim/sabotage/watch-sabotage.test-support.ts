@@ -1,4 +1,5 @@
 import { History } from '../../../kv/history/history.ts';
+import { KeySpace } from '../../../kv/key-space.ts';
 import { KvStateMachine } from '../../../kv/machine.ts';
 import { Scan } from '../../../service/read-view.ts';
 import { WatchHub } from '../../../service/watch/hub.ts';
@@ -53,6 +54,17 @@ export const watchSabotages: readonly Sabotage[] = [
     seedsMax: 5,
     world: etcdWorld,
     apply: () => patch(WatchHub.prototype, 'isIdle', () => () => true),
+  },
+  {
+    name: 'hide many keys without announcing them to watches',
+    seedsMax: 5,
+    world: { ...etcdWorld, mixesReleases: false },
+    apply: () =>
+      patch(KeySpace.prototype, 'announce', (announce) => {
+        return function (this: KeySpace) {
+          announce.call(this, null);
+        };
+      }),
   },
   {
     name: 'read the keys at a compacted version',
