@@ -153,7 +153,8 @@ export class AtomicRemoval {
 
   /** A range with all keys of the ended leases, so that watches of other keys need not search. Null if they have none. */
   #rangeOf(leases: readonly number[]): KeyRange | null {
-    if (leases.length > Math.min(BOUNDED_LEASES_MAX, this.#options.eagerKeysMax)) return { start: '', end: null };
+    if (leases.length > Math.min(BOUNDED_LEASES_MAX, this.#options.eagerKeysMax))
+      return { start: '', end: null };
     const bounds = leases.flatMap((lease) => this.#leases.outerKeysOf(lease)).sort();
     return bounds[0] === undefined ? null : { start: bounds[0], end: `${bounds.at(-1)}\0` };
   }

@@ -217,7 +217,8 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
 /** Returns the batch as release 2 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
 function asInRelease2(batch: BatchCommand): BatchCommand | null {
   const ceiling = keyBytesCeilingAt(2);
-  const isNewer = (op: Op): boolean => longestKeyOf(op) > ceiling || (op.op === 'transaction' && op.transaction?.omitsLarge === true);
+  const isNewer = (op: Op): boolean =>
+    longestKeyOf(op) > ceiling || (op.op === 'transaction' && op.transaction?.omitsLarge === true);
   if ((batch.fence?.lock.length ?? 0) > ceiling) return null;
   if (!batch.ops.some(isNewer)) return batch;
   if (batch.ops.filter(isNewer).some(isKeyOp)) return null;

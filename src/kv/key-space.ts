@@ -327,7 +327,8 @@ export class KeySpace {
   announce(range: KeyRange | null): void {
     this.#version++;
     this.hasNewDeadlines = true;
-    const value = range === null ? undefined : Buffer.from(JSON.stringify({ start: range.start, end: range.end }));
+    const value =
+      range === null ? undefined : Buffer.from(JSON.stringify({ start: range.start, end: range.end }));
     this.#history.append('announcement', '', value);
     this.#onChange(this.#version, range === null ? NO_KEY : ANY_KEY);
   }

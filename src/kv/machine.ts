@@ -104,7 +104,8 @@ export class KvStateMachine implements StateMachine<Reply> {
       this.#parts.keys.beginHistory();
     }
     // From release 3, a history that was never compacted includes the empty store.
-    if (this.#release < 3 && release >= 3 && this.#parts.history.compactedTo === 1) this.#parts.history.compactedTo = 0;
+    if (this.#release < 3 && release >= 3 && this.#parts.history.compactedTo === 1)
+      this.#parts.history.compactedTo = 0;
     this.#release = Math.max(this.#release, release);
   }
 
@@ -193,7 +194,9 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   leaseName(id: number): bigint {
     const isRemoved = this.#parts.leases.get(id) === undefined;
-    return (isRemoved ? formerLeaseName(this.#parts.history, id) : undefined) ?? this.#parts.leases.nameOf(id);
+    return (
+      (isRemoved ? formerLeaseName(this.#parts.history, id) : undefined) ?? this.#parts.leases.nameOf(id)
+    );
   }
 
   /** Returns all live leases, ordered by expiry. */

@@ -249,12 +249,14 @@ export class Quotas {
 
   /** The numbers that the state hash covers. */
   get counters(): readonly number[] {
-    return [...this.#quotas.values()].flatMap(({ prefix, limits, keys, bytes, cursor, dueMs, countsFrom }) => [
-      textSum(prefix),
-      ...[limits.keys, limits.bytes, limits.requests].map((limit) => (limit === undefined ? 0 : limit + 1)),
-      ...[keys, bytes, cursor === null ? 0 : textSum(cursor) + 1, dueMs],
-      ...(countsFrom === undefined ? [] : [countsFrom]),
-    ]);
+    return [...this.#quotas.values()].flatMap(
+      ({ prefix, limits, keys, bytes, cursor, dueMs, countsFrom }) => [
+        textSum(prefix),
+        ...[limits.keys, limits.bytes, limits.requests].map((limit) => (limit === undefined ? 0 : limit + 1)),
+        ...[keys, bytes, cursor === null ? 0 : textSum(cursor) + 1, dueMs],
+        ...(countsFrom === undefined ? [] : [countsFrom]),
+      ],
+    );
   }
 
   /** Sorts the quotas, so that their order is the same on all servers regardless of restarts. */

@@ -74,7 +74,9 @@ export class RangeTombstones {
   /** The tombstones at a moment in the history. */
   at(moment: Moment): readonly RangeTombstone[] {
     const before = moment.version > this.#saved.changedAt ? null : this.#history.find(STORAGE_KEY, moment);
-    return before === null ? this.list : savedTombstones({ get: () => (before.length === 0 ? undefined : before) });
+    return before === null
+      ? this.list
+      : savedTombstones({ get: () => (before.length === 0 ? undefined : before) });
   }
 
   /** The number of tombstones that would remain of the current ones if these ranges were deleted. */

@@ -183,11 +183,18 @@ export class Removal {
   }
 
   #removeDeleted({ cursor, end, version }: RangeTombstone, budget: Budget): void {
-    this.#keys.tombstones.advance(this.#sweep(cursor, end, budget, (record) => recordVersion(record) < version));
+    this.#keys.tombstones.advance(
+      this.#sweep(cursor, end, budget, (record) => recordVersion(record) < version),
+    );
   }
 
   /** Removes the hidden records among the first of a range. Returns the key at which the budget ran out, or null. */
-  #sweep(from: string, to: string | null, budget: Budget, isHidden: (record: Uint8Array) => boolean): string | null {
+  #sweep(
+    from: string,
+    to: string | null,
+    budget: Budget,
+    isHidden: (record: Uint8Array) => boolean,
+  ): string | null {
     const hidden: [key: string, record: Uint8Array][] = [];
     const start = recordKey(from);
     let end = to === null ? RECORDS.end : recordKey(to);

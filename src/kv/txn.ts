@@ -261,7 +261,15 @@ export class Txn {
     assert(this.#release >= 3 && this.#mode !== 'single', 'this transaction can delete a range');
     const version = this.version + 1;
     this.#hidden.push(range);
-    this.#writes.push({ kind: 'hide', range, key: '', old: undefined, record: undefined, version, step: this.#steps - 1 });
+    this.#writes.push({
+      kind: 'hide',
+      range,
+      key: '',
+      old: undefined,
+      record: undefined,
+      version,
+      step: this.#steps - 1,
+    });
   }
 
   isLeaseAlive(lease: number): boolean {
@@ -390,4 +398,3 @@ export class Txn {
     this.#readRecord = undefined;
   }
 }
-

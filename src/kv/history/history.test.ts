@@ -124,12 +124,7 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
       listed.push(...page);
       page = machine.changesOf(key, listed.at(-1)?.version ?? 0, 3);
     }
-    const shown = ({ version, type, record, previous }: Change): unknown => [
-      version,
-      type,
-      record,
-      previous,
-    ];
+    const shown = ({ version, type, record, previous }: Change): unknown => [version, type, record, previous];
     assert.deepEqual(listed.toReversed().map(shown), events.filter((event) => event.key === key).map(shown));
   }
   const reported = ({ version, key, type, record }: Change): unknown => [

@@ -127,7 +127,11 @@ class StepRunner {
     if ('held' in step) return { step: 'transaction', ...this.run(step) };
     const at = this.#txn.version;
     const result =
-      step.step === 'get' ? this.#get(step.selection) : step.step === 'put' ? this.#put(step) : this.#delete(step);
+      step.step === 'get'
+        ? this.#get(step.selection)
+        : step.step === 'put'
+          ? this.#put(step)
+          : this.#delete(step);
     return result ?? { step: 'omitted', at };
   }
 

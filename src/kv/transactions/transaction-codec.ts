@@ -32,7 +32,8 @@ const wanted = ['all', 'keys', 'count'] as const;
 /** The bound of a range may be one byte longer than any key. */
 const BOUND_BYTES_MAX = limits.keyBytesCeiling + 1;
 
-export const encodeTransaction = (transaction: Transaction): Uint8Array => packr.pack(transaction.omitsLarge ? [...fieldsOf(transaction), true] : fieldsOf(transaction));
+export const encodeTransaction = (transaction: Transaction): Uint8Array =>
+  packr.pack(transaction.omitsLarge ? [...fieldsOf(transaction), true] : fieldsOf(transaction));
 
 const fieldsOf = ({ conditions, ifHeld, otherwise }: Transaction): unknown[] => [
   conditions.map(({ range, by, relation, operand }) => [

@@ -71,7 +71,10 @@ export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits
   const changes: ChangeEvent[] = [];
   let bytes = 0;
   for (const change of chunk) {
-    if (isEvent(change) && (change.type === 'flush' || (cursor.covers(change.key) && scope.has(change.key)))) {
+    if (
+      isEvent(change) &&
+      (change.type === 'flush' || (cursor.covers(change.key) && scope.has(change.key)))
+    ) {
       bytes += bytesOf(change);
       if (changes.length > 0 && (bytes > bytesMax || changes.length >= changesMax)) break;
       changes.push(change);

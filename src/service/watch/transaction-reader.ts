@@ -47,13 +47,18 @@ export class TransactionReader {
     const open = this.#open;
     if (open === null) return this.#readWhole(cursor);
     const changes: ChangeEvent[] = [];
-    const next = this.#unsearched.length > 0 ? this.#search(cursor, open, changes) : this.#readPart(cursor, open, changes);
+    const next =
+      this.#unsearched.length > 0
+        ? this.#search(cursor, open, changes)
+        : this.#readPart(cursor, open, changes);
     if (next === 'compacted') return next;
     if (next <= open) return this.#hold(cursor, changes, next, open);
     const page = { changes: this.#held.concat(changes), next, version: open };
     const isFragmented = this.#isFragmented;
     this.close();
-    return isFragmented ? { ...page, isEmpty: false, fragment: 'last' } : { ...page, isEmpty: page.changes.length === 0 };
+    return isFragmented
+      ? { ...page, isEmpty: false, fragment: 'last' }
+      : { ...page, isEmpty: page.changes.length === 0 };
   }
 
   /** Discards the open transaction. Must be called when the watch ends. */
@@ -112,7 +117,13 @@ export class TransactionReader {
   #search({ hub, next: version }: Cursor, transaction: number, changes: ChangeEvent[]): number | 'compacted' {
     const { changesMax: limit, bytesMax, wantsPrevious } = this.#options;
     const range = this.#unsearched.shift() as KeyRange;
-    const page = hub.machine.hiddenBy(version, { ...range, limit, bytesMax, withHistory: true, keysOnly: !wantsPrevious });
+    const page = hub.machine.hiddenBy(version, {
+      ...range,
+      limit,
+      bytesMax,
+      withHistory: true,
+      keysOnly: !wantsPrevious,
+    });
     if (page === 'compacted') return page;
     for (const { key, record: previous } of page.entries)
       changes.push({ type: 'delete', key, version, record: null, previous, transaction });
@@ -127,7 +138,10 @@ export class TransactionReader {
     if (!this.#isFragmented) {
       const kept = changes.map((change) => copyOf(change, wantsPrevious));
       const bytes = kept.reduce((sum, change) => sum + bytesOf(change) + HELD_OVERHEAD_BYTES, 0);
-      if (bytes === 0 || (this.#heldBytes + bytes <= heldBytesMax && hub.heldBytes + bytes <= ALL_HELD_BYTES_MAX)) {
+      if (
+        bytes === 0 ||
+        (this.#heldBytes + bytes <= heldBytesMax && hub.heldBytes + bytes <= ALL_HELD_BYTES_MAX)
+      ) {
         this.#held.push(...kept);
         this.#hub = hub;
         this.#heldBytes += bytes;

@@ -73,10 +73,7 @@ class Bench {
     const watch: Watch<ChangePage> | KvraftError = this.service.watch.open<ChangePage>(
       { principal: this.service.self, ranges: [rangeOf(prefix)], from, wantsProgress: true, ...options },
       {
-        read: (cursor) =>
-          options.byTransaction === true
-            ? reader.read(cursor)
-            : readChanges(cursor, PAGE),
+        read: (cursor) => (options.byTransaction === true ? reader.read(cursor) : readChanges(cursor, PAGE)),
         hasCapacity: () => true,
         blocked: () => assert.fail('there is capacity'),
         deliver: (page) => {

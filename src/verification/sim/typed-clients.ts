@@ -85,7 +85,8 @@ export class TypedClients {
   /** Checks everything that the clients saw. Returns the violation, or null. */
   check(): string | null {
     let wrong = this.#checkTokens();
-    for (const { log } of this.#watching) wrong ??= log.check(this.#confirmed, this.#tokens, [...announcementsOf(this.#world)]);
+    for (const { log } of this.#watching)
+      wrong ??= log.check(this.#confirmed, this.#tokens, [...announcementsOf(this.#world)]);
     if (wrong !== null) return wrong;
     for (const { verdict, keys, versionFaults } of [
       checkHistory(this.#recorder.history(), { stepsMax: CHECK_STEPS_MAX }),

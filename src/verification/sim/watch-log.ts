@@ -87,16 +87,26 @@ export class WatchLog {
    * writes, and transforms its first range into every later one. Returns the violation, or null.
    * `announcements` are the versions that this watch skips, and after which it gets deletions late.
    */
-  check(confirmed: readonly ConfirmedVersion[], lasting: LastingKeys, announcements: readonly number[] = []): string | null {
+  check(
+    confirmed: readonly ConfirmedVersion[],
+    lasting: LastingKeys,
+    announcements: readonly number[] = [],
+  ): string | null {
     for (const stretch of this.#stretches) {
       const wrong =
-        this.#wrong ?? this.#checkChanges(stretch, confirmed, announcements) ?? this.#checkStates(stretch, lasting, announcements);
+        this.#wrong ??
+        this.#checkChanges(stretch, confirmed, announcements) ??
+        this.#checkStates(stretch, lasting, announcements);
       if (wrong !== null) return `the watch on '${this.#prefix}' ${wrong}`;
     }
     return null;
   }
 
-  #checkChanges({ start, changes, through }: Stretch, confirmed: readonly ConfirmedVersion[], announcements: readonly number[]): string | null {
+  #checkChanges(
+    { start, changes, through }: Stretch,
+    confirmed: readonly ConfirmedVersion[],
+    announcements: readonly number[],
+  ): string | null {
     /** The keys changed at each version. */
     const keys = new Map<number, string[]>();
     let last = start.version;
@@ -120,7 +130,11 @@ export class WatchLog {
     return null;
   }
 
-  #checkStates({ start, changes, through }: Stretch, lasting: LastingKeys, announcements: readonly number[]): string | null {
+  #checkStates(
+    { start, changes, through }: Stretch,
+    lasting: LastingKeys,
+    announcements: readonly number[],
+  ): string | null {
     const state = new KeyStates(start, lasting, announcements);
     // Skip ranges with the same version as the first: they may be older, and show keys that expired in between.
     const ranges = this.#ranges.filter(({ version }) => version > start.version && version <= through);
@@ -156,7 +170,8 @@ class KeyStates {
 
   apply({ version, key, value, previous, ...change }: SeenChange): string | null {
     const before = this.#records.get(key);
-    const isAnnounced = value === null && this.#announcements.some((at) => at > (before?.version ?? 0) && at < version);
+    const isAnnounced =
+      value === null && this.#announcements.some((at) => at > (before?.version ?? 0) && at < version);
     const isExpiry = change.isExpiry || isAnnounced;
     const isOther = previous?.version !== before?.version || previous?.value !== before?.value;
     // Ranges omit an expired key, but its expiry event still reports the previous record.

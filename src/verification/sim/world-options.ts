@@ -88,7 +88,12 @@ export interface WorldOptions {
  * The default state machine limits. They are small, so that writes are sometimes deferred, and expired
  * and deleted keys wait to be removed.
  */
-const SMALL_LIMITS: Partial<KvOptions> = { longValueBytes: 40, rewrittenBytesMax: 200, expiredKeysMax: 1, eagerKeysMax: 2 };
+const SMALL_LIMITS: Partial<KvOptions> = {
+  longValueBytes: 40,
+  rewrittenBytesMax: 200,
+  expiredKeysMax: 1,
+  eagerKeysMax: 2,
+};
 
 /** The history limits of all simulations. They are small, so that compaction happens constantly. */
 export const HISTORY_LIMITS: HistoryLimits = { bytesMax: 256 * 1024, msMax: 10_000 };

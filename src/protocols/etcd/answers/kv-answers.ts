@@ -20,7 +20,10 @@ import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.
 type Reader = Asked & Pick<Call<unknown>, 'onAbandoned'>;
 
 /** Implements etcd's KV service. */
-export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): Required<Answers<'etcdserverpb.KV'>> {
+export function kvAnswers(
+  backend: EtcdBackend,
+  memory = new ResponseMemory(),
+): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;
   const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
@@ -52,7 +55,9 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
       if (!hasEarlierRanges && isComplete(outcome)) return done(outcome, version);
       // The usual errors would tell the client that nothing was written.
       const fail = ({ message }: Error): void =>
-        call.fail(new EtcdError('unknown', `kvraft: the request was applied, but its response failed: ${message}`));
+        call.fail(
+          new EtcdError('unknown', `kvraft: the request was applied, but its response failed: ${message}`),
+        );
       const complete = (view: ReadView): void => {
         const reader = new RangeReader(clock, memory);
         const reading = new ResultReader(reader, view, store).complete(request, outcome);
@@ -63,7 +68,11 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
   };
 
   /** Admits the ranges of a branch at earlier revisions. Returns the error for the first one that cannot be read. */
-  const checkEarlier = (ops: readonly RequestOp[], view: ReadView, call: Asked): EtcdError | KvraftError | null => {
+  const checkEarlier = (
+    ops: readonly RequestOp[],
+    view: ReadView,
+    call: Asked,
+  ): EtcdError | KvraftError | null => {
     let first: EtcdError | KvraftError | null = null;
     for (const range of earlierRangesIn(ops)) {
       view.scan(selectionOf(range).range, { isStep: call.isStep ?? false });
@@ -79,7 +88,10 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
   };
 
   const answerTxn = (call: Call<TxnResponse>, result: TransactionResult, version: number): void =>
-    call.answer({ header: header(revisionOf(version)), ...new TxnResponder(store, result, version).response() });
+    call.answer({
+      header: header(revisionOf(version)),
+      ...new TxnResponder(store, result, version).response(),
+    });
 
   /** A transaction without writes is a read, but the policy treats it like any other transaction. */
   const readTxn = (request: TxnRequest, call: Call<TxnResponse>, isStale: boolean): void => {
@@ -109,7 +121,9 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
       return transact(request, transaction, call, (result, version) => answerTxn(call, result, version));
     read(backend, call, (view) => {
       // A branch with a revision that cannot be read does nothing, and is an error only if it is taken.
-      const [ifHeld, otherwise] = [request.success, request.failure].map((ops) => checkEarlier(ops, view, call));
+      const [ifHeld, otherwise] = [request.success, request.failure].map((ops) =>
+        checkEarlier(ops, view, call),
+      );
       const safe = { ...transaction, ...(ifHeld && { ifHeld: [] }), ...(otherwise && { otherwise: [] }) };
       const done = (result: TransactionResult, version: number): void => {
         const error = result.held ? ifHeld : otherwise;
@@ -166,11 +180,16 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
             call.answer({ header: header(revisionOf(version)) }),
           );
         }
-        transact(alone({ request_put: request }), { conditions: [], ifHeld: [put], otherwise: [] }, call, ({ results: [result] }, version) => {
-          const previous = result?.step === 'put' ? result.previous : null;
-          const own = header(revisionOf(version));
-          call.answer(previous === null ? { header: own } : { header: own, prev_kv: toKeyValue(previous) });
-        });
+        transact(
+          alone({ request_put: request }),
+          { conditions: [], ifHeld: [put], otherwise: [] },
+          call,
+          ({ results: [result] }, version) => {
+            const previous = result?.step === 'put' ? result.previous : null;
+            const own = header(revisionOf(version));
+            call.answer(previous === null ? { header: own } : { header: own, prev_kv: toKeyValue(previous) });
+          },
+        );
       },
     ),
 
@@ -187,11 +206,16 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
           ),
         );
       }
-      transact(alone({ request_delete_range: request }), { conditions: [], ifHeld: [step], otherwise: [] }, call, ({ results: [result] }, version) => {
-        if (result?.step !== 'delete') return;
-        const { deleted, previous } = result;
-        call.answer({ header: header(revisionOf(version)), deleted, prev_kvs: previous.map(toKeyValue) });
-      });
+      transact(
+        alone({ request_delete_range: request }),
+        { conditions: [], ifHeld: [step], otherwise: [] },
+        call,
+        ({ results: [result] }, version) => {
+          if (result?.step !== 'delete') return;
+          const { deleted, previous } = result;
+          call.answer({ header: header(revisionOf(version)), deleted, prev_kvs: previous.map(toKeyValue) });
+        },
+      );
     }),
 
     Txn: guarded((request, call) => {
@@ -222,7 +246,11 @@ export function kvAnswers(backend: EtcdBackend, memory = new ResponseMemory()): 
 }
 
 /** A transaction with one operation. */
-const alone = (op: Partial<RequestOp>): TxnRequest => ({ compare: [], success: [op as RequestOp], failure: [] });
+const alone = (op: RequestOp): TxnRequest => ({
+  compare: [],
+  success: [op],
+  failure: [],
+});
 
 /** Returns a function that fails the call with an expected error, and throws any other. */
 const failing =

@@ -58,7 +58,9 @@ export function checkKeys({ ifHeld, otherwise }: Transaction): void {
 
 function writtenBy(steps: Transaction['ifHeld']): Written {
   // etcd does not check deletes without an end.
-  let deletes = merged(steps.flatMap((step) => (step.step === 'delete' && step.range.end !== null ? [step.range] : [])));
+  let deletes = merged(
+    steps.flatMap((step) => (step.step === 'delete' && step.range.end !== null ? [step.range] : [])),
+  );
   const puts = new Set<string>();
   const add = (key: string, isElsewhere: boolean): void => {
     if ((puts.has(key) && !isElsewhere) || contains(deletes, key)) throw refusal('duplicateKey');

@@ -49,7 +49,10 @@ function withoutHidden(scan: Scan, range: KeyRange): VisibleScan {
   };
 }
 
-export function visibleChanges(page: TransactionPage | 'compacted', range: KeyRange): TransactionPage | 'compacted' {
+export function visibleChanges(
+  page: TransactionPage | 'compacted',
+  range: KeyRange,
+): TransactionPage | 'compacted' {
   if (page === 'compacted' || !hasHidden(range)) return page;
   const changes = page.changes.filter(({ key }) => !isHidden(key));
   return { ...page, changes, isEmpty: changes.length === 0 && page.fragment !== 'last' };

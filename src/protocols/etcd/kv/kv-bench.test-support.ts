@@ -63,10 +63,17 @@ export class KvBench {
     // Readers see time pass whenever they look, so they pause at every chance.
     let laterMs = 0;
     const hurried = new Proxy<Clock>(clock, {
-      get: (_, name: keyof Clock) => (name === 'monotonicMs' ? () => (laterMs += 10) : clock[name].bind(clock)),
+      get: (_, name: keyof Clock) =>
+        name === 'monotonicMs' ? () => (laterMs += 10) : clock[name].bind(clock),
     });
     this.#backend = {
-      ...{ clock: hurried, service: this.service, requestTimeoutMs: 1e12, compacts: true, cluster: new LoneMember() },
+      ...{
+        clock: hurried,
+        service: this.service,
+        requestTimeoutMs: 1e12,
+        compacts: true,
+        cluster: new LoneMember(),
+      },
       header: (revision = this.revision) => ({ cluster_id: 1, member_id: 1, revision, raft_term: 1 }),
     };
     this.#kv = kvAnswers(this.#backend, memory);
@@ -98,20 +105,26 @@ export class KvBench {
 
   write(...ops: readonly Op[]): readonly OpResult[] {
     const results: OpResult[] = [];
-    this.service.write(ops, Infinity, (outcome) => results.push(...(outcome.ok ? outcome.results : assert.fail(outcome.error))));
+    this.service.write(ops, Infinity, (outcome) =>
+      results.push(...(outcome.ok ? outcome.results : assert.fail(outcome.error))),
+    );
     this.#await(() => results.length > 0);
     return results;
   }
 
   /** Starts a call. Its response goes into `outcomes`, or its error into `errors`. */
-  start<M extends keyof Kv>(method: M, request: Draft<RequestOf<M>>): { call: Pick<Call<unknown>, 'onAbandoned'>; outcomes: ResponseOf<M>[]; errors: Error[] } {
+  start<M extends keyof Kv>(
+    method: M,
+    request: Draft<RequestOf<M>>,
+  ): { call: Pick<Call<unknown>, 'onAbandoned'>; outcomes: ResponseOf<M>[]; errors: Error[] } {
     const row = services['etcdserverpb.KV'][method] as unknown as Unary<RequestOf<M>, ResponseOf<M>>;
     const outcomes: ResponseOf<M>[] = [];
     const errors: Error[] = [];
     const call = within<ResponseOf<M>>(
       this.#backend,
       { principal: this.service.self, fail: (error) => errors.push(etcdErrorOf(error)) },
-      (response) => outcomes.push(decodeMessage(row.response, encodeMessage(row.response, response)) as ResponseOf<M>),
+      (response) =>
+        outcomes.push(decodeMessage(row.response, encodeMessage(row.response, response)) as ResponseOf<M>),
     );
     const answer = this.#kv[method] as (request: unknown, call: unknown) => void;
     answer(decodeMessage(row.request, encodeMessage(row.request, request)), call);
@@ -131,7 +144,8 @@ export class KvBench {
     const stream = new WatchStream(this.#backend, {
       principal: this.service.self,
       hasCapacity: true,
-      send: (response) => responses.push(decodeMessage(WatchResponse, encodeMessage(WatchResponse, response)) ?? assert.fail()),
+      send: (response) =>
+        responses.push(decodeMessage(WatchResponse, encodeMessage(WatchResponse, response)) ?? assert.fail()),
       end: () => assert.fail('the stream has ended'),
       fail: (error) => assert.fail(error),
     });

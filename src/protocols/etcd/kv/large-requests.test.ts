@@ -33,7 +33,10 @@ test('deleting a large range or revoking a large lease removes no records in its
     assert.equal(bench.ask('Range', { ...K, count_only: true }).count, 0);
     finishRemoval(bench);
     assert.equal(bench.opened.machine.keyCount, 0);
-    assert.deepEqual(responses.map(({ events }) => events.length), [0, 3_000]);
+    assert.deepEqual(
+      responses.map(({ events }) => events.length),
+      [0, 3_000],
+    );
     assert(responses[1]?.events.every(({ kv }) => kv?.mod_revision === before + 1));
   }
 });
@@ -64,7 +67,8 @@ test('deleting a whole prefix frees its quota at once', () => {
   const bench = new KvBench({ eagerKeysMax: 2 });
   bench.write({ op: 'access', change: { action: 'set-quota', prefix: 'k/', keys: 5 } });
   bench.expire();
-  const statuses = (): string[] => bench.write(...[0, 1, 2, 3, 4, 5].map((i) => set(keyOf(i), 'v'))).map(({ status }) => status);
+  const statuses = (): string[] =>
+    bench.write(...[0, 1, 2, 3, 4, 5].map((i) => set(keyOf(i), 'v'))).map(({ status }) => status);
   assert.deepEqual(statuses().slice(4), ['ok', 'quota-exceeded']);
   bench.ask('DeleteRange', K);
   assert.deepEqual([...bench.opened.machine.quotas][0]?.used, { keys: 0, bytes: 0 });
@@ -81,9 +85,14 @@ test('no response interrupts the fragments of a revision', () => {
   create(boundsOf('a', 'b'));
   bench.settle();
   for (const [i, { fragment, watch_id }] of responses.entries())
-    if (fragment) assert.deepEqual([responses[i + 1]?.watch_id, responses[i + 1]?.created], [watch_id, false]);
-  const eventsOf = (id: number): number => responses.flatMap((each) => (Number(each.watch_id) === id ? each.events : [])).length;
-  assert.deepEqual([eventsOf(0), eventsOf(1), responses.filter(({ created }) => created).length], [8_000, 8_000, 3]);
+    if (fragment)
+      assert.deepEqual([responses[i + 1]?.watch_id, responses[i + 1]?.created], [watch_id, false]);
+  const eventsOf = (id: number): number =>
+    responses.flatMap((each) => (each.watch_id === id ? each.events : [])).length;
+  assert.deepEqual(
+    [eventsOf(0), eventsOf(1), responses.filter(({ created }) => created).length],
+    [8_000, 8_000, 3],
+  );
 });
 
 test('a watch gets each key of a lease that ended before release 3 once', () => {
@@ -106,12 +115,25 @@ test('transactions return more than a reply in the log can hold, and replace mor
   const bench = new KvBench({ sessionReplyBytesMax: 8_000, rewrittenBytesMax: 8_000 });
   const value = bytes('x'.repeat(5_000));
   fill(bench, 4, { value });
-  const puts = [0, 1, 2].map((i) => ({ request_put: { key: bytes(keyOf(i)), value: bytes('new'), prev_kv: true } }));
+  const puts = [0, 1, 2].map((i) => ({
+    request_put: { key: bytes(keyOf(i)), value: bytes('new'), prev_kv: true },
+  }));
   const before = bench.revision;
-  const { header, responses } = bench.ask('Txn', { success: [{ request_range: K }, ...puts, { request_range: K }] });
+  const { header, responses } = bench.ask('Txn', {
+    success: [{ request_range: K }, ...puts, { request_range: K }],
+  });
   const ranges = [responses[0], responses[4]].map((each) => each?.response_range ?? assert.fail());
-  assert.deepEqual(ranges.map(({ kvs }) => kvs.map(({ value }) => value.length)), [[5_000, 5_000, 5_000, 5_000], [3, 3, 3, 5_000]]);
-  assert.deepEqual(ranges.map(({ header }) => header?.revision), [before, header?.revision]);
+  assert.deepEqual(
+    ranges.map(({ kvs }) => kvs.map(({ value }) => value.length)),
+    [
+      [5_000, 5_000, 5_000, 5_000],
+      [3, 3, 3, 5_000],
+    ],
+  );
+  assert.deepEqual(
+    ranges.map(({ header }) => header?.revision),
+    [before, header?.revision],
+  );
   assert.equal(ranges[1]?.kvs[0]?.mod_revision, header?.revision);
   assert(responses.slice(1, 4).every(({ response_put: put }) => put?.prev_kv?.value.length === 5_000));
 });
@@ -121,7 +143,11 @@ test('a transaction without writes does not use the log, and a serializable one 
   fill(bench, 1_500);
   const { proposals } = bench;
   const compare = (version: number) => [{ ...K, target: 'VERSION', result: 'EQUAL', version } as const];
-  assert.equal(bench.ask('Txn', { compare: compare(1), success: [{ request_range: K }] }).responses[0]?.response_range?.count, 1_500);
+  assert.equal(
+    bench.ask('Txn', { compare: compare(1), success: [{ request_range: K }] }).responses[0]?.response_range
+      ?.count,
+    1_500,
+  );
   bench.service.readBarrier = () => assert.fail('there is no leader');
   const failure = [{ request_range: { ...K, serializable: true, limit: 1 } }];
   const { succeeded, responses } = bench.ask('Txn', { compare: compare(2), failure });
@@ -148,7 +174,10 @@ test('a range that exceeds the memory for responses fails, unless a limit or a f
   fill(bench, 3_000);
   assert.throws(() => bench.ask('Range', K), /^Error: kvraft: the response needs more than 400000 bytes/);
   const { kvs, more } = bench.ask('Range', { ...K, limit: 31, sort_target: 'VALUE', sort_order: 'DESCEND' });
-  assert.deepEqual([kvs.map(({ value }) => textOf(value)), more], [[...Array<string>(30).fill('99'), '98'], true]);
+  assert.deepEqual(
+    [kvs.map(({ value }) => textOf(value)), more],
+    [[...Array<string>(30).fill('99'), '98'], true],
+  );
   assert.equal(bench.ask('Range', { ...K, min_mod_revision: bench.revision - 4 }).kvs.length, 5);
   assert.equal(bench.memory.bytes, 0);
 });
@@ -177,7 +206,8 @@ test('a delete of a missing key reports a revision without that key', () => {
 test('the first revision can be read and watched until a compaction', () => {
   const bench = new KvBench();
   fill(bench, 2);
-  const isWatched = (): boolean => !bench.watch({ ...K, start_revision: 1 }).responses.some(({ canceled }) => canceled);
+  const isWatched = (): boolean =>
+    !bench.watch({ ...K, start_revision: 1 }).responses.some(({ canceled }) => canceled);
   bench.ask('Compact', { revision: 1 });
   assert.deepEqual([bench.ask('Range', { ...K, revision: 1 }).count, isWatched()], [0, true]);
   bench.ask('Compact', { revision: 2 });
@@ -192,7 +222,10 @@ test('a compaction inside a transaction keeps the state before it', () => {
   fill(bench, 2);
   bench.ask('Txn', { success: [5, 6, 7].map((i) => ({ request_put: { key: bytes(keyOf(i)) } })) });
   bench.ask('Compact', { revision: 5 });
-  assert.deepEqual([5, 6].map((revision) => bench.ask('Range', { ...K, revision }).count), [2, 5]);
+  assert.deepEqual(
+    [5, 6].map((revision) => bench.ask('Range', { ...K, revision }).count),
+    [2, 5],
+  );
 });
 
 test('earlier revisions show the chosen id of a lease that has ended', () => {

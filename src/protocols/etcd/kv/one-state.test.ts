@@ -13,15 +13,23 @@ import type { RequestOp } from '../wire/messages/kv.ts';
 import { boundsOf, KvBench, textOf, type Watching } from './kv-bench.test-support.ts';
 
 const seeds = process.env['KVRAFT_TEST_FULL'] === undefined ? 12 : 1_000;
-const OPTIONS = { eagerKeysMax: 3, expiredKeysMax: 1, purgedRecordsMax: 2, sessionReplyBytesMax: 600, sessionTtlMs: 1e12 };
+const OPTIONS = {
+  eagerKeysMax: 3,
+  expiredKeysMax: 1,
+  purgedRecordsMax: 2,
+  sessionReplyBytesMax: 600,
+  sessionTtlMs: 1e12,
+};
 /** Keys with a TTL, whose deletions watches can get late. */
 const WITH_TTL = 't';
 const ALL: KeyRange = { start: '', end: null };
 
 type Pairs = readonly (readonly [key: string, value: string])[];
 
-const pairsOf = (kvs: readonly ValueOf<typeof KeyValue>[]): Pairs => kvs.map(({ key, value }) => [textOf(key), textOf(value)]);
-const sorted = (pairs: Iterable<readonly [string, string]>): Pairs => [...pairs].sort(([a], [b]) => (a < b ? -1 : 1));
+const pairsOf = (kvs: readonly ValueOf<typeof KeyValue>[]): Pairs =>
+  kvs.map(({ key, value }) => [textOf(key), textOf(value)]);
+const sorted = (pairs: Iterable<readonly [string, string]>): Pairs =>
+  [...pairs].sort(([a], [b]) => (a < b ? -1 : 1));
 const inRange = (pairs: Pairs, range: KeyRange): Pairs => pairs.filter(([key]) => isInRange(range, key));
 const withoutTtl = (pairs: Pairs): Pairs => pairs.filter(([key]) => !key.startsWith(WITH_TTL));
 
@@ -38,7 +46,8 @@ class Run {
 
   constructor(seed: number) {
     this.#prng = createPrng(seed);
-    for (const prefix of ['a', 'b1']) this.bench.write({ op: 'access', change: { action: 'set-quota', prefix, keys: 1_000 } });
+    for (const prefix of ['a', 'b1'])
+      this.bench.write({ op: 'access', change: { action: 'set-quota', prefix, keys: 1_000 } });
   }
 
   step(): void {
@@ -46,8 +55,10 @@ class Run {
     const { bench } = this;
     const choice = prng.below(100);
     if (choice < 40) for (let i = prng.below(6); i >= 0; i--) this.#put(this.#key());
-    else if (choice < 45) for (let i = prng.below(7); i >= 0; i--) this.#put(`${WITH_TTL}${prng.below(9)}`, 30);
-    else if (choice < 52) this.#leases.set(bench.write({ op: 'lease-grant', ttlMs: 100 })[0]?.lease ?? 0, bench.stampMs + 100);
+    else if (choice < 45)
+      for (let i = prng.below(7); i >= 0; i--) this.#put(`${WITH_TTL}${prng.below(9)}`, 30);
+    else if (choice < 52)
+      this.#leases.set(bench.write({ op: 'lease-grant', ttlMs: 100 })[0]?.lease ?? 0, bench.stampMs + 100);
     else if (choice < 56) this.#revoke();
     else if (choice < 72) this.#transact();
     else if (choice < 88) this.#pass(prng.below(40));
@@ -70,12 +81,19 @@ class Run {
     while ((machine.nextDeadlineMs() ?? Infinity) < 1e11);
     this.#check();
     bench.settle();
-    assert.equal([...storage.range({ start: 'k', end: 'l' })].length, this.#keys.size, 'no hidden record is left');
+    assert.equal(
+      [...storage.range({ start: 'k', end: 'l' })].length,
+      this.#keys.size,
+      'no hidden record is left',
+    );
     for (const { prefix, used } of machine.quotas)
       assert.equal(used.keys, this.#state.filter(([key]) => key.startsWith(prefix)).length);
     for (const { pin, state } of this.#pins) {
       const { entries } = pin.range({ ...ALL, limit: Infinity, bytesMax: Infinity });
-      assert.deepEqual(entries.map(({ key, record }) => [key, textOf(record.value)]), state);
+      assert.deepEqual(
+        entries.map(({ key, record }) => [key, textOf(record.value)]),
+        state,
+      );
     }
     for (const watch of this.#watches) this.#replay(watch);
     this.#replayRemovals();
@@ -104,7 +122,11 @@ class Run {
     return String(this.#values++).padEnd(this.#prng.chance(0.2) ? 100 : 1, '.');
   }
 
-  #put(key: string, ttlMs = 0, lease = this.#prng.chance(0.7) ? (this.#pick(this.#leases.keys()) ?? 0) : 0): void {
+  #put(
+    key: string,
+    ttlMs = 0,
+    lease = this.#prng.chance(0.7) ? (this.#pick(this.#leases.keys()) ?? 0) : 0,
+  ): void {
     const value = this.#value();
     assert.equal(this.bench.write(set(key, value, { lease, ttlMs }))[0]?.status, 'ok');
     this.#keys.set(key, { value, lease, endMs: ttlMs === 0 ? Infinity : this.bench.stampMs + ttlMs });
@@ -147,9 +169,15 @@ class Run {
       const prev_kv = prng.chance(0.5);
       const key = this.#key();
       const kind = this.#pick(['get', 'delete', ...(hasPuts && !written.has(key) ? ['put', 'put'] : [])]);
-      const range = kind === 'put' ? { start: key, end: `${key}\0` } : { ...this.#range(), ...(hasPuts && kind === 'delete' && { end: null }) };
+      const range =
+        kind === 'put'
+          ? { start: key, end: `${key}\0` }
+          : { ...this.#range(), ...(hasPuts && kind === 'delete' && { end: null }) };
       const before = inRange(this.#state, range);
-      expected.push({ count: kind === 'put' ? 0 : before.length, kvs: kind === 'get' || prev_kv ? before : [] });
+      expected.push({
+        count: kind === 'put' ? 0 : before.length,
+        kvs: kind === 'get' || prev_kv ? before : [],
+      });
       if (kind === 'get') success.push({ request_range: boundsOf(range.start, range.end) });
       else if (kind === 'delete') {
         success.push({ request_delete_range: { ...boundsOf(range.start, range.end), prev_kv } });
@@ -162,10 +190,12 @@ class Run {
       }
     }
     const { header, responses } = this.bench.ask('Txn', { success });
-    const results = responses.map(({ response_range: get, response_delete_range: remove, response_put: put }) => ({
-      count: get?.count ?? remove?.deleted ?? 0,
-      kvs: pairsOf(get?.kvs ?? remove?.prev_kvs ?? (put?.prev_kv ? [put.prev_kv] : [])),
-    }));
+    const results = responses.map(
+      ({ response_range: get, response_delete_range: remove, response_put: put }) => ({
+        count: get?.count ?? remove?.deleted ?? 0,
+        kvs: pairsOf(get?.kvs ?? remove?.prev_kvs ?? (put?.prev_kv ? [put.prev_kv] : [])),
+      }),
+    );
     assert.deepEqual(results, expected);
     this.#record(header?.revision ?? 0);
   }
@@ -195,8 +225,13 @@ class Run {
     assert.deepEqual(pairsOf(earlier.kvs), inRange(state, range), `revision ${revision}`);
     if (!this.#prng.chance(0.1)) return;
     const backup = new StateBackup(heldAt(bench.opened, bench.stampMs)).next(Infinity);
-    const saved = (decodeBlock(backup ?? Buffer.of()) ?? []).flatMap(([key]) => (key.startsWith('k') ? [key.slice(1)] : []));
-    assert.deepEqual(saved, this.#state.map(([key]) => key));
+    const saved = (decodeBlock(backup ?? Buffer.of()) ?? []).flatMap(([key]) =>
+      key.startsWith('k') ? [key.slice(1)] : [],
+    );
+    assert.deepEqual(
+      saved,
+      this.#state.map(([key]) => key),
+    );
   }
 
   /** A watch has the state of every revision right after that revision's events, which arrive together. */
@@ -205,7 +240,10 @@ class Run {
     const events = responses.flatMap(({ events }) => events);
     let through = after;
     for (const { header, events } of responses.slice(1)) {
-      assert(events.every(({ kv }) => (kv?.mod_revision ?? 0) > through), 'a revision is in one response');
+      assert(
+        events.every(({ kv }) => (kv?.mod_revision ?? 0) > through),
+        'a revision is in one response',
+      );
       through = header?.revision ?? 0;
     }
     for (const [revision, state] of [...this.#states].sort(([a], [b]) => a - b)) {
@@ -217,7 +255,11 @@ class Run {
         if (type === 'PUT') seen.set(key, textOf(kv?.value));
         else assert(seen.delete(key) || key.startsWith(WITH_TTL), `${key} is deleted once`);
       }
-      assert.deepEqual(withoutTtl(sorted(seen)), withoutTtl(inRange(state, range)), `a watch at revision ${revision}`);
+      assert.deepEqual(
+        withoutTtl(sorted(seen)),
+        withoutTtl(inRange(state, range)),
+        `a watch at revision ${revision}`,
+      );
     }
     assert.deepEqual(sorted(seen), inRange(this.#state, range));
   }
@@ -247,7 +289,8 @@ test('every revision is one state for reads, transactions, watches, pins and bac
       throw new Error(`seed ${seed} failed`, { cause });
     }
     const changes = run.bench.opened.machine.changes(1, Infinity);
-    if (changes !== 'compacted') announcements += changes.filter(({ type }) => type === 'announcement').length;
+    if (changes !== 'compacted')
+      announcements += changes.filter(({ type }) => type === 'announcement').length;
   }
   assert(announcements > 5 * seeds, `only ${announcements} deletions were spread out`);
 });

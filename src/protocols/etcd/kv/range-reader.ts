@@ -47,7 +47,8 @@ export class ResponseMemory {
 }
 
 /** The read options for a version. A read of the current version needs no history. */
-const momentOf = (scan: VisibleScan, at: number): { readonly at?: number } => (at === scan.version ? {} : { at });
+const momentOf = (scan: VisibleScan, at: number): { readonly at?: number } =>
+  at === scan.version ? {} : { at };
 
 /** The fast path for a single key, which needs no scan. The value is valid only in this iteration. */
 export function readKey(scan: Scan, key: string, selection: Selection, at: number): Found {
@@ -102,7 +103,8 @@ export class RangeReader {
         this.#charge(-this.#bytes);
         return done(step.value);
       }
-      for (const found of this.#borrowed.splice(0)) if (found.value.length > 0) found.value = Buffer.from(found.value);
+      for (const found of this.#borrowed.splice(0))
+        if (found.value.length > 0) found.value = Buffer.from(found.value);
       call.onAbandoned = () => (isAbandoned = true);
       this.#clock.nextTurn(() => call.principal.guard.run(turn));
     };
@@ -136,7 +138,7 @@ export class RangeReader {
     const filter: Selection = { ...selection, limit: 0, sortedBy: 'key', isDescending: false };
     let found: FoundKey[] = [];
     let count = 0;
-    for (let start: string | null = range.start; start !== null; ) {
+    for (let start: string | null = range.start; start !== null;) {
       // The keys beyond the limit only need counting.
       const isCounted = what === 'count' || (isInOrder && limit > 0 && count >= limit);
       const known = isCounted ? scan.knownCount(at) : null;
@@ -156,7 +158,10 @@ export class RangeReader {
       count += page.entries.length;
       start = page.next;
       if (!isCounted) {
-        const matching = selectKeys(page.entries.map(({ key, record }) => foundKeyOf(key, record)), filter).found;
+        const matching = selectKeys(
+          page.entries.map(({ key, record }) => foundKeyOf(key, record)),
+          filter,
+        ).found;
         this.keep(matching);
         found.push(...matching);
         if (!isInOrder && limit > 0 && found.length > 2 * limit) found = this.#best(found, selection);
@@ -179,11 +184,18 @@ export class RangeReader {
   /** Evaluates a condition at one version. */
   *holds(scan: Scan, condition: Comparison, at: number): Reading<boolean> {
     const { range, by } = condition;
-    const query = { end: range.end, limit: PAGE_KEYS, bytesMax: PAGE_BYTES, withHistory: true, keysOnly: by !== 'value' };
+    const query = {
+      end: range.end,
+      limit: PAGE_KEYS,
+      bytesMax: PAGE_BYTES,
+      withHistory: true,
+      keysOnly: by !== 'value',
+    };
     let isEmpty = true;
-    for (let start: string | null = range.start; start !== null; ) {
+    for (let start: string | null = range.start; start !== null;) {
       const page: RangePage = at === 0 ? NO_KEYS : scan.page({ ...query, start }, momentOf(scan, at));
-      if (!page.entries.every(({ key, record }) => satisfies(foundKeyOf(key, record), condition))) return false;
+      if (!page.entries.every(({ key, record }) => satisfies(foundKeyOf(key, record), condition)))
+        return false;
       isEmpty &&= page.entries.length === 0;
       start = page.next;
       yield;

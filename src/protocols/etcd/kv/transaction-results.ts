@@ -2,7 +2,14 @@
  * The parts of a transaction that the responding server reads outside the state machine: a transaction without writes, ranges at
  * earlier revisions, and results that were too large for the log. A version's state never changes, so they can take their time.
  */
-import { oneKey, type KeyRange, type Selection, type StepResult, type Transaction, type TransactionResult } from '../../../kv/transactions/transaction.ts';
+import {
+  oneKey,
+  type KeyRange,
+  type Selection,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+} from '../../../kv/transactions/transaction.ts';
 import type { KvService, ReadView } from '../../../service/kv-service.ts';
 import { versionOf } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
@@ -33,7 +40,9 @@ function* opsIn(ops: readonly RequestOp[]): Generator<RequestOp, undefined> {
 
 /** The ranges of a branch that name a revision. */
 export const earlierRangesIn = (ops: readonly RequestOp[]): Range[] =>
-  [...opsIn(ops)].flatMap(({ request_range: range }) => (range === undefined || range.revision <= 0 ? [] : [range]));
+  [...opsIn(ops)].flatMap(({ request_range: range }) =>
+    range === undefined || range.revision <= 0 ? [] : [range],
+  );
 
 /** Returns how a transaction without writes is read, or null if it has writes. */
 export function readModeOf({ success, failure }: TxnRequest): 'linearizable' | 'serializable' | null {
@@ -46,7 +55,15 @@ export function readModeOf({ success, failure }: TxnRequest): 'linearizable' | '
 export const isComplete = ({ results }: TransactionResult): boolean =>
   results.every((result) => (result.step === 'transaction' ? isComplete(result) : result.step !== 'omitted'));
 
-const ALL = { limit: 0, sortedBy: 'key', isDescending: false, modifiedMin: 0, modifiedMax: 0, createdMin: 0, createdMax: 0 } as const;
+const ALL = {
+  limit: 0,
+  sortedBy: 'key',
+  isDescending: false,
+  modifiedMin: 0,
+  modifiedMax: 0,
+  createdMin: 0,
+  createdMax: 0,
+} as const;
 
 /** Reads the results of a transaction that the policy has admitted. */
 export class ResultReader {
@@ -91,7 +108,10 @@ export class ResultReader {
     }
   }
 
-  *#complete({ success, failure }: TxnRequest, { held, results }: TransactionResult): Reading<TransactionResult> {
+  *#complete(
+    { success, failure }: TxnRequest,
+    { held, results }: TransactionResult,
+  ): Reading<TransactionResult> {
     const completed: StepResult[] = [];
     for (const [i, result] of results.entries())
       completed.push(yield* this.#completeStep((held ? success : failure)[i] as RequestOp, result));
@@ -111,7 +131,9 @@ export class ResultReader {
     const isCounted = remove?.prev_kv === false;
     const selection = { ...ALL, range, what: isCounted ? 'count' : 'all' } as const;
     const { found, count } = yield* this.#select(selection, result.at, isCounted ? 'write' : 'read');
-    return remove === undefined ? { step: 'put', previous: found[0] ?? null } : { step: 'delete', deleted: count, previous: found };
+    return remove === undefined
+      ? { step: 'put', previous: found[0] ?? null }
+      : { step: 'delete', deleted: count, previous: found };
   }
 
   #select(selection: Selection, at: number, right: 'read' | 'write' = 'read'): Reading<Found> {

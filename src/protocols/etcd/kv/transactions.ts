@@ -187,11 +187,24 @@ export class TxnResponder {
     const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, this.#store);
     switch (result.step) {
       case 'get':
-        return { response_range: { header, kvs: result.found.map(toKeyValue), more: result.isMore, count: result.count } };
+        return {
+          response_range: {
+            header,
+            kvs: result.found.map(toKeyValue),
+            more: result.isMore,
+            count: result.count,
+          },
+        };
       case 'put':
         return { response_put: { header, ...(result.previous && { prev_kv: toKeyValue(result.previous) }) } };
       case 'delete':
-        return { response_delete_range: { header, deleted: result.deleted, prev_kvs: result.previous.map(toKeyValue) } };
+        return {
+          response_delete_range: {
+            header,
+            deleted: result.deleted,
+            prev_kvs: result.previous.map(toKeyValue),
+          },
+        };
       case 'omitted':
         throw new KvraftError('INTERNAL', 'the result of a transaction is incomplete');
     }

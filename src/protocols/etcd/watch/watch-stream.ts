@@ -114,7 +114,11 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     } = request;
     const from = revision === 0 ? 0 : Math.max(1, versionOf(revision));
     const reader = new TransactionReader({
-      ...{ ...PAGE_LIMITS, wantsPuts: !filters.includes('NOPUT'), wantsDeletes: !filters.includes('NODELETE') },
+      ...{
+        ...PAGE_LIMITS,
+        wantsPuts: !filters.includes('NOPUT'),
+        wantsDeletes: !filters.includes('NODELETE'),
+      },
       ...{ wantsPrevious: withPrevKv, heldBytesMax: fragment ? FRAGMENT_BYTES : UNFRAGMENTED_BYTES_MAX },
     });
     const semantics = { needsFullAccess: true, withPrevious: true, byTransaction: true };
@@ -151,7 +155,12 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   #refusalOf(error: KvraftError): string {
     if (error.code !== 'PERMISSION_DENIED' && error.code !== 'UNAUTHENTICATED') return reasonOf(error);
     const { isSilent } = this.#stream.principal;
-    const code = error.code === 'PERMISSION_DENIED' ? 'PermissionDenied' : isSilent ? 'InvalidArgument' : 'Unauthenticated';
+    const code =
+      error.code === 'PERMISSION_DENIED'
+        ? 'PermissionDenied'
+        : isSilent
+          ? 'InvalidArgument'
+          : 'Unauthenticated';
     return `rpc error: code = ${code} desc = ${etcdErrorOf(error, isSilent).message}`;
   }
 
@@ -245,7 +254,9 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
       for (const [id, hasSent] of this.#hasSent) {
         this.#hasSent.set(id, false);
         const version =
-          hasSent || !this.#stream.hasCapacity || this.#fragmenting !== null ? null : (this.#watches.get(id)?.progress ?? null);
+          hasSent || !this.#stream.hasCapacity || this.#fragmenting !== null
+            ? null
+            : (this.#watches.get(id)?.progress ?? null);
         if (version !== null) this.#stream.principal.guard.run(() => this.#send(id, [], version));
       }
       this.#notifyProgressLater();

@@ -180,11 +180,18 @@ export class EtcdClients {
       ({ backend }, makeCall) => {
         const call = makeCall<object>(() => true);
         write(backend, { op: 'lease-grant', ttlMs }, call, ({ lease = 0 }) => {
-          const ifHeld = keys.map((key) => ({ step: 'put', key, value: bytesOf(name), lease, withPrevious: false }) as const);
-          write(backend, { op: 'transaction', transaction: { conditions: [], ifHeld, otherwise: [] } }, call, () => {
-            if (isRevoked) write(backend, { op: 'lease-revoke', lease }, call, () => call.answer({}));
-            else call.answer({});
-          });
+          const ifHeld = keys.map(
+            (key) => ({ step: 'put', key, value: bytesOf(name), lease, withPrevious: false }) as const,
+          );
+          write(
+            backend,
+            { op: 'transaction', transaction: { conditions: [], ifHeld, otherwise: [] } },
+            call,
+            () => {
+              if (isRevoked) write(backend, { op: 'lease-revoke', lease }, call, () => call.answer({}));
+              else call.answer({});
+            },
+          );
         });
       },
       () => {
