@@ -60,7 +60,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly holdings: Holdings;
   /** Answers read-only Redis requests. */
-  readonly redis: Pick<RedisExecutor, 'read' | 'peek'>;
+  readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'reportAccesses'>;
   readonly pubsub: PubSubView;
   readonly revisions: Revisions;
   /** The number of keys read on this server, for statistics. */

@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr/pack';
 import { isBytes, isUint, isUint32 } from './fields.ts';
-import type { Blocked } from './redis/request.ts';
+import type { Blocked, KeyAccess } from './redis/request.ts';
 import type { TransactionResult } from './transactions/transaction.ts';
 
 /** The statuses of an operation, with their codes in the storage and the state hash. Never reuse a code. */
@@ -65,6 +65,8 @@ export interface OpResult {
   readonly outcome?: TransactionResult;
   /** For a blocking Redis command that found nothing. Sessions do not record it. */
   readonly blocked?: Blocked;
+  /** For a Redis request on a server with an audit log. Sessions do not record it. */
+  readonly accesses?: readonly KeyAccess[];
 }
 
 export const failed = (status: OpStatus, version = 0): OpResult => ({ status, version });

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import type { StateStorage } from '../store/store.ts';
 import type { KvOptions } from './options.ts';
 import { type Linked, RecencyList } from './recency-list.ts';
-import { type OpResult, resultsBytes } from './replies.ts';
+import { failed, type OpResult, resultsBytes } from './replies.ts';
 import type { SavedSession } from './session-storage.ts';
 import { deleteReply, deleteSession, loadSessions, saveReply, saveSession } from './session-storage.ts';
 import type { HashedSession, Share, StateHash } from './state-hash.ts';
@@ -297,10 +297,10 @@ export class Sessions {
  * it until the client acknowledges the reply.
  */
 function lasting(result: OpResult): OpResult {
-  if (result.value === undefined) return result;
+  if (result.value === undefined) return result.accesses === undefined ? result : failed(result.status);
   const value = Buffer.allocUnsafeSlow(result.value.length);
   value.set(result.value);
-  const { outcome: _decoded, blocked: _blocked, ...stored } = result;
+  const { outcome: _decoded, blocked: _blocked, accesses: _accesses, ...stored } = result;
   return { ...stored, value };
 }
 

@@ -73,10 +73,12 @@ export class ReadView {
 
   /** Runs a Redis request whose commands are all read-only. */
   redis(request: RedisRequest): RedisAnswer {
-    const { machine, policy, originOf } = this.#source;
+    const { machine, policy, gate, originOf } = this.#source;
     const principal = this.#principal;
     if (!policy.isIdle(principal)) this.#admit({ type: 'redis', request });
-    return machine.redis.read(request, originOf(principal), this.stampMs, principal.enforcedPermissions);
+    const answer = machine.redis.read(request, originOf(principal), this.stampMs, principal.enforcedPermissions);
+    if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
+    return answer;
   }
 
   /** What a later MULTI block needs to detect a change of this key. */

@@ -94,6 +94,7 @@ export class Service {
       readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
     });
     this.gate = gate;
+    if (gate.auditor !== null) machine.redis.reportAccesses();
     this.leader = replica.leaderContact;
     const hub = new WatchHub(machine, clock);
     this.watch = new Watches(hub, this, clock);
@@ -179,11 +180,12 @@ export class Service {
     terms?: WriteTerms,
   ): void {
     // Fast path: most writes only change keys.
-    const isPlain = ops.every(isPlainWrite);
+    const hasRedis = ops.some(isRedis);
+    const isPlain = ops.every(isPlainWrite) && !(hasRedis && this.gate.auditor !== null);
     const answer = isPlain ? done : (outcome: WriteOutcome) => done(this.#completed(ops, outcome, principal));
     const checkedAt = this.#machine.access.version;
     // A batch of the server's session has one user, the server, so a Redis request names its own.
-    const signed = ops.some(isRedis) ? ops.map((op) => this.#withOrigin(op, principal)) : ops;
+    const signed = hasRedis ? ops.map((op) => this.#withOrigin(op, principal)) : ops;
     const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
     this.#admit(callOf(isPlain ? signed : withOwner(signed, principal), deadlineMs, answer, origin));
   }
@@ -338,12 +340,14 @@ export class Service {
     else this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
   }
 
-  /** Records who holds the leases of a write, and adds the records that its `visit` operations read back. */
+  /** Records who holds the leases of a write and which keys its scripts used, and adds the records that its `visit` operations read back. */
   #completed(ops: readonly Op[], outcome: WriteOutcome, principal: Principal): WriteOutcome {
     if (!outcome.ok) return outcome;
     if (principal !== this.self) this.gate.leaseHolders.saw(ops, outcome.results, principal);
     const results = outcome.results.map((result, at) => {
       const op = ops[at];
+      if (op?.op === 'redis' && op.request !== null && result.accesses !== undefined && principal !== this.self)
+        this.gate.auditor?.recordAccesses(principal, op.request, result.accesses);
       const isVisited = op?.op === 'visit' && (result.status === 'ok' || result.status === 'won');
       return isVisited ? { ...result, record: this.#machine.stored(op.key) } : result;
     });

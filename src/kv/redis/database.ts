@@ -12,7 +12,7 @@ import { fail } from './arguments.ts';
 import { Collection } from './collection.ts';
 import { textOf } from './encoding.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from './reply.ts';
-import { databasePrefix, type Blocked } from './request.ts';
+import { databasePrefix, type Blocked, type KeyAccess } from './request.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, type Work } from './work.ts';
 
@@ -73,6 +73,8 @@ export class Database {
   readonly afterCommit: (() => void)[] = [];
   /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */
   blocked: Blocked | null = null;
+  /** Every permission check, for the audit log; null on a server without one. */
+  readonly accesses: KeyAccess[] | null;
   #prng: Prng | undefined;
 
   constructor(context: Context, index: number, resp: RespVersion) {
@@ -80,6 +82,7 @@ export class Database {
     this.work = context.work;
     this.index = index;
     this.resp = resp;
+    this.accesses = context.state.isAudited ? [] : null;
   }
 
   get prefix(): string {
@@ -116,7 +119,9 @@ export class Database {
     const bytesMax = limits.keyBytesCeiling - this.prefix.length;
     if (key.length > bytesMax) fail(`a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions, user } = this.context;
-    if (permissions?.may(right, this.prefix + key) === false)
+    const isAllowed = permissions?.may(right, this.prefix + key) !== false;
+    this.accesses?.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
+    if (!isAllowed)
       throw new RedisError(`NOPERM User ${user} has no permissions to access the '${key}' key`);
   }
 
@@ -124,7 +129,9 @@ export class Database {
   requireAll(right: 'read' | 'write'): void {
     const { permissions, user } = this.context;
     const { start, end } = rangeOf(this.prefix);
-    if (permissions?.mayRange(right, start, end) === false)
+    const isAllowed = permissions?.mayRange(right, start, end) !== false;
+    this.accesses?.push({ right, key: start, isPrefix: true, isAllowed });
+    if (!isAllowed)
       throw new RedisError(
         `NOPERM User ${user} has no permissions to access all keys of database ${this.index}`,
       );
@@ -241,6 +248,7 @@ export class Database {
     const range = { start: own + (from > prefix ? from : prefix), end: rangeOf(own + prefix).end };
     if (range.end !== null && range.start >= range.end) return;
     this.work.charge(COST.page + this.slots.size);
+    this.accesses?.push({ right: 'read', key: own + prefix, isPrefix: true, isAllowed: true });
     for (const part of this.context.permissions?.partsOf('read', range) ?? [range]) {
       for (const [key, type] of this.#keysIn(part)) {
         this.work.charge(COST.key);

@@ -26,7 +26,7 @@ import { bytesOf, Malformed } from './encoding.ts';
 import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
   REDIS_PREFIX,
-  type Blocked,
+  type Blocked, type KeyAccess,
   type RedisRequest,
   type RequestOrigin,
   type WatchedKey,
@@ -52,6 +52,7 @@ interface ExecutorParts {
 export interface RedisAnswer {
   readonly reply: Reply;
   readonly blocked: Blocked | null;
+  readonly accesses: readonly KeyAccess[] | null;
 }
 
 export class RedisExecutor {
@@ -63,6 +64,11 @@ export class RedisExecutor {
 
   constructor(parts: ExecutorParts) {
     this.#parts = parts;
+  }
+
+  /** Makes results list the keys that were used, for the audit log. */
+  reportAccesses(): void {
+    this.#parts.state.isAudited = true;
   }
 
   /** Called at the start of each log entry. */
@@ -103,7 +109,8 @@ export class RedisExecutor {
     const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
     if (!txn.fitsReply(value.length)) return failed('deferred');
     const blocked = isAborted ? null : blockedOf(db, request);
-    const result = this.#commit(isAborted ? null : db, { status: 'ok', version: 0, value, flags: 0 });
+    let result = this.#commit(isAborted ? null : db, { status: 'ok', version: 0, value, flags: 0 });
+    if (db.accesses !== null) result = { ...result, accesses: db.accesses };
     return blocked === null || result.status !== 'ok' ? result : { ...result, status: 'not-found', blocked };
   }
 
@@ -125,8 +132,9 @@ export class RedisExecutor {
       scan: this.#scanVisible,
     });
     const reply = execute(db, request);
-    if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null };
-    return { reply, blocked: blockedOf(db, request) };
+    const { accesses } = db;
+    if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null, accesses };
+    return { reply, blocked: blockedOf(db, request), accesses };
   }
 
   /** Describes the collection at a key of the store, for waking blocked clients. Null if there is none. */

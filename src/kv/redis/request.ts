@@ -7,14 +7,14 @@ export const DATABASES = 16;
 /** All Redis keys have this prefix in the store. */
 export const REDIS_PREFIX = 'redis/';
 
-const PREFIXES = Array.from({ length: DATABASES }, (_, index) => `${REDIS_PREFIX}${index}/`);
+export const DATABASE_PREFIXES = Array.from({ length: DATABASES }, (_, index) => `${REDIS_PREFIX}${index}/`);
 
-export const databasePrefix = (database: number): string => PREFIXES[database] as string;
+export const databasePrefix = (database: number): string => DATABASE_PREFIXES[database] as string;
 
 /** The database that a key of the store belongs to, or null. */
 export function databaseOf(key: string): number | null {
   if (!key.startsWith(REDIS_PREFIX)) return null;
-  const database = PREFIXES.findIndex((prefix) => key.startsWith(prefix));
+  const database = DATABASE_PREFIXES.findIndex((prefix) => key.startsWith(prefix));
   return database < 0 ? null : database;
 }
 
@@ -109,4 +109,12 @@ export interface Blocked {
   readonly timeoutMs: number;
   /** The command to run when one of the keys changes, if it differs from the original. */
   readonly retry?: readonly string[] | undefined;
+}
+
+/** A key that a request has used or was denied. For a scan or a flush, it is the prefix. */
+export interface KeyAccess {
+  readonly right: 'read' | 'write';
+  readonly key: string;
+  readonly isPrefix: boolean;
+  readonly isAllowed: boolean;
 }

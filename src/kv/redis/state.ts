@@ -41,6 +41,8 @@ export class RedisState {
   /** The collections that the request being committed has moved to other keys. */
   readonly movedIds = new Set<number>();
   readonly pubsub: PubSub;
+  /** True if this server has an audit log, and needs to know the keys that each request used. */
+  isAudited = false;
 
   constructor(storage: StateStorage, hash: StateHash) {
     this.#storage = storage;

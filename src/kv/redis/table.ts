@@ -18,7 +18,7 @@ import { stringCommands } from './commands/strings.ts';
 import { parseInteger } from './numbers.ts';
 import { channelKey } from './pubsub.ts';
 import { RedisError } from './reply.ts';
-import { DATABASES, databasePrefix, type RedisRequest } from './request.ts';
+import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from './request.ts';
 
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
@@ -70,6 +70,8 @@ export interface NamedKey {
   readonly command: string;
   readonly right: 'read' | 'write';
   readonly key: string;
+  /** True for a flush, which names all keys with this prefix. */
+  readonly isPrefix?: true;
 }
 
 /** The keys that a request names. Scripts, scans and SORT can reach others, which the state machine checks. */
@@ -84,6 +86,9 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
     }
     if (command.name === 'publish' || command.name === 'spublish')
       yield { command: command.name, right: 'write', key: channelKey(args[1] as string) };
+    if (command.name === 'flushdb' || command.name === 'flushall')
+      for (const key of command.name === 'flushdb' ? [prefix] : DATABASE_PREFIXES)
+        yield { command: command.name, right: 'write', key, isPrefix: true };
     for (const [position, key] of keysOf(command, args).entries())
       yield { command: command.name, right: rightOf(command, position), key: prefix + key };
   }

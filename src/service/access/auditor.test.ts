@@ -107,3 +107,24 @@ test('the denial of a range names its prefix or both of its ends', async () => {
     assert.equal(denial?.message, `user "app" is not allowed to write ${text}`);
   }
 });
+
+test('each key that a Redis request uses is audited once, whether the request names it or not', async () => {
+  const store = new GuardedStore(nodeClock);
+  store.machine.upgrade(3, 1_000);
+  store.change({ action: 'set-role', role: 'app', grants: { read: [], write: ['redis/0/a'], manage: [] } });
+  const app = await enter(store, 'app', 'pässword');
+  const requestOf = (line: string) => ({ database: 0, resp: 2, commands: [line.split(' ')] }) as const;
+  for (const line of ['rpush a 1 1', 'sort a get a* store ab', 'sort a get b*', 'flushdb'])
+    await write(store, app, { op: 'redis', request: requestOf(line) });
+  store.service.read(app, Infinity, (view) => view.ok && view.redis(requestOf('KEYS a*')), true);
+  assert.deepEqual(store.audited, [
+    'app did rpush redis/0/a',
+    'app did sort redis/0/a',
+    'app did sort redis/0/ab',
+    'app did sort redis/0/a1 {"right":"read"}',
+    'app did sort redis/0/a',
+    'app may not sort redis/0/b1 {"right":"read"}',
+    'app may not flushdb redis/0/',
+    'app did keys redis/0/a {"right":"read"}',
+  ]);
+});

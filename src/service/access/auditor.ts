@@ -2,8 +2,8 @@ import type { Clock } from '../../base/clock.ts';
 import type { AccessChange, KeyRange } from '../../kv/access/access-change.ts';
 import { rowOf } from '../../kv/operations.ts';
 import { isKeyOp, type Op } from '../../kv/ops.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
-import { namedKeys } from '../../kv/redis/table.ts';
+import type { KeyAccess, RedisRequest } from '../../kv/redis/request.ts';
+import { namedKeys, type NamedKey } from '../../kv/redis/table.ts';
 import { oneKey, onlyKeyOf, type Transaction } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
@@ -49,6 +49,20 @@ export class Auditor {
       case 'any':
         if (!allowed && sender.user !== '')
           this.#add(sender, request.right ?? 'read', request.key ?? '', false);
+    }
+  }
+
+  /** Records the keys that a Redis request used without naming them, as scripts and scans do. Each key gets one entry. */
+  recordAccesses(sender: Sender, request: RedisRequest, accesses: readonly KeyAccess[]): void {
+    const recorded = new Map<string, string>();
+    for (const { key, right } of namedKeys(request)) if (recorded.get(key) !== 'write') recorded.set(key, right);
+    const action = request.watched === undefined ? (request.commands[0]?.[0] ?? '').toLowerCase() : 'exec';
+    const writesFirst = ['write', 'read'].flatMap((wanted) => accesses.filter(({ right }) => right === wanted));
+    for (const access of writesFirst) {
+      const { key, right, isAllowed } = access;
+      if (isAllowed && (recorded.get(key) === 'write' || recorded.get(key) === right)) continue;
+      if (isAllowed) recorded.set(key, right);
+      if (this.#concerns(access)) this.#add(sender, action, key, isAllowed, { right });
     }
   }
 
@@ -100,9 +114,12 @@ export class Auditor {
   }
 
   #recordRedis(sender: Sender, request: RedisRequest, allowed: boolean): void {
-    for (const { command, right, key } of namedKeys(request))
-      if (this.#audit.concerns(right, key) || this.#audit.concerns('read', key))
-        this.#add(sender, command, key, allowed);
+    for (const named of namedKeys(request)) if (this.#concerns(named)) this.#add(sender, named.command, named.key, allowed);
+  }
+
+  #concerns({ right, key, isPrefix }: Pick<NamedKey, 'right' | 'key'> & { readonly isPrefix?: boolean }): boolean {
+    const subject = isPrefix === true ? null : key;
+    return this.#audit.concerns(right, subject) || this.#audit.concerns('read', subject);
   }
 
   #add(
