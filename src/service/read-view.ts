@@ -76,7 +76,12 @@ export class ReadView {
     const { machine, policy, gate, originOf } = this.#source;
     const principal = this.#principal;
     if (!policy.isIdle(principal)) this.#admit({ type: 'redis', request });
-    const answer = machine.redis.read(request, originOf(principal), this.stampMs, principal.enforcedPermissions);
+    const answer = machine.redis.read(
+      request,
+      originOf(principal),
+      this.stampMs,
+      principal.enforcedPermissions,
+    );
     if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
     return answer;
   }

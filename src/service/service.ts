@@ -346,7 +346,12 @@ export class Service {
     if (principal !== this.self) this.gate.leaseHolders.saw(ops, outcome.results, principal);
     const results = outcome.results.map((result, at) => {
       const op = ops[at];
-      if (op?.op === 'redis' && op.request !== null && result.accesses !== undefined && principal !== this.self)
+      if (
+        op?.op === 'redis' &&
+        op.request !== null &&
+        result.accesses !== undefined &&
+        principal !== this.self
+      )
         this.gate.auditor?.recordAccesses(principal, op.request, result.accesses);
       const isVisited = op?.op === 'visit' && (result.status === 'ok' || result.status === 'won');
       return isVisited ? { ...result, record: this.#machine.stored(op.key) } : result;

@@ -121,8 +121,7 @@ export class Database {
     const { permissions, user } = this.context;
     const isAllowed = permissions?.may(right, this.prefix + key) !== false;
     this.accesses?.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
-    if (!isAllowed)
-      throw new RedisError(`NOPERM User ${user} has no permissions to access the '${key}' key`);
+    if (!isAllowed) throw new RedisError(`NOPERM User ${user} has no permissions to access the '${key}' key`);
   }
 
   /** Throws unless the user has the permission on the whole database. */

@@ -26,7 +26,8 @@ import { bytesOf, Malformed } from './encoding.ts';
 import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
   REDIS_PREFIX,
-  type Blocked, type KeyAccess,
+  type Blocked,
+  type KeyAccess,
   type RedisRequest,
   type RequestOrigin,
   type WatchedKey,

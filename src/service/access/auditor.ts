@@ -55,9 +55,12 @@ export class Auditor {
   /** Records the keys that a Redis request used without naming them, as scripts and scans do. Each key gets one entry. */
   recordAccesses(sender: Sender, request: RedisRequest, accesses: readonly KeyAccess[]): void {
     const recorded = new Map<string, string>();
-    for (const { key, right } of namedKeys(request)) if (recorded.get(key) !== 'write') recorded.set(key, right);
+    for (const { key, right } of namedKeys(request))
+      if (recorded.get(key) !== 'write') recorded.set(key, right);
     const action = request.watched === undefined ? (request.commands[0]?.[0] ?? '').toLowerCase() : 'exec';
-    const writesFirst = ['write', 'read'].flatMap((wanted) => accesses.filter(({ right }) => right === wanted));
+    const writesFirst = ['write', 'read'].flatMap((wanted) =>
+      accesses.filter(({ right }) => right === wanted),
+    );
     for (const access of writesFirst) {
       const { key, right, isAllowed } = access;
       if (isAllowed && (recorded.get(key) === 'write' || recorded.get(key) === right)) continue;
@@ -114,10 +117,15 @@ export class Auditor {
   }
 
   #recordRedis(sender: Sender, request: RedisRequest, allowed: boolean): void {
-    for (const named of namedKeys(request)) if (this.#concerns(named)) this.#add(sender, named.command, named.key, allowed);
+    for (const named of namedKeys(request))
+      if (this.#concerns(named)) this.#add(sender, named.command, named.key, allowed);
   }
 
-  #concerns({ right, key, isPrefix }: Pick<NamedKey, 'right' | 'key'> & { readonly isPrefix?: boolean }): boolean {
+  #concerns({
+    right,
+    key,
+    isPrefix,
+  }: Pick<NamedKey, 'right' | 'key'> & { readonly isPrefix?: boolean }): boolean {
     const subject = isPrefix === true ? null : key;
     return this.#audit.concerns(right, subject) || this.#audit.concerns('read', subject);
   }

@@ -167,7 +167,8 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
 /** Most Redis writes reveal something about the old value, so they need both permissions. */
 function missingForRedis(request: RedisRequest, permissions: Permissions): string | null {
   for (const { right, key, isPrefix } of namedKeys(request)) {
-    if (isPrefix && !permissions.mayRange(right, key, prefixEnd(key))) return onRange(right, { start: key, end: prefixEnd(key) });
+    if (isPrefix && !permissions.mayRange(right, key, prefixEnd(key)))
+      return onRange(right, { start: key, end: prefixEnd(key) });
     if (!permissions.may(right, key)) return onKey(right, key);
     if (!permissions.may('read', key)) return onKey('read', key);
   }
