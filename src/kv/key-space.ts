@@ -320,6 +320,7 @@ export class KeySpace {
     this.tombstones.add(range, this.#version + 1);
     this.announce(range);
     this.#quotas.rangeDeleted(range, this.#version);
+    this.#redis.flushed(this.#version, range);
     this.#storage.prepareScan?.(namespaces.record);
   }
 

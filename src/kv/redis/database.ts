@@ -59,6 +59,9 @@ export interface Context {
 export const wrongType = (): RedisError =>
   new RedisError('WRONGTYPE Operation against a key holding the wrong kind of value');
 
+/** A larger database is flushed with a range tombstone. */
+const FLUSHED_SINGLY_MAX = 1_000;
+
 export class Database {
   readonly context: Context;
   readonly work: Work;
@@ -67,6 +70,8 @@ export class Database {
   resp: RespVersion;
   /** By the key in the store, in the order of first use. */
   readonly slots = new Map<string, Slot>();
+  /** The prefixes of the large databases that have been flushed. Their stored keys no longer count. */
+  readonly flushed: string[] = [];
   /** Changes to the rows of `RedisState`, where undefined removes one. */
   readonly changedRows = new Map<string, string | undefined>();
   /** Runs once the request's writes are committed. */
@@ -215,6 +220,22 @@ export class Database {
     return true;
   }
 
+  /** Deletes all keys of the selected database. */
+  flush(): void {
+    const { prefix } = this;
+    const keys: string[] = [];
+    if (this.size > FLUSHED_SINGLY_MAX) {
+      if (!this.flushed.includes(prefix)) this.flushed.push(prefix);
+      for (const key of this.slots.keys()) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
+    } else this.scan('', '', (key) => keys.push(key) > 0);
+    for (const key of keys) this.delete(key, null);
+  }
+
+  /** Whether a key of the store is in one of the `flushed` databases. */
+  isFlushed(key: string): boolean {
+    return this.flushed.length > 0 && this.flushed.some((prefix) => key.startsWith(prefix));
+  }
+
   /** Throws if a string or an element of this size cannot be stored, and otherwise charges for it. */
   checkSize(bytes: number): void {
     const { valueBytesMax } = this.context;
@@ -258,13 +279,16 @@ export class Database {
 
   /** The number of keys in the selected database. Expired keys count until they are removed, as in Redis. */
   get size(): number {
-    let size = this.context.state.keyCount(this.index);
+    const isFlushed = this.isFlushed(this.prefix);
+    let size = isFlushed ? 0 : this.context.state.keyCount(this.index);
     if (size === null) {
       size = 0;
       for (const _ of this.context.scan(rangeOf(this.prefix))) size++;
     }
     for (const [key, { record, type }] of this.slots)
-      if (key.startsWith(this.prefix)) size += Number(type !== null) - Number(record !== undefined);
+      if (key.startsWith(this.prefix))
+        size += Number(type !== null) - Number(record !== undefined && !isFlushed);
+    this.work.charge(this.slots.size);
     return size;
   }
 
@@ -286,11 +310,13 @@ export class Database {
   }
 
   *#keysIn(range: KeyRange): Generator<readonly [string, KeyType], undefined> {
+    const isFlushed = this.isFlushed(range.start);
     const created: [string, KeyType][] = [];
     for (const [key, { record, type }] of this.slots)
-      if (record === undefined && type !== null && isInRange(range, key)) created.push([key, type]);
+      if ((record === undefined || isFlushed) && type !== null && isInRange(range, key))
+        created.push([key, type]);
     created.sort(([a], [b]) => (a < b ? 1 : -1));
-    for (const [key, record] of this.context.scan(range)) {
+    for (const [key, record] of isFlushed ? [] : this.context.scan(range)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
         yield created.pop() as [string, KeyType];
       const slot = this.slots.get(key);
@@ -320,7 +346,7 @@ export class Database {
     const known = this.slots.get(stored);
     if (known !== undefined) return known;
     this.require('read', key);
-    const record = this.context.record(stored);
+    const record = this.isFlushed(stored) ? undefined : this.context.record(stored);
     this.work.charge(COST.key + (record === undefined ? 0 : costOfBytes(record.length) >>> 3));
     const slot: Slot = {
       record,

@@ -61,6 +61,34 @@ test('renamed and swapped collections keep their pages, and a copy has its own',
   checkSaved(redis.opened);
 });
 
+test('a large database is flushed at once, and a block can go on to use it', () => {
+  const redis = new Redis();
+  const { machine } = redis.opened;
+  redis.call('mset', ...numbers(3_000).flatMap((key) => [key, 'x']));
+  for (const key of ['moved', 'replaced', 'gone']) redis.call('rpush', key, ...numbers(300));
+  const before = machine.version;
+  const replies = redis.block([
+    'move moved 1',
+    'get 7',
+    'flushdb',
+    'get 7',
+    'get 8',
+    'set 7 y',
+    'set replaced y',
+    'keys *',
+    'dbsize',
+  ]);
+  assert.deepEqual(replies, [1, 'x', 'OK', null, null, 'OK', 'OK', ['7', 'replaced'], 2]);
+  assert(machine.version < before + 10);
+  const contents = ['dbsize', 'get 7', 'get 8', 'select 1', 'lindex moved 150'];
+  assert.deepEqual(redis.block(contents), [2, 'y', null, 'OK', '150']);
+  checkSaved(redis.opened);
+  redis.settle();
+  assert.deepEqual(redis.block(contents), [2, 'y', null, 'OK', '150']);
+  assert.equal(machine.keyCount, 3);
+  checkSaved(redis.opened);
+});
+
 test('an error keeps the other writes of a block, and an exceeded limit discards them all', () => {
   const redis = new Redis();
   const replies = redis.block(['set a 1', 'lpush a x', 'incr a']) as unknown[];

@@ -196,10 +196,16 @@ export class RedisExecutor {
       const { isChanged, type, record } = entry[1];
       if (isChanged && (type !== null || record !== undefined)) changed.push(entry);
     }
-    txn.begin('steps', [], changed.length > 1);
-    for (const [key, { type, value, expiresAtMs, flags, lease, record: old }] of changed) {
+    const flushed = db?.flushed ?? [];
+    txn.begin('steps', [], changed.length + flushed.length > 1);
+    // A record that stayed behind a tombstone would later take the pages of a collection that was moved away from it.
+    for (const [key, { record }] of flushed.length > 0 ? changed : [])
+      if (record !== undefined && db?.isFlushed(key) === true) txn.delete(key);
+    for (const prefix of flushed) txn.hideRange(rangeOf(prefix));
+    for (const [key, { type, value, expiresAtMs, flags, lease, record }] of changed) {
+      const old = db?.isFlushed(key) === true ? undefined : record;
       if (type === null || value === undefined) {
-        txn.delete(key);
+        if (old !== undefined) txn.delete(key);
         continue;
       }
       const isString = typeof value === 'string';

@@ -3,6 +3,8 @@
  * log, so a cluster that does not use the port pays for one test per write.
  */
 import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
+import type { KeyRange } from '../access/access-change.ts';
+import { rangeOf } from '../access/permissions.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
@@ -101,10 +103,13 @@ export class RedisState {
     );
   }
 
-  /** Called when a flush with this version removes all keys, or all keys of one database. */
-  flushed(version: number, only?: number): void {
-    for (const [index, database] of this.#databases.entries())
-      if ((only ?? index) === index) Object.assign(database, { keys: 0, flushedThrough: version });
+  /** Called when the change with this version hides all keys, or those of a range. */
+  flushed(version: number, range: KeyRange = rangeOf('')): void {
+    for (const [index, database] of this.#databases.entries()) {
+      const { start, end } = rangeOf(databasePrefix(index));
+      const isCovered = range.start <= start && (range.end === null || range.end >= (end as string));
+      if (isCovered) Object.assign(database, { keys: 0, flushedThrough: version });
+    }
   }
 
   expired(key: string): void {

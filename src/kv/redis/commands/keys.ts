@@ -221,8 +221,7 @@ function flush(db: Database, args: Args, indexes: readonly number[]): Reply {
   if (args.length > 2) syntaxError();
   if (args.length === 2) choice(args[1], 'sync', 'async');
   for (const index of indexes) db.within(index, () => db.requireAll('write'));
-  for (const index of indexes)
-    db.within(index, () => allKeys(db, '*').forEach((key) => db.delete(key, null)));
+  for (const index of indexes) db.within(index, () => db.flush());
   return OK;
 }
 
