@@ -80,6 +80,8 @@ export class Database {
   blocked: Blocked | null = null;
   /** Every permission check, for the audit log; null on a server without one. */
   readonly accesses: KeyAccess[] | null;
+  /** True while a script runs. */
+  isInScript = false;
   #prng: Prng | undefined;
 
   constructor(context: Context, index: number, resp: RespVersion) {

@@ -17,7 +17,7 @@ const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cro
 /** Commands that Redis knows and refuses in scripts. Most of them belong to a connection. */
 // prettier-ignore
 const NOT_IN_SCRIPTS = new Set([
-  'acl', 'auth', 'client', 'config', 'debug', 'discard', 'eval', 'eval_ro', 'evalsha', 'evalsha_ro', 'exec', 'fcall',
+  'acl', 'auth', 'client', 'cluster', 'config', 'debug', 'discard', 'eval', 'eval_ro', 'evalsha', 'evalsha_ro', 'exec', 'fcall',
   'fcall_ro', 'function', 'hello', 'monitor', 'multi', 'psubscribe', 'punsubscribe', 'quit', 'reset', 'role', 'save',
   'script', 'shutdown', 'ssubscribe', 'subscribe', 'sunsubscribe', 'unsubscribe', 'unwatch', 'watch',
 ]);
@@ -111,12 +111,14 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
     fail('Can not execute a script with write flag using *_ro command.');
 
   const { index, resp, blocked } = db;
+  db.isInScript = true;
   const reply = luaEngine().run(
     { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
     args.slice(3, 3 + keyCount),
     args.slice(3 + keyCount),
     hostOf(db, find, isReadOnly || script.mode === MODE.noWrites),
   );
+  db.isInScript = false;
   // SELECT lasts until the end of the script, and a blocking command returns at once.
   db.index = index;
   db.resp = resp;

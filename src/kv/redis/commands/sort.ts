@@ -83,10 +83,12 @@ function ordered(db: Database, elements: string[], by: string | null, isAlpha: b
 function sort(db: Database, args: Args, mayStore: boolean): Reply {
   const { isDescending, isAlpha, isUnsorted, offset, limit, by, store, get } = optionsOf(args, mayStore);
   const isSet = db.typeOf(args[1]) === 'set';
+  // A set has no order of its own, so Redis sorts it for a result that is stored or that a script sees.
+  const needsOrder = store !== null || db.isInScript;
   let elements = elementsOf(db, args[1]);
   if (!isUnsorted) elements = ordered(db, elements, by, isAlpha);
-  else if (isSet && store !== null) elements = ordered(db, elements, null, true);
-  if (isDescending && (!isUnsorted || !isSet || store !== null)) elements.reverse();
+  else if (isSet && needsOrder) elements = ordered(db, elements, null, true);
+  if (isDescending && (!isUnsorted || !isSet || needsOrder)) elements.reverse();
   const from = Math.max(offset, 0);
   const page = elements.slice(from, limit < 0 ? undefined : from + limit);
   db.work.charge(COST.element * page.length * get.length);
