@@ -94,9 +94,9 @@ function pack(lua: Lua): number {
 class Decoder {
   at: number;
   readonly #lua: Lua;
-  readonly #data: string;
+  readonly #data: Uint8Array;
 
-  constructor(lua: Lua, data: string, at: number) {
+  constructor(lua: Lua, data: Uint8Array, at: number) {
     this.#lua = lua;
     this.#data = data;
     this.at = at;
@@ -109,16 +109,16 @@ class Decoder {
     if (tag < 0x80) lua.pushNumber(tag);
     else if (tag < 0x90) this.#pushTable(tag - 0x80, true);
     else if (tag < 0xa0) this.#pushTable(tag - 0x90, false);
-    else if (tag < 0xc0) lua.pushString(this.#take(tag - 0xa0));
+    else if (tag < 0xc0) this.#pushString(tag - 0xa0);
     else if (tag >= 0xe0) lua.pushNumber(tag - 0x100);
     else if (tag === 0xc0) lua.pushNil();
     else if (tag === 0xc2 || tag === 0xc3) lua.pushBoolean(tag === 0xc3);
-    else if (tag === 0xca || tag === 0xcb) lua.pushNumber(decodeFloat(this.#take(4 << (tag - 0xca)), false));
+    else if (tag === 0xca || tag === 0xcb) this.#pushFloat(4 << (tag - 0xca));
     else if (tag >= 0xcc && tag <= 0xce) lua.pushNumber(this.#unsigned(1 << (tag - 0xcc)));
     else if (tag >= 0xd0 && tag <= 0xd2) lua.pushNumber(this.#signed(1 << (tag - 0xd0)));
     // Redis also reads an unsigned 64-bit integer as signed.
     else if (tag === 0xcf || tag === 0xd3) lua.pushNumber(this.#signed(4) * 2 ** 32 + this.#unsigned(4));
-    else if (tag >= 0xd9 && tag <= 0xdb) lua.pushString(this.#take(this.#unsigned(1 << (tag - 0xd9))));
+    else if (tag >= 0xd9 && tag <= 0xdb) this.#pushString(this.#unsigned(1 << (tag - 0xd9)));
     else if (tag >= 0xdc) this.#pushTable(this.#unsigned(2 << (tag & 1)), tag >= 0xde);
     else lua.error('Bad data format in input.');
   }
@@ -144,13 +144,17 @@ class Decoder {
     return (this.at += size) - size;
   }
 
-  #take(size: number): string {
-    return this.#data.slice(this.#skip(size), this.at);
+  #pushString(length: number): void {
+    this.#lua.pushPart(this.#data, this.#skip(length), length);
+  }
+
+  #pushFloat(size: number): void {
+    this.#lua.pushNumber(decodeFloat(this.#data, this.#skip(size), size, false));
   }
 
   #unsigned(size: number): number {
     let value = 0;
-    for (let at = this.#skip(size); at < this.at; at++) value = value * 256 + this.#data.charCodeAt(at);
+    for (let at = this.#skip(size); at < this.at; at++) value = value * 256 + (this.#data[at] ?? 0);
     return value;
   }
 
@@ -162,7 +166,7 @@ class Decoder {
 
 /** Decodes up to `limit` values. Unless both numbers are 0, the first result is the next offset, or -1. */
 function unpack(lua: Lua, limit: number, offset: number): number {
-  const data = lua.checkString(1);
+  const data = lua.checkBytes(1);
   if (offset < 0 || limit < 0) {
     lua.error(`Invalid request to unpack with offset of ${offset | 0} and limit of ${data.length}.`);
   }

@@ -63,6 +63,13 @@ test('memory and depth have limits that pcall cannot catch', () => {
   assert.equal(replyOf('return 1'), ':1\r\n');
 });
 
+test('decoding at an offset does not cost the length of the whole string', () => {
+  const source = `local s, sum = ('\\1'):rep(1e5), 0
+    for at = 1, 2000 do sum = sum + struct.unpack('b', s, at) + select(2, cmsgpack.unpack_one(s, at)) end
+    return sum`;
+  assert.equal(replyOf(source), ':4000\r\n');
+});
+
 test('every computed NaN has the same bits', () => {
   const source = `local z, out = tonumber(ARGV[1]), {}
     for i, nan in ipairs({z / z, 1 / z - 1 / z, z * (1 / z), -(z / z) + 1, tonumber('nan') * 2, math.sqrt(z - 1)}) do

@@ -11,8 +11,8 @@ export function appendFloat(lua: Lua, value: number, size: number, isLittleEndia
   for (let i = 0; i < size; i++) lua.appendByte(view.getUint8(isLittleEndian ? size - 1 - i : i));
 }
 
-/** Returns the float whose 4 or 8 bytes are `bytes`. */
-export function decodeFloat(bytes: string, isLittleEndian: boolean): number {
-  for (let i = 0; i < bytes.length; i++) view.setUint8(i, bytes.charCodeAt(i));
-  return bytes.length === 4 ? view.getFloat32(0, isLittleEndian) : view.getFloat64(0, isLittleEndian);
+/** Returns the float of 4 or 8 bytes at an offset. */
+export function decodeFloat(bytes: Uint8Array, at: number, size: number, isLittleEndian: boolean): number {
+  for (let i = 0; i < size; i++) view.setUint8(i, bytes[at + i] ?? 0);
+  return size === 4 ? view.getFloat32(0, isLittleEndian) : view.getFloat64(0, isLittleEndian);
 }

@@ -180,6 +180,13 @@ export class Lua extends Sandbox {
     return this.string(index);
   }
 
+  /** Returns a string argument without copying it. The bytes are valid while it stays on the stack. */
+  checkBytes(index: number): Uint8Array {
+    if (this.type(index) !== STRING) this.do(api.luaL_checklstring, index, 0);
+    const at = this.pointer(index);
+    return this.view(at + STRING_BYTES, this.#word(at + STRING_LENGTH));
+  }
+
   pop(count = 1): void {
     this.do(api.lua_settop, -count - 1);
   }
@@ -204,6 +211,11 @@ export class Lua extends Sandbox {
     this.clearOutput();
     this.append(text);
     this.pushOutput();
+  }
+
+  /** Pushes a part of the result of `checkBytes` as a string. */
+  pushPart(bytes: Uint8Array, start: number, length: number): void {
+    this.do(api.lua_pushlstring, bytes.byteOffset + start, length);
   }
 
   /** Pushes the bytes that were appended since `clearOutput`. */

@@ -245,12 +245,12 @@ export abstract class Sandbox {
     return 1;
   }
 
-  #checkWritable(at: number, length: number): void {
+  #checkRange(at: number, length: number): void {
     if (at < 0 || length < 0 || at + length > this.#limit) throw memoryFault();
   }
 
   #copy(to: number, from: number, length: number): void {
-    this.#checkWritable(to, length);
+    this.#checkRange(to, length);
     if (from < 0 || from + length > layout.end) throw memoryFault();
     this.spend(Math.floor(length / BYTES_COPIED_PER_WORK));
     this.bytes.copyWithin(to, from, from + length);
@@ -258,7 +258,7 @@ export abstract class Sandbox {
 
   /** Sets bits in a byte of the heap. */
   protected setBits(at: number, bits: number): void {
-    this.#checkWritable(at, 1);
+    this.#checkRange(at, 1);
     this.bytes[at] = (this.bytes[at] ?? 0) | bits;
   }
 
@@ -267,7 +267,7 @@ export abstract class Sandbox {
    * `#recentStrings` that may hold the same bytes.
    */
   read(at: number, length: number, hash = 0): string {
-    if (at < 0 || length < 0 || at + length > this.#limit) throw memoryFault();
+    this.#checkRange(at, length);
     this.spend(CROSSING_WORK + length);
     const { bytes } = this;
     if (length >= SHORT_STRING_BYTES) return bytes.toString('latin1', at, at + length);
@@ -279,6 +279,13 @@ export abstract class Sandbox {
       if (same === length) return recent;
     }
     return (this.#recentStrings[entry] = bytes.toString('latin1', at, at + length));
+  }
+
+  /** Returns bytes of the memory without copying them. */
+  protected view(at: number, length: number): Uint8Array {
+    this.#checkRange(at, length);
+    this.spend(CROSSING_WORK);
+    return new Uint8Array(this.bytes.buffer, at, length);
   }
 
   /** Returns a C string, cut to `lengthMax` bytes. */
@@ -303,8 +310,8 @@ export abstract class Sandbox {
 
   /** Converts a number to a string for Lua. C's `sprintf` is slow here, because it emulates 128-bit floats. */
   #formatNumberAt(to: number, valueAt: number): void {
-    this.#checkWritable(to, 32);
-    this.#checkWritable(valueAt, 8);
+    this.#checkRange(to, 32);
+    this.#checkRange(valueAt, 8);
     const value = this.bytes.readDoubleLE(valueAt);
     this.spend(10 * CROSSING_WORK);
     if (!Number.isInteger(value) || Math.abs(value) >= 1e14 || Object.is(value, -0)) {

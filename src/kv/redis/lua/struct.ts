@@ -115,46 +115,47 @@ function pack(lua: Lua): number {
   return 1;
 }
 
-function decodeInteger(bytes: string, isLittleEndian: boolean, isSigned: boolean): number {
+function decodeInteger(bytes: Uint8Array, isLittleEndian: boolean, isSigned: boolean): number {
   const size = Math.min(bytes.length, 8);
   let value = 0n;
   for (let i = 0; i < size; i++) {
-    value |= BigInt(bytes.charCodeAt(isLittleEndian ? i : bytes.length - 1 - i)) << BigInt(8 * i);
+    value |= BigInt(bytes[isLittleEndian ? i : bytes.length - 1 - i] ?? 0) << BigInt(8 * i);
   }
   return Number(isSigned ? BigInt.asIntN(8 * size, value) : value);
 }
 
 function unpack(lua: Lua): number {
   const format = new Format(lua);
-  const data = lua.checkString(2);
+  const data = lua.checkBytes(2);
   let at = lua.optionalLong(3, 1) - 1;
   if (at === -1) lua.argumentError(3, 'offset must be 1 or greater');
-  const take = (size: number): string => {
+  const skip = (size: number): number => {
     if (at < 0 || at + size > data.length) lua.argumentError(2, 'data string too short');
-    return data.slice(at, (at += size));
+    return (at += size) - size;
   };
   const { top } = lua;
   while (format.next()) {
     const { option, size, isLittleEndian } = format;
     at += format.padding(at);
-    const bytes = take(size);
+    const start = skip(size);
     if (!lua.hasSpace(2)) lua.error('stack overflow (too many results)');
     if (INTEGERS.includes(option)) {
       lua.spend(size * INTEGER_BYTE_WORK);
-      lua.pushNumber(decodeInteger(bytes, isLittleEndian, option >= 'a'));
+      lua.pushNumber(decodeInteger(data.subarray(start, at), isLittleEndian, option >= 'a'));
     } else if (option === 'f' || option === 'd') {
-      lua.pushNumber(decodeFloat(bytes, isLittleEndian));
+      lua.pushNumber(decodeFloat(data, start, size, isLittleEndian));
     } else if (option === 'c' && size > 0) {
-      lua.pushString(bytes);
+      lua.pushPart(data, start, size);
     } else if (option === 'c') {
       if (lua.top === top || !lua.isNumber(-1)) lua.error(`format 'c0' needs a previous size`);
       const length = Number(toUnsignedLong(lua.number(-1)));
       lua.pop();
-      lua.pushString(take(length));
+      lua.pushPart(data, skip(length), length);
     } else if (option === 's') {
-      const end = data.indexOf('\0', at);
+      const end = data.indexOf(0, at);
+      lua.spend((end < 0 ? data.length : end) - at);
       if (end < 0) lua.error('unfinished string in data');
-      lua.pushString(data.slice(at, end));
+      lua.pushPart(data, at, end - at);
       at = end + 1;
     } else if (option !== 'x') {
       format.control();
