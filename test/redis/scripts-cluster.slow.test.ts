@@ -40,9 +40,10 @@ test('an embedded server runs scripts without changing the V8 flags of its progr
   const [port] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort: port }));
   const flagsTag = cachedDataVersionTag();
-  await using _server = await createServer({ id: 0, config: cluster.configFile });
+  await using server = await createServer({ id: 0, config: cluster.configFile });
   using client = new RawRedis(port!);
   await client.until('set a 1', /OK/);
   await client.expect([['eval', `return redis.call('incr', 'a')`, '0'], ':2']);
+  assert.equal((await server.status()).keys, 1);
   assert.equal(cachedDataVersionTag(), flagsTag);
 });

@@ -3,9 +3,11 @@ import { execFile } from 'node:child_process';
 import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
 import { Program } from './command.ts';
 import { root } from './root.ts';
 import { platforms } from './platforms.ts';
+import { freePorts } from './ports.ts';
 import { ProcessCluster, until } from './processes.ts';
 
 const execute = promisify(execFile);
@@ -55,7 +57,8 @@ export async function installClient(folder: string, client: string): Promise<str
  * Starts a cluster with a project's `kvraft` on the given Node.js, and runs an application and CLI commands against it.
  */
 export async function assertRuns(project: string, application: string, node: string): Promise<void> {
-  await using cluster = await ProcessCluster.create(3);
+  const redisPorts = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: redisPorts[id] }));
   const kvraft = join(project, 'node_modules', '.bin', 'kvraft');
   const config = ['--config', cluster.configFile];
   using servers = new Program(kvraft, ['cluster', ...config], { runtime: node });
@@ -69,6 +72,9 @@ export async function assertRuns(project: string, application: string, node: str
   const path = { PATH: [dirname(node), process.env['PATH']].join(delimiter) };
   assert.match(await run(project, kvraft, ['put', 'key', 'value', ...config], path), /^OK \d+\n$/);
   assert.equal(await run(project, kvraft, ['get', 'key', ...config], path), 'value');
+  // Lua is a file of a dependency, which a server reads only for its first script.
+  using redis = new RawRedis(redisPorts[0]!);
+  await redis.expect([['eval', 'return 6 * 7', '0'], ':42']);
   servers.process.kill('SIGINT');
   const { code, stderr } = await servers.ended();
   assert.deepEqual([code, stderr], [0, '']);
