@@ -95,7 +95,7 @@ test('a client can use a smaller header table, and change its size', async (t) =
 test('a stream responds for as long as its client sends requests', async (t) => {
   const client = await serve(t, echo);
   const watch = client.open('etcdserverpb.Watch', 'Watch');
-  for (const id of [7, 8]) {
+  for (const id of [7n, 8n]) {
     watch.send({ create_request: { watch_id: id } });
     await watch.until((responses) => responses.at(-1)?.watch_id === id);
   }

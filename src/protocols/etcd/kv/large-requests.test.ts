@@ -88,7 +88,7 @@ test('no response interrupts the fragments of a revision', () => {
     if (fragment)
       assert.deepEqual([responses[i + 1]?.watch_id, responses[i + 1]?.created], [watch_id, false]);
   const eventsOf = (id: number): number =>
-    responses.flatMap((each) => (each.watch_id === id ? each.events : [])).length;
+    responses.flatMap((each) => (each.watch_id === BigInt(id) ? each.events : [])).length;
   assert.deepEqual(
     [eventsOf(0), eventsOf(1), responses.filter(({ created }) => created).length],
     [8_000, 8_000, 3],

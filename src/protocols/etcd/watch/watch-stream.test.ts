@@ -36,7 +36,7 @@ const shown = ({ type, kv, prev_kv: before }: Response['events'][number]): strin
 /** Waits for `count` events of a watch, and returns one line per response that has events. */
 async function events(watch: Watch, id: number, count: number): Promise<string[]> {
   const own = (all: readonly Response[]): Response[] =>
-    all.filter(({ watch_id: of, events }) => of === id && events.length > 0);
+    all.filter(({ watch_id: of, events }) => of === BigInt(id) && events.length > 0);
   const all = await watch.until((all) => own(all).flatMap(({ events }) => events).length >= count);
   return own(all).map(({ events }) => events.map(shown).join(' '));
 }
@@ -75,20 +75,27 @@ test('watches get the changes to their keys from any revision, grouped by transa
 
 test('watches apply their filters and can be cancelled', async (t) => {
   const { client, watch } = await open(t);
-  await create(watch, 'a', 'b', { filters: ['NOPUT'], watch_id: 7 });
+  await create(watch, 'a', 'b', { filters: ['NOPUT'], watch_id: 7n });
   await create(watch, 'a', 'b', { filters: ['NODELETE'] });
   await put(client, 'a', '1');
   await client.ask('etcdserverpb.KV', 'DeleteRange', { key: bytesOf('a') });
   assert.deepEqual(await events(watch, 7, 1), ['-a@3']);
   assert.deepEqual(await events(watch, 0, 1), ['+a=1@2']);
-  watch.send({ cancel_request: { watch_id: 7 } });
-  await watch.until((all) => all.some(({ watch_id: id, canceled }) => id === 7 && canceled));
+  watch.send({ cancel_request: { watch_id: 7n } });
+  await watch.until((all) => all.some(({ watch_id: id, canceled }) => id === 7n && canceled));
   await put(client, 'a', '2');
   await events(watch, 0, 2);
   await client.ask('etcdserverpb.KV', 'DeleteRange', { key: bytesOf('a') });
   await put(client, 'a', '3');
   await events(watch, 0, 3);
   assert.equal((await events(watch, 7, 1)).length, 1);
+});
+
+test('watch ids that differ only beyond 53 bits name different watches', async (t) => {
+  const { watch } = await open(t);
+  const ids = [2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n];
+  for (const id of ids) await create(watch, 'a', '', { watch_id: id });
+  assert.deepEqual(watch.answered.responses.map(({ watch_id: id }) => id), ids);
 });
 
 test('a watch from a compacted revision is cancelled with the oldest available revision', async (t) => {
@@ -110,7 +117,7 @@ test('progress is reported only after all earlier events', async (t) => {
     watch.send({ progress_request: {} });
     await Promise.all(writes);
   }
-  const all = await watch.until((all) => all.filter(({ watch_id: id }) => id === -1).length >= 20);
+  const all = await watch.until((all) => all.filter(({ watch_id: id }) => id === -1n).length >= 20);
   let reported = 0;
   for (const { watch_id: id, header, events } of all) {
     for (const { kv } of events)
@@ -118,7 +125,7 @@ test('progress is reported only after all earlier events', async (t) => {
         (kv?.mod_revision ?? 0) > reported,
         'no event follows a progress notification that covers it',
       );
-    if (id === -1) reported = header?.revision ?? 0;
+    if (id === -1n) reported = header?.revision ?? 0;
   }
   assert.ok(reported > 1);
 });
@@ -154,9 +161,9 @@ test('a progress request is not answered with a revision below the start of a wa
   watch.send({ progress_request: {} });
   await create(watch, 'b', '');
   await put(client, 'b', '1');
-  const all = await watch.until((all) => all.some(({ watch_id: id }) => id === -1));
+  const all = await watch.until((all) => all.some(({ watch_id: id }) => id === -1n));
   assert.deepEqual(
-    all.filter(({ watch_id: id }) => id === -1).map(({ header }) => header?.revision),
+    all.filter(({ watch_id: id }) => id === -1n).map(({ header }) => header?.revision),
     [2],
   );
 });

@@ -18,7 +18,7 @@ type Response = Draft<ValueOf<typeof WatchResponse>>;
 type Event = NonNullable<Response['events']>[number];
 
 /** The watch id of a response about no watch, or about all watches of the stream. */
-const NO_WATCH = -1;
+const NO_WATCH = -1n;
 /** The interval of progress notifications for idle watches with `progress_notify`. */
 const PROGRESS_MS = 5_000;
 const PAGE_LIMITS = { changesMax: 1_000, bytesMax: 1024 * 1024 };
@@ -34,15 +34,15 @@ const QUEUED_MAX = 65_536;
 export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   readonly #backend: EtcdBackend;
   readonly #stream: Stream<ValueOf<typeof WatchResponse>>;
-  readonly #watches = new Map<number, Watch<TransactionPage>>();
-  readonly #readers = new Map<number, TransactionReader>();
+  readonly #watches = new Map<bigint, Watch<TransactionPage>>();
+  readonly #readers = new Map<bigint, TransactionReader>();
   readonly #blocked = new Set<Watch<TransactionPage>>();
   /** The ids of the watches with `progress_notify`, and whether each has sent a response in the current interval. */
-  readonly #hasSent = new Map<number, boolean>();
+  readonly #hasSent = new Map<bigint, boolean>();
   /** The watch that is in the middle of a fragmented revision. etcd's Go client loses events if another response interrupts it. */
-  #fragmenting: number | null = null;
+  #fragmenting: bigint | null = null;
   readonly #queued: Response[] = [];
-  #nextId = 0;
+  #nextId = 0n;
   #timer: Timer | null = null;
   #isProgressRequested = false;
   #isProgressScheduled = false;
@@ -82,14 +82,14 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   #create(request: CreateRequest): void {
     const key = request.key.length === 0 ? Buffer.of(0) : request.key;
     const range = rangeOf({ key, range_end: request.range_end });
-    while (this.#watches.has(this.#nextId)) this.#nextId++;
-    const id = request.watch_id === 0 ? this.#nextId : request.watch_id;
+    let id = request.watch_id;
+    if (id === 0n) for (id = this.#nextId; this.#watches.has(id);) id++;
     const watch = this.#invalid(request, range) ?? this.#open(id, range, request);
     if (typeof watch === 'string' || (watch instanceof KvraftError && watch.code !== 'COMPACTED')) {
       const reason = typeof watch === 'string' ? watch : this.#refusalOf(watch);
       return this.#answer({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason });
     }
-    if (request.watch_id === 0) this.#nextId++;
+    if (request.watch_id === 0n) this.#nextId = id + 1n;
     if (!(watch instanceof KvraftError)) this.#watches.set(id, watch);
     if (request.progress_notify) this.#hasSent.set(id, false);
     this.#answer({ watch_id: id, created: true });
@@ -100,11 +100,11 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   #invalid(request: CreateRequest, range: KeyRange): string | null {
     if (request.start_revision < 0) return refusal('compacted').message;
     if (range.end !== null && range.end <= range.start) return 'mvcc: watcher range is empty';
-    const isDuplicate = request.watch_id !== 0 && this.#watches.has(request.watch_id);
+    const isDuplicate = request.watch_id !== 0n && this.#watches.has(request.watch_id);
     return isDuplicate ? 'mvcc: duplicate watch ID provided on the WatchStream' : null;
   }
 
-  #open(id: number, range: KeyRange, request: CreateRequest): Watch<TransactionPage> | KvraftError {
+  #open(id: bigint, range: KeyRange, request: CreateRequest): Watch<TransactionPage> | KvraftError {
     const {
       start_revision: revision,
       filters,
@@ -175,7 +175,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     return { type: 'DELETE', kv: { key: bytesOf(key), mod_revision: revisionOf(transaction) }, ...before };
   }
 
-  #send(id: number, events: readonly Event[], version: number, isFragmented = false, isOpen = false): void {
+  #send(id: bigint, events: readonly Event[], version: number, isFragmented = false, isOpen = false): void {
     const common = { header: this.#backend.header(revisionOf(version)), watch_id: id };
     let first = 0;
     let bytes = 0;
@@ -198,19 +198,19 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     this.onCapacity();
   }
 
-  #failed(id: number, error: KvraftError): void {
+  #failed(id: bigint, error: KvraftError): void {
     if (error.code !== 'COMPACTED') return this.#cancel(id, { cancel_reason: reasonOf(error) });
     this.#cancel(id, { compact_revision: revisionOf(this.#backend.service.store.revisions.oldestWatchable) });
   }
 
-  #cancel(id: number, response: Response): void {
+  #cancel(id: bigint, response: Response): void {
     this.#close(id);
     this.#answer({ watch_id: id, canceled: true, ...response });
     if (this.#fragmenting === id) this.#endFragments();
     this.#answerProgressSoon();
   }
 
-  #close(id: number): void {
+  #close(id: bigint): void {
     const watch = this.#watches.get(id);
     watch?.close();
     if (watch !== undefined) this.#blocked.delete(watch);

@@ -14,11 +14,11 @@ export const WatchCreateRequest = message('WatchCreateRequest', {
   progress_notify: [4, 'bool'],
   filters: [5, choice('NOPUT', 'NODELETE'), 'repeated'],
   prev_kv: [6, 'bool'],
-  watch_id: [7, 'int64'],
+  watch_id: [7, 'id'],
   fragment: [8, 'bool'],
 });
 
-const WatchCancelRequest = message('WatchCancelRequest', { watch_id: [1, 'int64'] });
+const WatchCancelRequest = message('WatchCancelRequest', { watch_id: [1, 'id'] });
 
 const WatchProgressRequest = message('WatchProgressRequest', {});
 
@@ -31,7 +31,7 @@ export const WatchRequest = message('WatchRequest', {
 
 export const WatchResponse = message('WatchResponse', {
   header: [1, ResponseHeader],
-  watch_id: [2, 'int64'],
+  watch_id: [2, 'id'],
   created: [3, 'bool'],
   canceled: [4, 'bool'],
   compact_revision: [5, 'int64'],
