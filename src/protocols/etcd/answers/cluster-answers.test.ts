@@ -105,6 +105,8 @@ test('HashKV depends on the contents of the keys', async (t) => {
     seen[2],
     'the hash at an earlier revision',
   );
+  const first = await client.ask(MAINTENANCE, 'HashKV', { revision: 1 });
+  assert.deepEqual([first.hash, first.compact_revision], [seen[0], -1], 'the empty store, never compacted');
   await assert.rejects(client.ask(MAINTENANCE, 'HashKV', { revision: 1_000 }), /11: .*future revision/);
   await client.ask(MAINTENANCE, 'Defragment', {});
 });

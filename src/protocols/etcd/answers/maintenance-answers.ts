@@ -6,11 +6,11 @@ import {
   memberIdOf,
   revisionOf,
   serverIdOf,
-  versionOf,
   type EtcdBackend,
   type Header,
 } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
+import { stateAt } from '../kv/transaction-results.ts';
 import { ifManager, read } from './calling.ts';
 import { asyncMethod, changeMembers } from './cluster-answers.ts';
 import { SnapshotStream } from './snapshot-stream.ts';
@@ -75,8 +75,7 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
     HashKV({ revision }, call) {
       read(backend, call, (view) => {
         const scan = view.scanAll('hash');
-        if (revision > revisionOf(store.version)) return call.fail(refusal('futureRevision'));
-        new HashRun(backend, scan, call, revision === 0 ? store.version : versionOf(revision)).next();
+        new HashRun(backend, scan, call, revision <= 0 ? store.version : stateAt(store, revision)).next();
       });
     },
 
@@ -128,7 +127,8 @@ class HashRun {
     const { service, clock } = this.#backend;
     try {
       const query = { start: this.#start, end: null, ...PAGE };
-      const { entries, next } = this.#scan.page(query, { at: this.#version });
+      // The history starts with the first change, so it cannot be asked for the empty store.
+      const { entries, next } = this.#version === 0 ? { entries: [], next: null } : this.#scan.page(query, { at: this.#version });
       for (const { key, record } of entries) {
         const head = `${key.length} ${record.version} ${record.value.length} `;
         this.#hash = crc32(record.value, crc32(Buffer.from(head + key, 'latin1'), this.#hash));
@@ -137,10 +137,11 @@ class HashRun {
         this.#start = next;
         return clock.nextTurn(() => this.#call.principal.guard.run(() => this.next()));
       }
+      const { oldest } = service.store.revisions;
       this.#call.answer({
         header: this.#header,
         hash: this.#hash,
-        compact_revision: revisionOf(service.store.oldestVersion),
+        compact_revision: oldest === 0 ? -1 : revisionOf(oldest),
       });
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
