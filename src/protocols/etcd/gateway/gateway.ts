@@ -79,7 +79,8 @@ export class Gateway {
       const call = new JsonCall(found, reply, host, deadlineMs);
       // A header with this prefix is gRPC metadata.
       if (headers['grpc-metadata-hasleader'] === 'true') call.requireLeader(this.#options.leader);
-      host.identify(authorization, deadlineMs, (principal) => call.begin(principal));
+      const token = found.ignoresToken ? undefined : authorization;
+      host.identify(token, deadlineMs, (principal) => call.begin(principal));
       return call;
     }
     return discardBody;

@@ -172,7 +172,8 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     const deadlineMs = stream.openedMs + Math.min(timeoutMs, requestTimeoutMs);
     const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
     if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
-    this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (principal) =>
+    const token = method.ignoresToken ? undefined : (fields.get('token') ?? fields.get('authorization'));
+    this.identify(token, call.deadlineMs, (principal) =>
       call.begin(principal),
     );
     return call;

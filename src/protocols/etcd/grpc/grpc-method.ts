@@ -9,6 +9,7 @@ interface Known {
   readonly counts: MethodCounts;
   /** See `Method`. */
   readonly waits: boolean;
+  readonly ignoresToken: boolean;
   readonly answersEach: boolean;
 }
 
@@ -30,13 +31,14 @@ export function grpcMethods(answers: AllAnswers, counts = new GrpcCounts()): Rea
     const given = answers[service as keyof AllAnswers] as Readonly<Record<string, unknown>> | undefined;
     for (const [
       name,
-      { request, response, streams, waits = false, answersEach = false },
+      { request, response, streams, waits = false, ignoresToken = false, answersEach = false },
     ] of Object.entries<Method>(all)) {
       const method = {
         request,
         response,
         streams,
         waits,
+        ignoresToken,
         answersEach,
         counts: counts.add(service, name, streams),
       };

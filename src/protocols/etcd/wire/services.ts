@@ -18,6 +18,8 @@ export interface Unary<Request = unknown, Response = unknown> {
   readonly paths: readonly string[];
   /** True if the call can wait indefinitely for another client to release something. */
   readonly waits?: boolean;
+  /** True if a token is ignored. Clients send their expired token along when they log in again. */
+  readonly ignoresToken?: boolean;
   /** For a stream: each request gets exactly one response, and counts as in flight until then. */
   readonly answersEach?: boolean;
 }
@@ -107,9 +109,9 @@ export const services = {
       maintenance.DefragmentResponse,
       '/v3/maintenance/defragment',
     ),
-    // Hash has no gateway path, because HashKV serves the one that they share.
+    // Hash has no gateway path. Its path in etcd serves HashKV, whose response has the same fields and one more.
     Hash: unary(maintenance.HashRequest, maintenance.HashResponse),
-    HashKV: unary(maintenance.HashKVRequest, maintenance.HashKVResponse, '/v3/maintenance/hash'),
+    HashKV: unary(maintenance.HashKVRequest, maintenance.HashKVResponse, '/v3/maintenance/hashkv', '/v3/maintenance/hash'),
     Snapshot: streaming(
       maintenance.SnapshotRequest,
       maintenance.SnapshotResponse,
@@ -130,7 +132,7 @@ export const services = {
     AuthEnable: unary(auth.AuthEnableRequest, auth.AuthEnableResponse, '/v3/auth/enable'),
     AuthDisable: unary(auth.AuthDisableRequest, auth.AuthDisableResponse, '/v3/auth/disable'),
     AuthStatus: unary(auth.AuthStatusRequest, auth.AuthStatusResponse, '/v3/auth/status'),
-    Authenticate: unary(auth.AuthenticateRequest, auth.AuthenticateResponse, '/v3/auth/authenticate'),
+    Authenticate: { ...unary(auth.AuthenticateRequest, auth.AuthenticateResponse, '/v3/auth/authenticate'), ignoresToken: true },
     UserAdd: unary(auth.AuthUserAddRequest, auth.AuthUserAddResponse, '/v3/auth/user/add'),
     UserGet: unary(auth.AuthUserGetRequest, auth.AuthUserGetResponse, '/v3/auth/user/get'),
     UserList: unary(auth.AuthUserListRequest, auth.AuthUserListResponse, '/v3/auth/user/list'),
