@@ -15,18 +15,22 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'kvraft', 'programs');
 /** Has a link to each program. `test/support/programs.ts` looks here first. */
 const bin = join(cache, 'bin');
 
-/** A Debian release with a maintained etcd, which the machine's own release may lack. */
-const SUITE = 'trixie';
+/**
+ * The Debian releases to take etcd from, most recent first. The first whose etcd is a 3.5 and runs on this machine is used: sid has the
+ * latest patch release, but may move on to 3.6 or need a newer C library.
+ */
+const ETCD_SUITES = ['sid', 'trixie'];
+const etcdFolder = join(cache, 'etcd-3.5');
 
 const packages = [
-  { name: 'etcd-server', get: unpack, programs: ['etcd'] },
-  { name: 'etcd-client', get: unpack, programs: ['etcdctl'] },
+  { name: 'etcd-server', get: unpackEtcd, programs: ['etcd'] },
+  { name: 'etcd-client', get: unpackEtcd, programs: ['etcdctl'] },
   { name: 'kubernetes-server=1.34', get: fromConda, programs: ['kube-apiserver', 'kube-controller-manager'] },
   { name: 'kubernetes-client=1.34', get: fromConda, programs: ['kubectl'] },
   { name: 'redis-server=7.2', get: fromConda, programs: ['redis-server'] },
@@ -36,10 +40,26 @@ const packages = [
   { name: 'postgresql', get: aptInstall, programs: ['postgres', 'initdb', 'pg_ctl', 'psql'] },
 ];
 
-/** Unpacks packages from a newer Debian release. Nothing is installed, so root is not needed. */
-function unpack(names) {
-  const folder = join(cache, 'debian');
-  mkdirSync(cache, { recursive: true });
+function unpackEtcd(names) {
+  for (const suite of ETCD_SUITES) {
+    const folder = join(etcdFolder, suite);
+    try {
+      unpack(names, suite, folder);
+      for (const program of readdirSync(join(folder, 'usr', 'bin'))) {
+        const version = run(join(folder, 'usr', 'bin', program), [program === 'etcd' ? '--version' : 'version']);
+        if (!/version: 3\.5\./i.test(version)) throw new Error(`found ${version.split('\n')[0]}`);
+      }
+      return [join(folder, 'usr', 'bin')];
+    } catch (error) {
+      console.error(`cannot use the etcd of Debian ${suite}: ${error.message}`);
+    }
+  }
+  throw new Error('no Debian release has a usable etcd 3.5');
+}
+
+/** Unpacks packages from another Debian release. Nothing is installed, so root is not needed. */
+function unpack(names, suite, folder) {
+  mkdirSync(folder, { recursive: true });
   const work = mkdtempSync(join(cache, 'apt-'));
   try {
     for (const part of ['lists', 'archives']) mkdirSync(join(work, part, 'partial'), { recursive: true });
@@ -51,7 +71,7 @@ function unpack(names) {
     const archive = archives.find((address) => address.endsWith('/debian/'));
     if (archive === undefined) throw new Error('apt-get has no Debian archive configured');
     const keys = '/usr/share/keyrings/debian-archive-keyring.gpg';
-    writeFileSync(sources, `deb [signed-by=${keys}] ${archive} ${SUITE} main\n`);
+    writeFileSync(sources, `deb [signed-by=${keys}] ${archive} ${suite} main\n`);
     const settings = {
       'Dir::Etc::sourcelist': sources,
       'Dir::Etc::sourceparts': '/dev/null',
@@ -66,7 +86,6 @@ function unpack(names) {
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
-  return [join(folder, 'usr', 'bin')];
 }
 
 function fromConda(names) {
@@ -106,7 +125,9 @@ function run(command, args, cwd) {
 /** Links a program into `bin`. Returns false if none of the directories has it. */
 function link(program, folders) {
   const path = join(bin, program);
-  if (existsSync(path)) return true;
+  // An etcd from another directory is older. It stays usable until it is replaced.
+  const isOutdated = () => program.startsWith('etcd') && !realpathSync(path).includes(`/${basename(etcdFolder)}/`);
+  if (existsSync(path) && !isOutdated()) return true;
   const file = folders.map((folder) => join(folder, program)).find(existsSync);
   if (file === undefined) return false;
   mkdirSync(bin, { recursive: true });
@@ -123,7 +144,7 @@ if (unknown !== undefined) {
   process.exit(2);
 }
 let hasFailed = false;
-for (const get of [unpack, fromConda, aptInstall]) {
+for (const get of [unpackEtcd, fromConda, aptInstall]) {
   const missing = packages
     .filter((one) => one.get === get)
     .filter(({ programs }) => wanted.length === 0 || programs.some((program) => wanted.includes(program)))
