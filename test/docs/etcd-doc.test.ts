@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { etcdAnswers } from '#dist/protocols/etcd/etcd-answers.js';
 import { backendOf, openStore } from '#dist/protocols/etcd/etcd.test-support.js';
 import { services, type Method } from '#dist/protocols/etcd/wire/services.js';
+import { differences } from '#dist/verification/fuzz/differential/differences.js';
 import { root } from '../support/root.ts';
 
 interface Row {
@@ -39,4 +40,14 @@ test('docs/etcd.md lists every API method with its options, and marks the unsupp
     }
   }
   assert.deepEqual([...documented.keys()], names);
+});
+
+test('docs/etcd.md and the differential tester list the same differences', () => {
+  const page = readFileSync(join(root, 'docs', 'etcd.md'), 'utf8');
+  const section = /^## What is different$(.*?)^## /ms.exec(page)?.[1] ?? '';
+  const titles = section
+    .split(/^- /m)
+    .slice(1)
+    .map((entry) => /^\*\*(.*?)\.?\*\*/s.exec(entry)?.[1]);
+  assert.deepEqual(titles, Object.keys(differences));
 });

@@ -46,7 +46,9 @@ function unpackEtcd(names) {
     try {
       unpack(names, suite, folder);
       for (const program of readdirSync(join(folder, 'usr', 'bin'))) {
-        const version = run(join(folder, 'usr', 'bin', program), [program === 'etcd' ? '--version' : 'version']);
+        const version = run(join(folder, 'usr', 'bin', program), [
+          program === 'etcd' ? '--version' : 'version',
+        ]);
         if (!/version: 3\.5\./i.test(version)) throw new Error(`found ${version.split('\n')[0]}`);
       }
       return [join(folder, 'usr', 'bin')];
@@ -126,7 +128,8 @@ function run(command, args, cwd) {
 function link(program, folders) {
   const path = join(bin, program);
   // An etcd from another directory is older. It stays usable until it is replaced.
-  const isOutdated = () => program.startsWith('etcd') && !realpathSync(path).includes(`/${basename(etcdFolder)}/`);
+  const isOutdated = () =>
+    program.startsWith('etcd') && !realpathSync(path).includes(`/${basename(etcdFolder)}/`);
   if (existsSync(path) && !isOutdated()) return true;
   const file = folders.map((folder) => join(folder, program)).find(existsSync);
   if (file === undefined) return false;

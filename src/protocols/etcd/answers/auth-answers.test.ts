@@ -190,7 +190,12 @@ test('a token is valid until the password changes, and repeated logins get the s
     client.ask(AUTH, 'UserGet', { name: 'app' }, { token }),
     /16: etcdserver: invalid auth token/,
   );
-  const again = await client.ask(AUTH, 'Authenticate', { name: 'app', password: 'new' }, { token: 'expired' });
+  const again = await client.ask(
+    AUTH,
+    'Authenticate',
+    { name: 'app', password: 'new' },
+    { token: 'expired' },
+  );
   assert.notEqual(again.token, token);
 });
 

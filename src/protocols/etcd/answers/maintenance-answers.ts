@@ -2,13 +2,7 @@ import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../../base/errors.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
-import {
-  memberIdOf,
-  revisionOf,
-  serverIdOf,
-  type EtcdBackend,
-  type Header,
-} from '../etcd-backend.ts';
+import { memberIdOf, revisionOf, serverIdOf, type EtcdBackend, type Header } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { stateAt } from '../kv/transaction-results.ts';
 import { ifManager, read } from './calling.ts';
@@ -128,7 +122,8 @@ class HashRun {
     try {
       const query = { start: this.#start, end: null, ...PAGE };
       // The history starts with the first change, so it cannot be asked for the empty store.
-      const { entries, next } = this.#version === 0 ? { entries: [], next: null } : this.#scan.page(query, { at: this.#version });
+      const { entries, next } =
+        this.#version === 0 ? { entries: [], next: null } : this.#scan.page(query, { at: this.#version });
       for (const { key, record } of entries) {
         const head = `${key.length} ${record.version} ${record.value.length} `;
         this.#hash = crc32(record.value, crc32(Buffer.from(head + key, 'latin1'), this.#hash));

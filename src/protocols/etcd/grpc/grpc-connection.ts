@@ -173,9 +173,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
     if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
     const token = method.ignoresToken ? undefined : (fields.get('token') ?? fields.get('authorization'));
-    this.identify(token, call.deadlineMs, (principal) =>
-      call.begin(principal),
-    );
+    this.identify(token, call.deadlineMs, (principal) => call.begin(principal));
     return call;
   }
 

@@ -95,7 +95,10 @@ test('watch ids that differ only beyond 53 bits name different watches', async (
   const { watch } = await open(t);
   const ids = [2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n];
   for (const id of ids) await create(watch, 'a', '', { watch_id: id });
-  assert.deepEqual(watch.answered.responses.map(({ watch_id: id }) => id), ids);
+  assert.deepEqual(
+    watch.answered.responses.map(({ watch_id: id }) => id),
+    ids,
+  );
 });
 
 test('a watch from a compacted revision is cancelled with the oldest available revision', async (t) => {

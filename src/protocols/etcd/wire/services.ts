@@ -111,7 +111,12 @@ export const services = {
     ),
     // Hash has no gateway path. Its path in etcd serves HashKV, whose response has the same fields and one more.
     Hash: unary(maintenance.HashRequest, maintenance.HashResponse),
-    HashKV: unary(maintenance.HashKVRequest, maintenance.HashKVResponse, '/v3/maintenance/hashkv', '/v3/maintenance/hash'),
+    HashKV: unary(
+      maintenance.HashKVRequest,
+      maintenance.HashKVResponse,
+      '/v3/maintenance/hashkv',
+      '/v3/maintenance/hash',
+    ),
     Snapshot: streaming(
       maintenance.SnapshotRequest,
       maintenance.SnapshotResponse,
@@ -132,7 +137,10 @@ export const services = {
     AuthEnable: unary(auth.AuthEnableRequest, auth.AuthEnableResponse, '/v3/auth/enable'),
     AuthDisable: unary(auth.AuthDisableRequest, auth.AuthDisableResponse, '/v3/auth/disable'),
     AuthStatus: unary(auth.AuthStatusRequest, auth.AuthStatusResponse, '/v3/auth/status'),
-    Authenticate: { ...unary(auth.AuthenticateRequest, auth.AuthenticateResponse, '/v3/auth/authenticate'), ignoresToken: true },
+    Authenticate: {
+      ...unary(auth.AuthenticateRequest, auth.AuthenticateResponse, '/v3/auth/authenticate'),
+      ignoresToken: true,
+    },
     UserAdd: unary(auth.AuthUserAddRequest, auth.AuthUserAddResponse, '/v3/auth/user/add'),
     UserGet: unary(auth.AuthUserGetRequest, auth.AuthUserGetResponse, '/v3/auth/user/get'),
     UserList: unary(auth.AuthUserListRequest, auth.AuthUserListResponse, '/v3/auth/user/list'),

@@ -36,6 +36,8 @@ export function toProtobuf(message: Message, fields: Fields): string {
   for (const field of message.fields) {
     const { kind, number } = field;
     for (const item of itemsOf(fields[field.name])) {
+      // Encoders omit an empty value. etcd would take an explicit empty `range_end` for an open one.
+      if (item === '' && !field.isRepeated) continue;
       const inner = messageIn(field);
       if (inner !== null || kind === 'bytes' || kind === 'string') {
         const content = inner === null ? (item as string) : toProtobuf(inner, item as Fields);

@@ -3,7 +3,7 @@
  * test keeps the two in step. A rule recognizes the mismatches that its difference causes, as narrowly as it can. A string says why the
  * tester needs no rule.
  */
-import { child, children, int, text, type Fields } from './codec.ts';
+import { child, children, int, itemsOf, show, text, type Fields, type Value } from './codec.ts';
 import type { Mismatch } from './compare.ts';
 import { errorOf } from './endpoint.ts';
 
@@ -14,12 +14,14 @@ export interface Case extends Mismatch {
   /** Undefined for root, and while authentication is disabled. */
   readonly user?: string | undefined;
   readonly results: readonly [etcd: Fields, kvraft: Fields];
+  readonly compacted: bigint;
+  readonly endedLeases: ReadonlySet<unknown>;
 }
 
 type Rule = (mismatch: Case) => boolean;
 
 const OK = /^$/;
-const FAILED = /./;
+const ANY = /^/;
 const DENIED = /permission denied$/;
 const ACCESS_ERROR = /(permission denied|user name is empty|invalid auth token)$/;
 const OTHER_ERROR = /^(?!.*(permission denied|user name is empty|invalid auth token)$)./;
@@ -52,79 +54,164 @@ const isEmptyRange = (range: Fields): boolean => {
   return end !== '' && end !== '\0' && end <= text(range, 'key');
 };
 
-const isSortedByOther = (range: Fields): boolean => (range['sort_target'] ?? 'KEY') !== 'KEY';
-const isCoordination = ({ method }: Case): boolean =>
-  /^(Lock|Unlock|Campaign|Proclaim|Leader|Resign|Observe)$/.test(method);
+/** The branches that a transaction and its nested transactions took. */
+const branchesOf = (response: Fields): string =>
+  `${response['succeeded'] === true}(${children(response, 'responses')
+    .map((op) => ('response_txn' in op ? branchesOf(child(op, 'response_txn')) : ''))
+    .join()})`;
+
+/** Go sorts up to this many items stably. */
+const STABLE_SORT_MAX = 12;
+
+const countsIn = (response: Fields): bigint[] => [
+  int(response, 'count'),
+  ...children(response, 'responses').flatMap((op) =>
+    countsIn(child(op, 'response_range' in op ? 'response_range' : 'response_txn')),
+  ),
+];
+
 const names = ({ request }: Case, name: string): boolean => Object.values(request).includes(name);
+const withoutRoot = (roles: Value | undefined): string =>
+  show(itemsOf(roles).filter((role) => role !== 'root'));
 
 export const differences = {
   'Revisions can have gaps': 'revisions are compared through an order-preserving map',
+
   'Response headers': ({ method, path, etcd }) =>
     etcd === undefined &&
     (/^(Member|Watch$)/.test(method)
       ? path.endsWith('header.revision')
       : /^(Defragment|MoveLeader|Snapshot)$/.test(method) && path === 'header'),
+
   'Status codes': (each) =>
-    (isCoordination(each) &&
-      /^\$error\.(code|status)$/.test(each.path) &&
+    (/^(Lock|Unlock|Campaign|Proclaim|Leader|Resign)$/.test(each.method) &&
+      each.path.startsWith('$error.') &&
       child(each.results[0], '$error')['code'] === 2n) ||
     (outcomes(each, /^auth: /, ACCESS_ERROR) &&
       errorOf(each.results[0])?.replace('auth', 'etcdserver') === errorOf(each.results[1])),
+
   'A request with several faults': (each) =>
-    each.user !== undefined &&
-    (outcomes(each, ACCESS_ERROR, OTHER_ERROR) || outcomes(each, OTHER_ERROR, ACCESS_ERROR)),
+    (each.user !== undefined &&
+      (outcomes(each, ACCESS_ERROR, OTHER_ERROR) || outcomes(each, OTHER_ERROR, ACCESS_ERROR))) ||
+    outcomes(each, /(key|lease) not found/, /required revision/) ||
+    (each.request['lease'] !== undefined && outcomes(each, /lease not found/, /key not found/)) ||
+    outcomes(each, /provided|duplicate key|key not found|too many operations/, /request is too large/),
+
+  'Revisions in a transaction': (each) =>
+    (outcomes(each, /has been compacted/, /^$|required revision/) &&
+      rangesIn(each).some((range) => int(range, 'revision') < 0n)) ||
+    (outcomes(each, /^$|required revision/, /required revision/) &&
+      nested(each.request, 'request_txn').some((txn) =>
+        nested(txn, 'request_range').some((range) => 'revision' in range),
+      )),
+
   'Sorted ranges': (each) =>
-    /kvs\b/.test(each.path) &&
+    /\bkvs\[/.test(each.path) &&
     rangesIn(each).some(
-      (range) =>
-        isSortedByOther(range) && (range['sort_order'] ?? 'NONE') === 'NONE' && int(range, 'limit') > 0n,
+      ({ sort_target: target = 'KEY', sort_order: order = 'NONE', limit = 0n }) =>
+        target !== 'KEY' &&
+        ((order === 'NONE' && (limit as bigint) > 0n) ||
+          countsIn(each.results[0]).some((count) => count > STABLE_SORT_MAX)),
     ),
+
   'A put into a deleted range': (each) =>
-    outcomes(each, /(?:)/, /duplicate key/) &&
+    outcomes(each, ANY, /duplicate key/) &&
     nested(each.request, 'request_delete_range').some((range) => range['range_end'] === '\0'),
-  'Comparing lease ids': (each) =>
-    nested(each.request, 'compare').some(
+
+  'Comparing lease ids': ({ path, request, results }) =>
+    (path === '' || branchesOf(results[0]) !== branchesOf(results[1])) &&
+    nested(request, 'compare').some(
       ({ target, result }) => target === 'LEASE' && (result === 'GREATER' || result === 'LESS'),
     ),
-  Keys: 'no longer keys are drawn',
-  'A transaction': 'no transaction is that large',
+
+  'The id of a lease that has ended': (each) =>
+    each.path.endsWith('.lease') &&
+    each.kvraft !== undefined &&
+    each.endedLeases.has(each.etcd) &&
+    (each.method === 'Watch' || rangesIn(each).some((range) => int(range, 'revision') > 0n)),
+
+  'Keys with a TTL': 'the etcd API cannot set one',
+  Keys: 'no key is drawn that exceeds the limit',
+  'The comparisons of a transaction that writes': 'no transaction is that large',
+  Responses: 'no response is that large',
+
+  Compaction: (each) => {
+    const { method, path, request, etcd, results, compacted } = each;
+    if (method === 'Compact')
+      return compacted <= 1n && int(request, 'revision') <= 1n && outcomes(each, /has been compacted/, OK);
+    const index = etcd === undefined ? /^events\[(\d+)\]\.prev_kv$/.exec(path)?.[1] : undefined;
+    return child(children(results[0], 'events')[Number(index)] ?? {}, 'kv')['mod_revision'] === compacted;
+  },
+
   'A server accepts 32,768 watches': 'no sequence opens that many',
   'Progress notifications': 'watches.ts checks those that etcd does not send',
+  'A watch gets a very large revision in fragments': 'no revision is that large',
+
+  // The tester closes its watches before it changes permissions.
+  'Watches and permissions': (each) => each.method === 'Watch' && outcomes(each, OK, /invalid auth token/),
+
   "memcached's `flush_all`": 'it is not part of the etcd API',
-  Users: (each) =>
-    names(each, 'a:b') || (each.method === 'AuthEnable' && outcomes(each, OK, /^kvraft: no administrator/)),
-  'The root role': (each) =>
-    /^(Role|UserGrantRole|UserRevokeRole)/.test(each.method) &&
-    (names(each, 'root') || each.method === 'RoleList'),
+
+  Users: (each) => outcomes(each, ANY, /^kvraft: (invalid name|no administrator could log in)/),
+
+  'The role `root`': (each) =>
+    (each.method === 'RoleList' &&
+      each.path === 'roles' &&
+      withoutRoot(each.etcd) === withoutRoot(each.kvraft)) ||
+    (names(each, 'root') &&
+      ((each.method === 'RoleGet' && each.path.startsWith('perm')) ||
+        outcomes(each, /role name not found|invalid auth management/, /^$|not granted/) ||
+        outcomes(each, OK, /role name already exists/) ||
+        (each.method === 'RoleRevokePermission' && outcomes(each, /not granted/, OK)))),
+
   Permissions: (each) =>
+    (each.method === 'Txn' &&
+      outcomes(each, OK, /user name is empty/) &&
+      !show(each.request).includes('key')) ||
     (each.user !== undefined &&
       keysIn(each).some(isEmptyRange) &&
       (outcomes(each, DENIED, OK) || outcomes(each, OK, DENIED))) ||
     (each.method === 'RoleGrantPermission' &&
-      outcomes(each, /invalid auth management/, /^$|role name not found/) &&
-      text(child(each.request, 'perm'), 'key') === ''),
+      (outcomes(each, ANY, /too many bytes in a prefix/) ||
+        (outcomes(each, /invalid auth management/, /^$|role name not found/) &&
+          text(child(each.request, 'perm'), 'key') === ''))),
+
   'Calls that any user can make': (each) =>
     outcomes(each, DENIED, OK) &&
     (/^(AuthEnable|AuthStatus|Status)$/.test(each.method) ||
       (each.method === 'UserChangePassword' && each.request['name'] === each.user)),
+
   Passwords: (each) =>
     each.method === 'Authenticate' &&
-    (outcomes(each, /no password user/, /(?:)/) ||
+    (outcomes(each, /no password user/, /^$|authentication failed/) ||
       (outcomes(each, OK, /authentication failed/) && each.request['password'] === '')),
+
   Leases: (each) =>
     each.user !== undefined &&
     each.method.startsWith('Lease') &&
     (outcomes(each, OK, DENIED) || outcomes(each, DENIED, OK) || each.path === 'leases'),
+
   'Locks and elections': (each) => each.method === 'Campaign' && outcomes(each, OK, /session is expired/),
-  'Member ids': (each) =>
-    each.method.startsWith('Member') &&
-    outcomes(each, /re-configuration failed|learner member/, /^$|^kvraft: /),
+
+  Members: (each) =>
+    (each.method === 'MemberUpdate' && each.path.endsWith('isLearner')) ||
+    outcomes(each, /re-configuration failed|in sync with leader/, /^kvraft: /) ||
+    outcomes(each, /too many learner members/, OK) ||
+    outcomes(each, /member ID already exist/, /Peer URLs already exists/),
+
   Snapshots: 'their content is not compared',
-  Hashes: ({ path }) => path === 'hash',
-  Alarms: (each) => each.request['action'] === 'ACTIVATE' && outcomes(each, OK, /^kvraft: alarms/),
+
+  // etcd answers for the revision of an earlier compaction from a cache.
+  Hashes: ({ method, path, request, etcd, compacted }) =>
+    path === 'hash' ||
+    (path === 'compact_revision' && method === 'HashKV' && compacted <= 1n && etcd !== -1n) ||
+    (method === 'HashKV' && int(request, 'revision') !== 0n && int(request, 'revision') <= compacted),
+
+  Alarms: (each) => outcomes(each, OK, /^kvraft: alarms are raised and cleared automatically/),
+
   Version: (each) =>
     (each.method === 'Status' && each.path === 'version') ||
-    (each.method === 'Downgrade' && outcomes(each, /(?:)/, FAILED)),
+    (each.method === 'Downgrade' && outcomes(each, ANY, /does not implement/)),
 } satisfies Record<string, Rule | string>;
 
 export type Difference = keyof typeof differences;

@@ -139,7 +139,14 @@ export class Endpoint {
   #json({ paths, response: type, streams }: Method, body: string, token: string | undefined): Call {
     const call = new Call();
     const headers = token === undefined ? {} : { authorization: token };
-    const target = { host: HOST, port: this.#port, path: paths[body.length % paths.length], method: 'POST' };
+    // In etcd, this path belongs to another method.
+    const usable = paths.filter((path) => path !== '/v3/maintenance/hash');
+    const target = {
+      host: HOST,
+      port: this.#port,
+      path: usable[body.length % usable.length],
+      method: 'POST',
+    };
     const request = httpRequest({ ...target, headers, agent: this.#agent }, (response) => {
       const status = BigInt(response.statusCode ?? 0);
       const read = (line: string): void => {

@@ -26,7 +26,12 @@ export class SequenceRun {
   readonly #watches: Watches;
   readonly #waiters: Waiters;
   /** What references resolve to. Leases and leaders are sorted newest first. */
-  readonly #known: Record<'lease' | 'leader' | 'member', Value[]> = { lease: [], leader: [], member: [] };
+  readonly #known: Record<'lease' | 'leader' | 'member' | 'url', Value[]> = {
+    lease: [],
+    leader: [],
+    member: [],
+    url: [],
+  };
 
   constructor(session: Session) {
     this.#session = session;
@@ -42,7 +47,7 @@ export class SequenceRun {
       this.#known.member.push(session.ownId);
       for (const step of steps) {
         await session.logIn();
-        if (await this.#step(step)) session.statistics.requests += step.steps?.length ?? 1;
+        if (await this.#step(step)) session.statistics.count(step);
         if (!this.isReusable) return;
         await this.#waiters.afterStep();
       }
@@ -53,12 +58,11 @@ export class SequenceRun {
     } catch (error) {
       if (!(error instanceof Diverged)) throw error;
     } finally {
-      // A waiter that is withdrawn late would disturb the next sequence.
-      this.isReusable &&= this.#waiters.isIdle;
       this.#waiters.close();
       this.#watches.close();
     }
     this.isReusable &&= await session.cleanUp();
+    if (this.isReusable) session.servers.releaseMemberUrls();
   }
 
   /** Returns false if the step was skipped. */
@@ -71,6 +75,8 @@ export class SequenceRun {
       await this.#waiters.drain();
     if (method === 'Compact' || CHANGES_ACCESS.test(method)) await this.#watches.settle();
     if (CHANGES_ACCESS.test(method)) this.#watches.close();
+    if (method.startsWith('Member') && this.#known.url.length === 0)
+      this.#known.url = await session.servers.newMemberUrls();
     const request = this.#resolved(step);
     if (session.servers.etcdPatch < PATCH_WITH_ALL_CHECKS && needsRecentEtcd(request)) return false;
     await session.logIn(request.user);
@@ -92,9 +98,22 @@ export class SequenceRun {
       case 'Concurrently':
         await this.#concurrently((step.steps ?? []).map((each) => this.#resolved(each)));
         break;
+      case 'Reads':
+        await Promise.all((step.steps ?? []).map((each) => session.exchange(this.#resolved(each))));
+        break;
       case 'Expire':
         await this.#expire();
         break;
+      case 'HealthWatch': {
+        const calls = both((side) => session.start(side, request));
+        await Promise.all(calls.map((call) => call.until(() => call.results.length > 0, RESPONSE_MS_MAX)));
+        session.check(
+          request,
+          both((side) => calls[side].results[0] ?? {}),
+        );
+        for (const call of calls) call.cancel();
+        break;
+      }
       case 'Snapshot': {
         const results = await session.askBoth(request);
         session.check(
@@ -116,6 +135,12 @@ export class SequenceRun {
       const ID = int(result, 'ID');
       if (int(result, 'TTL') < SAFE_TTL_S) await this.#revoke(ID);
       else if (int(request, 'ID') === 0n) this.#known.lease.unshift(ID);
+    } else if (method === 'MemberRemove' || method === 'MemberUpdate') {
+      // etcd derives a member's id from its URL and the current second, and refuses an id that was used before.
+      this.#known.url = [];
+      // After an update, etcd takes a learner for a voter.
+      if (method === 'MemberUpdate')
+        await session.exchange({ method: 'MemberRemove', request: { ID: request['ID'] } });
     } else if (method === 'MemberAdd') {
       this.#known.member.splice(1, 0, int(child(result, 'member'), 'ID'));
       this.isReusable = request['isLearner'] === true;
@@ -141,6 +166,7 @@ export class SequenceRun {
 
   /** The results are not compared, because the lease may have expired already. */
   async #revoke(ID: bigint): Promise<void> {
+    this.#session.endedLeases.add(ID);
     await this.#session.askBoth({ method: 'LeaseRevoke', request: { ID } });
     await this.#session.exchange({ method: 'Range', request: { key: 'a' } });
   }
@@ -153,7 +179,7 @@ export class SequenceRun {
       .map((request, i) => ({ request, result: results[i] as Fields }))
       .toSorted((a, b) => Number(positionOf(a.request, a.result) - positionOf(b.request, b.result)));
     for (const { request, result } of ordered)
-      session.check(request, [await session.ask(ETCD, request), result]);
+      session.check(request, [await session.ask(ETCD, request), result], `Concurrently ${request.method}`);
   }
 
   /** Attaches keys to the shortest lease, and waits until both servers have deleted them. */
@@ -174,6 +200,7 @@ export class SequenceRun {
       }
     };
     await Promise.all(both(untilGone));
+    session.endedLeases.add(ID);
     await session.exchange({ method: 'Range', request: ALL_KEYS });
     for (const method of ['LeaseTimeToLive', 'LeaseKeepAlive', 'LeaseRevoke'])
       await session.exchange({ method, request: { ID } });
@@ -197,8 +224,7 @@ export class SequenceRun {
   }
 
   #lookUp({ kind, n }: Ref): Value | undefined {
-    const { now, compacted, servers } = this.#session;
-    if (kind === 'url') return servers.memberUrl(n);
+    const { now, compacted } = this.#session;
     if (kind === 'now' || kind === 'compacted') return (kind === 'now' ? now : compacted) + BigInt(n);
     return this.#known[kind][n];
   }

@@ -47,22 +47,20 @@ export class Servers {
   /** The end of both logs. */
   log = '';
   readonly #directory: string;
-  readonly #sinks: readonly Server[];
+  readonly #sinks: Server[] = [];
   readonly #processes: ChildProcess[] = [];
 
-  private constructor(directory: string, ports: Pair<readonly number[]>, sinks: readonly Server[]) {
+  private constructor(directory: string, ports: Pair<readonly number[]>) {
     this.#directory = directory;
-    this.#sinks = sinks;
     this.endpoints = both((side) => new Endpoint(ports[side][1] ?? 0));
     this.urls = both((side) => ports[side].map((port) => `http://${HOST}:${port}`));
     process.once('exit', this.#kill);
   }
 
   static async start({ etcd, build, findPorts }: ServerOptions): Promise<Servers> {
-    const sinks = await Promise.all(Array.from({ length: 3 }, openSink));
     const ports = await findPorts(5);
     const directory = await mkdtemp(join(DATA_PARENT, 'kvraft-differential-'));
-    const servers = new Servers(directory, [ports.slice(0, 2), ports.slice(2, 4)], sinks);
+    const servers = new Servers(directory, [ports.slice(0, 2), ports.slice(2, 4)]);
     const [peer, client] = servers.urls[ETCD];
     const [, , logPort, etcdPort, clientPort] = ports;
     const own = { id: 0, hostname: HOST, logPort, etcdPort, clientPort };
@@ -86,9 +84,23 @@ export class Servers {
     return servers;
   }
 
-  /** A loopback URL that the tester itself listens on, for members that are added and never start. */
-  memberUrl(index: number): string {
-    return `http://${HOST}:${portOf(this.#sinks[index % this.#sinks.length] as Server)}`;
+  /**
+   * New peer URLs for members that are added and never start. The tester listens on them, until `releaseMemberUrls`. Each has its own
+   * loopback address, because kvraft gives all members the same client ports.
+   */
+  async newMemberUrls(): Promise<string[]> {
+    const urls: string[] = [];
+    while (urls.length < 2) {
+      const host = `127.0.0.${2 + this.#sinks.length}`;
+      const sink = await openSink(host);
+      this.#sinks.push(sink);
+      urls.push(`http://${host}:${portOf(sink)}`);
+    }
+    return urls;
+  }
+
+  releaseMemberUrls(): void {
+    for (const sink of this.#sinks.splice(0)) sink.close();
   }
 
   get isRunning(): boolean {
@@ -97,9 +109,10 @@ export class Servers {
 
   async stop(): Promise<void> {
     const exits = this.#processes.filter(isRunning).map((each) => once(each, 'exit'));
-    for (const each of [...this.endpoints, ...this.#sinks]) each.close();
+    for (const endpoint of this.endpoints) endpoint.close();
     process.off('exit', this.#kill);
     this.#kill();
+    this.releaseMemberUrls();
     await Promise.all(exits);
   }
 

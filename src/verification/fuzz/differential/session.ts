@@ -4,7 +4,7 @@ import { compare, type Mismatch } from './compare.ts';
 import { explain, type Difference } from './differences.ts';
 import { errorOf, type Call } from './endpoint.ts';
 import { both, ETCD, KVRAFT, type Pair, type Servers, type Side } from './servers.ts';
-import { IMPOSTOR, PASSWORD, ROOT } from './steps.ts';
+import { IMPOSTOR, PASSWORD, ROOT, type Step } from './steps.ts';
 import { Translation } from './translation.ts';
 
 /** A step whose references are resolved to etcd's values. */
@@ -33,8 +33,13 @@ export class Statistics {
   /** How often the servers were started. */
   starts = 0;
   readonly differences = new Map<Difference, number>();
-  /** The methods that etcd has executed without an error, as `Put gRPC` or `Put JSON`. */
-  readonly succeeded = new Set<string>();
+  /** The methods of those requests, as `Put gRPC` or `Put JSON`. */
+  readonly methods = new Set<string>();
+
+  count({ method, json, steps }: Step): void {
+    this.requests += steps?.length ?? 1;
+    this.methods.add(`${method} ${json === undefined ? 'gRPC' : 'JSON'}`);
+  }
 }
 
 export const RESPONSE_MS_MAX = 30_000;
@@ -42,7 +47,10 @@ export const ALL_KEYS: Fields = { key: '\0', range_end: '\0' };
 
 /** The methods that change nothing that the tester can see later. */
 const READS =
-  /Range$(?<!DeleteRange)|Get$|List$|Status$|^(Authenticate|Lease(Keep|Time|Leases)|Watch|Leader|Observe|Hash|Snap|Defrag|Downgrade)/;
+  /^(Range|Authenticate|Lease(Keep|Time|Leases)|Watch|Leader|Observe|Hash|Health|Snap|Defrag|Downgrade)|(Get|List|Status)$/;
+
+const mayWrite = (txn: Fields): boolean =>
+  [...children(txn, 'success'), ...children(txn, 'failure')].some((op) => !('request_range' in op));
 
 export class Session {
   readonly servers: Servers;
@@ -55,6 +63,8 @@ export class Session {
   compacted = 0n;
   /** etcd's member id. */
   ownId = 0n;
+  /** The ids of the leases that have ended. They may have been granted again. */
+  readonly endedLeases = new Set<unknown>();
   isAuthEnabled = false;
   readonly #passwords = new Map<string, string>();
   readonly #tokens = new Map<string, Pair<string>>();
@@ -112,21 +122,28 @@ export class Session {
   }
 
   /** Compares two results. Throws `Diverged` if a write may have had different effects. */
-  check(request: Request, results: Pair<Fields>): void {
-    const { method, json } = request;
+  check(request: Request, results: Pair<Fields>, label = request.method): void {
+    const { method } = request;
     const [etcd] = results;
     const isDone = both((side) => errorOf(results[side]) === undefined);
-    if (isDone[ETCD]) this.statistics.succeeded.add(`${method} ${json === undefined ? 'gRPC' : 'JSON'}`);
     if (isDone[ETCD] && isDone[KVRAFT]) this.#learn(request, results);
     if (errorOf(etcd)?.endsWith('invalid auth token') === true) this.#tokens.delete(request.user ?? ROOT);
     const kvraft = this.translation.response(method, results[KVRAFT]);
     const mismatches = compare(etcd, kvraft, this.translation.revisions);
     for (const mismatch of mismatches) {
-      const difference = explain({ ...request, ...mismatch, results: [etcd, kvraft] });
-      if (difference === undefined) this.#report(method, mismatch);
+      const difference = explain({
+        ...request,
+        ...mismatch,
+        results: [etcd, kvraft],
+        endedLeases: this.endedLeases,
+        compacted: this.compacted,
+      });
+      if (difference === undefined) this.#report(label, mismatch);
       else this.tolerate(difference);
     }
-    if (READS.test(method)) return;
+    // Compacting the first revision discards nothing.
+    if (method === 'Compact' && int(request.request, 'revision') <= 1n) return;
+    if (READS.test(method) || (method === 'Txn' && !mayWrite(request.request))) return;
     if (
       isDone[ETCD] !== isDone[KVRAFT] ||
       mismatches.some(({ path }) => /succeeded$|^header.revision$/.test(path) && !method.startsWith('Member'))
@@ -160,7 +177,9 @@ export class Session {
     this.ownId = int(child(etcd, 'header'), 'member_id');
     if (isFresh) return;
     await this.exchange({ method: 'Put', request: { key: '\0' } });
-    await this.exchange({ method: 'DeleteRange', request: ALL_KEYS });
+    // The servers may hold different keys from the previous sequence.
+    await this.askBoth({ method: 'DeleteRange', request: ALL_KEYS });
+    await this.exchange({ method: 'Range', request: ALL_KEYS });
     await this.exchange({ method: 'Compact', request: { revision: this.now } });
   }
 
@@ -205,6 +224,9 @@ export class Session {
       case 'Compact':
         this.compacted = int(request, 'revision');
         break;
+      case 'LeaseRevoke':
+        this.endedLeases.add(request['ID']);
+        break;
       case 'LeaseGrant':
         if (int(request, 'ID') === 0n) leases.add(...values(own, 'ID'));
         break;
@@ -248,11 +270,11 @@ export class Session {
     if (name === ROOT) this.#tokens.delete(name);
   }
 
-  #report(method: string, { path, etcd, kvraft }: Mismatch): void {
+  #report(label: string, { path, etcd, kvraft }: Mismatch): void {
     const outcome = (result: unknown): string => errorOf(result as Fields) ?? 'ok';
     const field = path.replace(/\[\d+\]/g, '').replace(/(responses\.response_txn\.)+/, '');
     const kind = path === '' ? `${outcome(etcd)} in etcd, ${outcome(kvraft)} in kvraft` : `${field} differs`;
-    this.fail(`${method}: ${kind}`, `${path}\n  etcd:   ${show(etcd)}\n  kvraft: ${show(kvraft)}`);
+    this.fail(`${label}: ${kind}`, `${path}\n  etcd:   ${show(etcd)}\n  kvraft: ${show(kvraft)}`);
   }
 }
 

@@ -29,7 +29,7 @@ export class Ref {
 export type Drawn = Readonly<Record<string, unknown>>;
 
 export interface Step {
-  /** A method of the API; `Concurrently`, which sends `steps` at once; or `Expire`, which waits for the end of a lease. */
+  /** A method of the API; `Concurrently` or `Reads`, which send `steps` at once; or `Expire`, which waits for the end of a lease. */
   readonly method: string;
   readonly request: Drawn;
   /** The caller while authentication is enabled: root by default, and anonymous if empty. */
@@ -70,7 +70,7 @@ export const IMPOSTOR = 'impostor';
 
 type Weights = Readonly<Record<string, number>>;
 
-const KV: Weights = { Put: 50, Range: 50, DeleteRange: 16, Txn: 60, Compact: 4, Concurrently: 3 };
+const KV: Weights = { Put: 50, Range: 25, DeleteRange: 16, Txn: 60, Compact: 4, Concurrently: 3, Reads: 25 };
 const LEASE: Weights = {
   LeaseGrant: 12,
   LeaseRevoke: 6,
@@ -94,26 +94,43 @@ const AUTH: Weights = {
 };
 const OPERATIONS: Weights = {
   ...{ MemberAdd: 5, MemberRemove: 4, MemberUpdate: 3, MemberList: 5, MemberPromote: 2, MoveLeader: 2 },
-  ...{ Alarm: 3, Status: 3, Defragment: 1, Hash: 1, HashKV: 5, Snapshot: 1, Downgrade: 1 },
+  ...{
+    HealthCheck: 1,
+    HealthWatch: 1,
+    Alarm: 3,
+    Status: 3,
+    Defragment: 1,
+    Hash: 1,
+    HashKV: 5,
+    Snapshot: 1,
+    Downgrade: 1,
+  },
 };
 
-/** Each sequence concentrates on a few services, so that its requests interact. */
-const PROFILES: readonly (readonly [number, Weights])[] = [
-  [8, { ...KV, ...LEASE }],
-  [5, { ...KV, ...LEASE, Watch: 25 }],
-  [2, { ...KV, ...LEASE, ...COORDINATION, Watch: 3 }],
-  [3, { ...KV, ...LEASE, ...AUTH, Watch: 8 }],
-  [1, { ...KV, ...OPERATIONS }],
-  [1, { ...KV, ...LEASE, ...COORDINATION, ...AUTH, ...OPERATIONS, Watch: 8 }],
-];
+const EVERY_METHOD: Weights = Object.fromEntries([...methods.keys()].map((name) => [name, 1]));
 
+/** Each sequence concentrates on a few services, so that its requests interact. Consecutive seeds take turns. */
+const PROFILES: readonly Weights[] = (
+  [
+    [7, { ...KV, ...LEASE }],
+    [4, { ...KV, ...LEASE, Watch: 25 }],
+    [1, { Put: 10, DeleteRange: 4, Compact: 1, Concurrently: 10, Watch: 10 }],
+    [2, { ...KV, ...LEASE, ...COORDINATION, Watch: 3 }],
+    [3, { ...KV, ...LEASE, ...AUTH, Watch: 8 }],
+    [1, { Put: 8, Compact: 2, ...OPERATIONS }],
+    [2, EVERY_METHOD],
+  ] as const
+).flatMap(([share, weights]) => repeat(share, () => weights));
+
+/** CI runs the seeds below this number. */
+export const CI_SEEDS = 120;
 const STEPS = 100;
 /** Starting servers and waiting for a lease take seconds, so only one seed in this many does either. */
 const SLOW_EVERY = 500;
 
 export function drawSequence(prng: Prng, seed: number): Sequence {
   const draw = new Draw(prng);
-  const weights = pickWeighted(prng, PROFILES);
+  const weights = PROFILES[seed % PROFILES.length] as Weights;
   const choices = Object.entries(weights).map(([method, weight]) => [weight, method] as const);
   const isFresh = seed % SLOW_EVERY === 1;
   const steps: Step[] = isFresh ? draw.firstRevisions() : [];
@@ -125,7 +142,7 @@ export function drawSequence(prng: Prng, seed: number): Sequence {
   if (seed % SLOW_EVERY === 2) steps.splice(STEPS / 2, 0, draw.watchAll(), { method: 'Expire', request: {} });
   // etcd loses its quorum when it gains a voter that never starts, so this comes last.
   if (seed % SLOW_EVERY === 0)
-    steps.push({ method: 'MemberAdd', request: { peerURLs: [new Ref('url', 2)] } });
+    steps.push({ method: 'MemberAdd', request: { peerURLs: [new Ref('url', 0)] } });
   return { isFresh, steps };
 }
 
@@ -139,18 +156,22 @@ class Draw {
   step(method: string, hasUsers = false): Step {
     if (method === 'Concurrently')
       return { method, request: {}, steps: this.#list(2, 6, () => this.#racer()) };
+    // Most of the cost of a request is waking the processes, so reads come in batches.
+    if (method === 'Reads') return { method, request: {}, steps: this.#list(4, 16, () => this.#read()) };
     const flip = (): boolean => this.#prng.chance(0.3);
     const style = (): JsonStyle => ({
       hasBareIntegers: flip(),
       hasNumericEnums: flip(),
       hasCamelCase: flip(),
     });
+    // JSON costs etcd several times as much, so the frequent methods use it less.
+    const jsonChance = method in KV || method in LEASE ? 0.1 : 0.4;
     const user = (): string => this.#mostly(USERS, ['', '', IMPOSTOR], 0.15);
     return {
       method,
       request: this.#request(method),
       user: hasUsers ? this.#maybe(method in AUTH ? 0.15 : 0.6, user) : undefined,
-      json: methods.get(method)?.paths.length === 0 ? undefined : this.#maybe(0.15, style),
+      json: methods.get(method)?.paths.length === 0 ? undefined : this.#maybe(jsonChance, style),
       usesGaps: this.#flag(0.3),
     };
   }
@@ -275,6 +296,9 @@ class Draw {
         const action = this.#mostly(['GET', 'DEACTIVATE'], ['ACTIVATE'], 0.1);
         return { action, memberID: member(0), alarm: this.#pick(['NONE', 'NOSPACE', 'CORRUPT']) };
       }
+      case 'HealthCheck':
+      case 'HealthWatch':
+        return { service: this.#pick(['', 'unknown']) };
       case 'HashKV':
         return { revision: this.#maybe(0.7, () => this.#revision()) };
       case 'Downgrade': {
@@ -301,6 +325,14 @@ class Draw {
         request: { compare, success: [{ request_put: put }], failure: [{ request_range: { key } }] },
       },
     ]);
+  }
+
+  #read(): Step {
+    const usesGaps = this.#flag(0.3);
+    if (this.#prng.chance(0.6)) return { method: 'Range', request: this.#range(), usesGaps };
+    const ops = (): Drawn[] => this.#list(0, 2, () => ({ request_range: this.#range() }));
+    const compare = this.#list(1, 2, () => this.#compare());
+    return { method: 'Txn', request: { compare, success: ops(), failure: ops() }, usesGaps };
   }
 
   #range(): Drawn {

@@ -31,7 +31,7 @@ function defaultEtcd(): string {
 export class DifferentialTester implements FuzzProtocol {
   readonly name = 'etcd-differential';
   readonly about =
-    'the etcd API against a real etcd, 100 requests per input; FUZZ_ETCD and FUZZ_BUILD select the servers';
+    'the etcd API against a real etcd, about 150 requests per input; FUZZ_ETCD and FUZZ_BUILD select the servers';
   readonly hasTimeouts = true;
   readonly statistics = new Statistics();
   readonly #options: ServerOptions;

@@ -116,10 +116,6 @@ export class Waiters {
     for (const { calls } of this.#waiters) for (const call of calls) call.cancel();
   }
 
-  get isIdle(): boolean {
-    return this.#waiters.length === 0;
-  }
-
   async #finish(request: Request, calls: Pair<Call>): Promise<void> {
     const results = await Promise.all(both((side) => calls[side].result(this.#session.patienceMs)));
     this.#session.check(request, results);

@@ -23,8 +23,8 @@ export type FindPorts = (count: number) => Promise<readonly number[]>;
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ms, resolve));
 
 /** A port that closes every connection at once. */
-export async function openSink(): Promise<Server> {
-  const sink = createServer((socket) => socket.destroy()).listen(0, HOST);
+export async function openSink(host = HOST): Promise<Server> {
+  const sink = createServer((socket) => socket.destroy()).listen(0, host);
   await once(sink, 'listening');
   return sink;
 }
@@ -32,7 +32,7 @@ export async function openSink(): Promise<Server> {
 export const portOf = (sink: Server): number => (sink.address() as AddressInfo).port;
 
 export async function ephemeralPorts(count: number): Promise<number[]> {
-  const sinks = await Promise.all(Array.from({ length: count }, openSink));
+  const sinks = await Promise.all(Array.from({ length: count }, () => openSink()));
   const ports = sinks.map(portOf);
   await Promise.all(sinks.map((sink) => new Promise((resolve) => sink.close(resolve))));
   return ports;
@@ -75,7 +75,7 @@ export class FuzzedServer {
   }
 
   static async start(findPorts: FindPorts): Promise<FuzzedServer> {
-    const sinks = await Promise.all(Array.from({ length: 6 }, openSink));
+    const sinks = await Promise.all(Array.from({ length: 6 }, () => openSink()));
     const numbers = await findPorts(portNames.length);
     const ports = Object.fromEntries(portNames.map((name, i) => [name, numbers[i]])) as FuzzedServer['ports'];
     const directory = await mkdtemp(join(tmpdir(), 'kvraft-fuzz-'));
