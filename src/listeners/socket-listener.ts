@@ -129,7 +129,7 @@ export class SocketListener implements Listener {
       return false;
     }
     this.#connections.set(stream, connection);
-    connection.opened?.();
+    guard.run(() => connection.opened?.());
     stream.serve(connection, () => {
       this.#connections.delete(stream);
       this.#options.admission.leave(connection);

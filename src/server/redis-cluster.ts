@@ -43,8 +43,10 @@ export function redisCluster(port: number, context: ListenerContext): RedisClust
     },
     askAll(request, done) {
       const servers = [...new Set([own.id, ...directory.servers.map(({ id }) => id)])];
+      // A field without a value would arrive as null, which is not a valid filter.
+      const fields = Object.fromEntries(Object.entries(request).filter(([, value]) => value !== undefined));
       const ask = (server: number): Promise<unknown> =>
-        admin.ask(server, { ask: 'redis-clients', ...request });
+        admin.ask(server, { ask: 'redis-clients', ...fields });
       void askAll<{ lines: string[] }>(servers, ask, 'lines').then(({ responses }) =>
         done(responses.flatMap(({ answer }) => answer.lines)),
       );

@@ -12,10 +12,12 @@ import { newToken, PolicyServer, protocols, setRole } from '../support/policy/se
 
 /** A substring of every key and prefix that the user cannot read. */
 const MARK = 'zebra';
-const READABLE = ['m/r/', 'm/w/'];
+/** All keys are in a Redis database, so that every protocol can name them. */
+const DB = 'redis/0/';
+const READABLE = [`${DB}m/r/`, `${DB}m/w/`];
 /** Hidden prefixes that sort before, between and after the readable ones. */
-const HIDDEN = ['a/', 'm/', 'm/r', 'm/s/', 'm/x/', 'z/'].map((prefix) => `${prefix}${MARK}/`);
-const SPANNING = ['', 'm', 'm/'];
+const HIDDEN = ['a/', 'm/', 'm/r', 'm/s/', 'm/x/', 'z/'].map((prefix) => `${DB}${prefix}${MARK}/`);
+const SPANNING = ['', `${DB}m`, `${DB}m/`];
 /** More than a page of locks or leases. */
 const HIDDEN_LOCKS = 130;
 
@@ -42,17 +44,17 @@ const hiddenKeys: { readonly prefix: string; readonly key: string; readonly vers
 let serial = 0;
 
 async function createStore(hasSecrets: boolean): Promise<void> {
-  const server = await PolicyServer.start({}, ['m/']);
+  const server = await PolicyServer.start({}, [`${DB}m/`]);
   const { root } = server;
   await root.change(
-    setRole('guest', { read: ['m/r/'], write: ['m/w/', 'other/'] }),
+    setRole('guest', { read: [`${DB}m/r/`], write: [`${DB}m/w/`, `${DB}other/`, 'other/'] }),
     { action: 'set-user', user: 'guest', roles: ['guest'] },
     { action: 'set-user', user: 'helper' },
     guest.change,
     helper.change,
   );
   const hide = (key: string, lease = 0): Op =>
-    hasSecrets ? setOp(key, STORED, lease) : setOp(`m/s/${MARK}`, '');
+    hasSecrets ? setOp(key, STORED, lease) : setOp(`${DB}m/s/${MARK}`, '');
   const store = { server, guest: await rpc.connect(server.ports, guest), hide };
   stores.push(store);
   const [own = 0] = (await store.guest.apply([GRANT])).map(({ lease }) => lease);
@@ -108,7 +110,7 @@ async function fixtureFor(
         // A change of a role discards cached responses.
         { op: 'access', change: setRole('scratch', {}) },
         hide(churn),
-        setOp(traits.includes('absent') ? `m/r/${serial}` : key, STORED, lease),
+        setOp(traits.includes('absent') ? `${DB}m/r/${serial}` : key, STORED, lease),
         hide(churn),
       ]);
       return { lease, version: written?.version ?? 0 };

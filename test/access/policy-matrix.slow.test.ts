@@ -7,6 +7,7 @@ import { after, before, describe, test } from 'node:test';
 import { limits } from '#dist/base/limits.js';
 import type { AccessChange } from '#dist/kv/access/access-change.js';
 import { table } from '#dist/kv/operations.js';
+import { databasePrefix } from '#dist/kv/redis/request.js';
 import { MemcachedLine } from '#dist/protocols/memcached/wire/memcached-line.js';
 import { etcdPages } from '#dist/server/etcd-pages.js';
 import { memcached } from '../support/policy/commands.ts';
@@ -24,25 +25,33 @@ import {
 } from '../support/policy/entry.ts';
 import { pages } from '../support/policy/etcd.ts';
 import { http, HttpConnection } from '../support/policy/http.ts';
+import { redisChannels, redisCommandNames, redisKeys } from '../support/policy/redis.ts';
 import { operations, setOp } from '../support/policy/rpc.ts';
 import { newToken, PolicyServer, protocols, setPassword, setRole } from '../support/policy/server.ts';
 
 const AUDITED = 'data/audited/';
-const VALUE_BYTES_MAX = 1_000;
+const VALUE_BYTES_MAX = 2_000;
 const PASSWORD = 'first-password';
 /** Stays below the limit on queued password checks per address. */
 const PARALLEL_MAX = 40;
+
+/** A prefix as each protocol sees it. */
+const everywhere = (prefix: string): string[] => [
+  ...new Set(protocols.map(({ keyPrefix = '' }) => keyPrefix + prefix)),
+];
 
 let server: PolicyServer;
 let serial = 0;
 
 before(async () => {
-  server = await PolicyServer.start({ valueBytesMax: VALUE_BYTES_MAX }, [AUDITED]);
+  server = await PolicyServer.start({ valueBytesMax: VALUE_BYTES_MAX }, everywhere(AUDITED));
+  // DBSIZE needs the read permission on a whole Redis database.
+  const read = [...everywhere('data/'), databasePrefix(0)];
   await server.root.change(
     setRole('login', {}),
-    setRole('some', { write: ['other/'] }),
-    setRole('read', { write: ['other/'], read: ['data/'] }),
-    setRole('write', { write: ['other/'], manage: ['data/'] }),
+    setRole('some', { write: everywhere('other/') }),
+    setRole('read', { write: everywhere('other/'), read }),
+    setRole('write', { write: everywhere('other/'), read, manage: everywhere('data/') }),
   );
 });
 after(() => server[Symbol.asyncDispose]());
@@ -93,6 +102,7 @@ type Planned = Pick<Attempt, 'name' | 'entry' | 'rank'>;
 async function prepare(
   planned: readonly Planned[],
   { area = 'data/', keyBytes = 40, valueBytes = 20 }: Scenario,
+  keyPrefix: string,
 ): Promise<Attempt[]> {
   const drafts = planned.map((plan) => {
     const user = `user-${++serial}`;
@@ -102,7 +112,7 @@ async function prepare(
       user,
       has,
       token: newToken(user),
-      prefix: `${area}${serial}/`,
+      prefix: `${keyPrefix}${area}${serial}/`,
       scratch: `scratch-${serial}`,
     };
   });
@@ -144,7 +154,7 @@ async function runGroup(
   planned: readonly Planned[],
   scenario: Scenario,
 ): Promise<(readonly [Reply, Attempt])[]> {
-  const attempts = await prepare(planned, scenario);
+  const attempts = await prepare(planned, scenario, protocol.keyPrefix ?? '');
   const connections: Disposable[] = [];
   using _ = { [Symbol.dispose]: () => connections.forEach((connection) => connection[Symbol.dispose]()) };
   const connected = await inParallel(attempts, async (attempt) => {
@@ -302,10 +312,11 @@ for (const protocol of protocols) {
       ['storage', 'grows', { keys: 0, bytes: 0 }],
     ] as const) {
       test(`is refused exactly if it needs the exhausted ${verdict} quota`, () => {
-        const prefix = `data/${verdict}/`;
+        const area = `data/${verdict}/`;
+        const prefix = (protocol.keyPrefix ?? '') + area;
         return run(protocol, {
           rank: ({ needs }) => (needs === 'admin' ? null : 'write'),
-          area: prefix,
+          area,
           meanwhile: () => server.setQuotas({ prefix, ...quota }),
           afterwards: () => server.root.change({ action: 'remove-quota', prefix }),
           check: (reply, attempt) =>
@@ -331,7 +342,7 @@ for (const protocol of protocols) {
               (line) => line.user === user && line.allowed === allowed && line.protocol === protocol.family,
             );
             const isAboutKey = ({ target }: { target: string }): boolean =>
-              target.startsWith(fixture.prefix) || (has('filtered') && target === '');
+              target.startsWith(fixture.prefix) || (has('filtered') && target === (protocol.keyPrefix ?? ''));
             return lines.some((line) => entry.needs === 'admin' || isAboutKey(line))
               ? null
               : 'no audit record';
@@ -345,7 +356,7 @@ for (const protocol of protocols) {
       traits.includes('stores') ? 'write' : null;
 
     test('takes the longest key, and refuses one more byte', async () => {
-      const keyBytes = isEtcd ? limits.keyBytesCeiling : limits.keyBytesMax;
+      const keyBytes = isEtcd || protocol.family === 'redis' ? limits.keyBytesCeiling : limits.keyBytesMax;
       await run(protocol, { rank: stores, keyBytes, check: succeeded });
       await runRefused(protocol, { rank: stores, keyBytes: keyBytes + 1 }, 'too-large');
     });
@@ -364,7 +375,7 @@ for (const protocol of protocols) {
 }
 
 // The compiler checks the etcd methods, RPC requests, text commands and binary memcached commands.
-test('every HTTP route, etcd page, public operation and memcached command has an entry', async () => {
+test('every HTTP route, etcd page, public operation, memcached command and Redis command has an entry', async () => {
   using connection = await http.connect(server.ports, null);
   const { paths } = JSON.parse((await connection.exchange('GET', '/v1/openapi.json')).body) as {
     paths: Record<string, object>;
@@ -381,6 +392,8 @@ test('every HTTP route, etcd page, public operation and memcached command has an
     new Set(Object.keys(memcached.entries).map(baseName)),
     new Set(MemcachedLine.commands.keys()),
   );
+  const redisEntries = Object.keys({ ...redisKeys.entries, ...redisChannels.entries });
+  assert.deepEqual(new Set(redisEntries.map(baseName)), new Set(redisCommandNames));
 });
 
 test('docs/security.md lists exactly the requests that need no login', () => {

@@ -24,9 +24,9 @@ const files = await authority.issue('server', { hosts: ['127.0.0.1', 'localhost'
 const { ca } = files;
 
 test('a cluster serves every protocol over TLS, and keeps serving after its leader is killed', async () => {
-  const [httpPort = 0, memcachedPort = 0] = await freePorts(2);
+  const [httpPort = 0, memcachedPort = 0, redisPort = 0] = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, { tls: files }, (id) =>
-    id === 0 ? { HttpPort: httpPort, MemcachedPort: memcachedPort } : {},
+    id === 0 ? { HttpPort: httpPort, MemcachedPort: memcachedPort, RedisPort: redisPort } : {},
   );
   cluster.tls = await openTls(files);
   const config = ['--config', cluster.configFile];
@@ -62,6 +62,10 @@ test('a cluster serves every protocol over TLS, and keeps serving after its lead
   const memcached = (await openTls({ ca })).connect({ host: '127.0.0.1', port: memcachedPort });
   memcached.end('get key\r\n');
   assert.equal(await text(memcached), 'VALUE key 0 13\r\nby the client\r\nEND\r\n');
+
+  const redis = (await openTls({ ca })).connect({ host: '127.0.0.1', port: redisPort });
+  redis.end('set a 1\r\nget a\r\n');
+  assert.equal(await text(redis), '+OK\r\n$1\r\n1\r\n');
 
   const tested = await kvraft('tester', ...config, '--only', 'basic/delete,order/half-closed');
   assert.match(tested.stdout, /2 passed/, tested.stdout + tested.stderr);

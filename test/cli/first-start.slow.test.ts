@@ -55,6 +55,8 @@ test('a development server can grow into a cluster and keep its data', async () 
   const [first, further] = await Promise.all([greeted(dev), greeted(second)]);
   assert.equal(await paste(first, cwd), 'hello');
   assert.equal(await paste(further, cwd), 'hello');
+  const [redisUrl, otherUrl] = [first, further].map((text) => /redis:\/\/localhost:\d+/.exec(text)?.[0]);
+  assert.ok(redisUrl !== undefined && otherUrl !== undefined && redisUrl !== otherUrl);
   assert.match(first, new RegExp(`data in ${cwd}/data\\.`));
   assert.match(further, new RegExp(`data in ${cwd}/second\\.`));
   await Promise.all([stop(dev), stop(second)]);

@@ -27,7 +27,8 @@ import { until } from '../support/processes.ts';
 import { RawSocket } from '../support/raw-socket.ts';
 import { root } from '../support/root.ts';
 
-const [clientPort = 0, logPort = 0, httpPort = 0, etcdPort = 0, memcachedPort = 0] = await freePorts(5);
+const [clientPort = 0, logPort = 0, httpPort = 0, etcdPort = 0, memcachedPort = 0, redisPort = 0] =
+  await freePorts(6);
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 const logged: object[] = [];
 let server: RunningServer;
@@ -127,6 +128,12 @@ const scenarios: Readonly<Record<string, readonly [port: number, request: string
   'text with large values': [clientPort, `${'get large\r\n'.repeat(12)}get key\r\n`, /stored/],
   memcached: [memcachedPort, 'set other 0 0 1\r\nx\r\nget key\r\n', /END/],
   'memcached binary': [memcachedPort, Buffer.concat([binaryDelete, binaryGet]), /stored/],
+  Redis: [
+    redisPort,
+    'multi\nset a 1\nclient id\nexec\nget a\nclient list\nblpop q 0.01\necho done\n',
+    /done/,
+  ],
+  'Redis subscriber': [redisPort, 'hello 3\nsubscribe c\npublish c sent\n', /sent/],
   'RPC read': [clientPort, rpc({ type: 'get', stale: false, keys: ['key'] }), /stored/],
   'RPC write': [clientPort, rpc({ type: 'register' }, { type: 'keep-alive', session: 1e9 }), /\xc2$/],
   'RPC watch': [clientPort, rpc({ type: 'watch', prefix: 'key', from: 1 }), /stored/],
@@ -182,7 +189,16 @@ async function play(port: number, request: string | Buffer, end: RegExp): Promis
 before(async () => {
   Error.stackTraceLimit = 100;
   await plantEverywhere();
-  const own = { id: 0, hostname: '127.0.0.1', clientPort, logPort, httpPort, etcdPort, memcachedPort };
+  const own = {
+    id: 0,
+    hostname: '127.0.0.1',
+    clientPort,
+    logPort,
+    httpPort,
+    etcdPort,
+    memcachedPort,
+    redisPort,
+  };
   server = await startServer({
     config: parseConfig(JSON.stringify({ path: directory, servers: [own] }), join(directory, 'config.json')),
     serverId: 0,

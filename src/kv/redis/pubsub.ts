@@ -195,3 +195,18 @@ export function normalizeEvents(text: string): string | null {
   const hasAll = text.includes('A') || given(ALL_CLASSES) === ALL_CLASSES;
   return (hasAll ? 'A' : given(ALL_CLASSES)) + given('nKEm');
 }
+
+class TooCostly extends Error {}
+
+/** Like `matchesGlob`, for work outside a request's budget. Returns null if the pattern needs far more steps than usual ones. */
+export function matchesCheaply(pattern: string, text: string): boolean | null {
+  let left = 8 * text.length + 256;
+  try {
+    return matchesGlob(pattern, text, (steps) => {
+      if ((left -= steps) < 0) throw new TooCostly();
+    });
+  } catch (error) {
+    if (error instanceof TooCostly) return null;
+    throw error;
+  }
+}

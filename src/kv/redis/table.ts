@@ -86,8 +86,8 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
     }
     if (command.name === 'publish' || command.name === 'spublish')
       yield { command: command.name, right: 'write', key: channelKey(args[1] as string) };
-    if (command.name === 'flushdb' || command.name === 'flushall')
-      for (const key of command.name === 'flushdb' ? [prefix] : DATABASE_PREFIXES)
+    if (command.name === 'flushdb' || command.name === 'flushall' || command.name === 'script|flush')
+      for (const key of command.name === 'flushall' ? DATABASE_PREFIXES : [prefix])
         yield { command: command.name, right: 'write', key, isPrefix: true };
     for (const [position, key] of keysOf(command, args).entries())
       yield { command: command.name, right: rightOf(command, position), key: prefix + key };

@@ -5,9 +5,9 @@ import { hasArity, type Command } from '../../kv/redis/command.ts';
 import { parseInteger } from '../../kv/redis/numbers.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../kv/redis/reply.ts';
 import { DATABASES, databasePrefix } from '../../kv/redis/request.ts';
-import { findCommand, unknownCommand } from '../../kv/redis/table.ts';
+import { commands as dataCommands, findCommand, unknownCommand } from '../../kv/redis/table.ts';
 import { connectionCommands } from './commands/connection.ts';
-import { introspectionCommands, leftOut } from './commands/introspection.ts';
+import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
 import { sentinelCommands } from './commands/sentinel.ts';
 import { serverCommands } from './commands/server.ts';
 import { subscribeCommands } from './commands/subscribe.ts';
@@ -54,7 +54,11 @@ export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>>
   server: [...serverCommands, ...introspectionCommands(() => portCommandGroups)],
 };
 
-export const portCommands: readonly PortCommand[] = Object.values(portCommandGroups).flat();
+const listed = Object.values(portCommandGroups).flat();
+export const portCommands: readonly PortCommand[] = [
+  ...listed,
+  ...helpCommands([...dataCommands, ...listed]),
+];
 
 const byName = new Map(portCommands.map((row) => [row.name, row]));
 const containers = new Set(
@@ -66,8 +70,8 @@ const isPortCommand = (command: Command | PortCommand): command is PortCommand =
 /** Returns the row of a command, or the error for an unknown command or a wrong number of arguments. */
 function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisError {
   const found = findCommand(args);
-  if (found instanceof RedisError) return leftOut(args) ?? found;
-  if (found !== null) return (isQueued ? undefined : byName.get(found.name)) ?? found;
+  if (found !== null && !(found instanceof RedisError))
+    return (isQueued ? undefined : byName.get(found.name)) ?? found;
   const [, subcommand] = args;
   const name = option(args[0]);
   const isSubcommand = containers.has(name) && subcommand !== undefined;
@@ -75,7 +79,7 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
     ? undefined
     : byName.get(isSubcommand ? `${name}|${option(subcommand)}` : name);
   if (row !== undefined) return hasArity(row, args) ? row : arityError(row.name);
-  const refusal = leftOut(args);
+  const refusal = leftOut(args) ?? found;
   if (refusal !== null) return refusal;
   if (!isSubcommand) return containers.has(name) ? arityError(name) : unknownCommand(args);
   return error(`ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${name.toUpperCase()} HELP.`);
@@ -215,9 +219,9 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Trans
   let isRead = watched.length === 0;
   let needsFinish = false;
   for (const args of queued) {
-    const command = findCommand(args) as Command | null;
-    needsFinish ||= command === null || command.name === 'select' || command.name === 'scan';
-    if (command === null) continue;
+    const command = lookUp(args, true) as Command | PortCommand;
+    needsFinish ||= isPortCommand(command) || command.name === 'select' || command.name === 'scan';
+    if (isPortCommand(command)) continue;
     isRead &&= command.access === 'read';
     commands.push(command.name === 'scan' ? setup.cursors.expand(principal.user, args) : args);
   }

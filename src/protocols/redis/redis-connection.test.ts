@@ -152,6 +152,8 @@ test('connection and server commands reply as in Redis', async (t) => {
     ['COMMAND INFO get nosuch', '*2 *10 $3 get :2 *1 +readonly :1 :1 :1 *0 *0 *0 *0 $-1'],
     ['COMMAND GETKEYS ZUNIONSTORE to 2 a b', '*3 $2 to $1 a $1 b'],
     ['COMMAND DOCS get', '*2 $3 get *2 $5 group $6 string'],
+    ['XINFO HELP', /^\*\d+ \+XINFO <subcommand>.* \+GROUPS/],
+    [`COMMAND LIST FILTERBY PATTERN *[${'a'.repeat(2_000)}]`, /^-ERR the pattern is too/],
     ['WAITAOF 1 0 0', '*2 :1 :0'],
     ['PFADD a b', /^-ERR unknown command 'pfadd' in kvraft: HyperLogLog/],
     ['CLUSTER INFO', '-ERR This instance has cluster support disabled'],

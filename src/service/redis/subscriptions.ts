@@ -2,8 +2,14 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
-import { matchesGlob } from '../../kv/redis/glob.ts';
-import { CHANNEL, channelKey, PATTERN, SUBSCRIPTIONS_TTL_MS, type Message } from '../../kv/redis/pubsub.ts';
+import {
+  CHANNEL,
+  channelKey,
+  matchesCheaply,
+  PATTERN,
+  SUBSCRIPTIONS_TTL_MS,
+  type Message,
+} from '../../kv/redis/pubsub.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
 
@@ -72,7 +78,7 @@ export class Subscriptions {
     hub.machine.pubsub.onMessage = (message) => this.publishLocally(message);
     hub.machine.pubsub.onLoad = () => {
       const all = [...this.#channels.values(), ...this.#patterns.values()].flatMap((set) => [...set]);
-      for (const subscriber of new Set(all)) subscriber.kill();
+      killAll(new Set(all));
     };
   }
 
@@ -91,7 +97,7 @@ export class Subscriptions {
   hasSubscribers(channel: string): boolean {
     return (
       this.#channels.has(CHANNEL + channel) ||
-      [...this.#patterns.keys()].some((topic) => matchesGlob(topic.slice(1), channel))
+      [...this.#patterns.keys()].some((topic) => matchesCheaply(topic.slice(1), channel))
     );
   }
 
@@ -178,7 +184,8 @@ export class Subscriptions {
       if (result === false) this.#waiting = [...waiting, ...this.#waiting];
       else for (const done of waiting) this.#enqueue(() => done(result === true ? null : result));
       if (result === false || this.#waiting.length > 0) this.#update();
-      else if (!isEmpty) this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
+      else if (!isEmpty && (result === true || result.code !== 'STOPPED'))
+        this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
     });
   };
 
@@ -207,8 +214,11 @@ export class Subscriptions {
     this.#backlogBytes -= bytesOf(message);
     this.#deliverTo(this.#channels.get(kind + channel), message, null);
     if (kind !== CHANNEL) return;
-    for (const [topic, subscribers] of this.#patterns)
-      if (matchesGlob(topic.slice(1), channel)) this.#deliverTo(subscribers, message, topic.slice(1));
+    for (const [topic, subscribers] of this.#patterns) {
+      const matches = matchesCheaply(topic.slice(1), channel);
+      if (matches === null) killAll(subscribers);
+      else if (matches) this.#deliverTo(subscribers, message, topic.slice(1));
+    }
   }
 
   /** A pattern skips the channels that the user cannot read. A subscriber that has lost its login or its channel is closed. */
@@ -230,3 +240,7 @@ export class Subscriptions {
 
 const bytesOf = ({ channel, payload }: Message): number =>
   channel.length + payload.length + MESSAGE_OVERHEAD_BYTES;
+
+function killAll(subscribers: Iterable<Subscriber>): void {
+  for (const subscriber of subscribers) subscriber.principal.guard.run(() => subscriber.kill());
+}

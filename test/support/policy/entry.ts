@@ -88,12 +88,15 @@ export interface Ports {
   readonly HttpPort: number;
   readonly EtcdPort: number;
   readonly MemcachedPort: number;
+  readonly RedisPort: number;
 }
 
 export interface Protocol<Connection extends Disposable = Disposable> {
   readonly name: string;
   /** The name in the audit log and in docs/security.md. */
-  readonly family: 'http' | 'etcd' | 'rpc' | 'text' | 'memcached';
+  readonly family: 'http' | 'etcd' | 'rpc' | 'text' | 'memcached' | 'redis';
+  /** The prefix of all keys that the protocol can name. */
+  readonly keyPrefix?: string;
   /** The entries by name. A variant of an entry has its name, a comma and a description. */
   readonly entries: Readonly<Record<string, Entry<Connection>>>;
   /** Resolves once the server has accepted the credentials on this connection. */

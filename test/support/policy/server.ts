@@ -10,6 +10,7 @@ import { binary, memcached, text } from './commands.ts';
 import type { Credentials, Ports, Protocol } from './entry.ts';
 import { etcdJson, grpc } from './etcd.ts';
 import { http } from './http.ts';
+import { redisChannels, redisKeys } from './redis.ts';
 import { rpc, RpcConnection } from './rpc.ts';
 
 /** All protocols. The cast is safe because an entry only receives connections of its own protocol. */
@@ -21,6 +22,8 @@ export const protocols = [
   text,
   memcached,
   binary,
+  redisKeys,
+  redisChannels,
 ] as unknown as readonly Protocol[];
 
 export interface AuditLine {
@@ -68,17 +71,24 @@ export class PolicyServer {
   }
 
   static async start(settings: object = {}, audited: readonly string[] = []): Promise<PolicyServer> {
-    const [HttpPort = 0, EtcdPort = 0, MemcachedPort = 0] = await freePorts(3);
+    const [HttpPort = 0, EtcdPort = 0, MemcachedPort = 0, RedisPort = 0] = await freePorts(4);
     const auditLog = { file: 'audit.log', reads: audited, writes: audited };
     const cluster = await ProcessCluster.create(1, { auditLog, ...settings }, () => ({
       HttpPort,
       EtcdPort,
       MemcachedPort,
+      RedisPort,
     }));
     try {
       cluster.startAll();
       await cluster.leader();
-      const ports = { ClientPort: cluster.address(0).ClientPort, HttpPort, EtcdPort, MemcachedPort };
+      const ports = {
+        ClientPort: cluster.address(0).ClientPort,
+        HttpPort,
+        EtcdPort,
+        MemcachedPort,
+        RedisPort,
+      };
       const login = newToken('root');
       using anonymous = new RpcConnection(ports.ClientPort);
       await anonymous.register();

@@ -1,11 +1,10 @@
 /** COMMAND, which describes the command tables, and the errors for the Redis commands that kvraft does not have. */
 import { option } from '../../../kv/redis/arguments.ts';
 import { hasArity, keysAt, keysOf, NO_KEYS, type Command } from '../../../kv/redis/command.ts';
-import { matchesGlob } from '../../../kv/redis/glob.ts';
 import { map, set, status, type RedisError, type Reply } from '../../../kv/redis/reply.ts';
 import { commandGroups } from '../../../kv/redis/table.ts';
 import type { PortCommand } from '../redis-client.ts';
-import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
+import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 
 /** The reason for each command or subcommand that is left out. */
 const reasons = new Map(
@@ -28,7 +27,7 @@ const reasons = new Map(
       'config|rewrite sentinel|set sentinel|monitor sentinel|remove sentinel|config',
     'use kvraft member': 'sentinel|failover',
     'kvraft has no equivalent':
-      'debug monitor shutdown swapdb lolwut object client|pause client|unpause config|resetstat command|getkeysandflags ' +
+      'debug monitor shutdown swapdb lolwut object client|pause client|unpause command|getkeysandflags ' +
       'memory|doctor memory|stats memory|malloc-stats memory|purge',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
@@ -96,6 +95,20 @@ const docsOf = ({ name, group, subcommands }: Description): Reply[] => [
   map(['group', group, ...(subcommands.length > 0 ? ['subcommands', map(subcommands.flatMap(docsOf))] : [])]),
 ];
 
+/** Creates `<container> HELP` for each container that lacks it among these commands. */
+export function helpCommands(rows: readonly { readonly name: string }[]): PortCommand[] {
+  const names = rows.map(({ name }) => name).filter((name) => name.includes('|'));
+  const containers = new Set(names.flatMap((name) => name.split('|', 1)));
+  return [...containers].flatMap((container) => {
+    const own = names
+      .filter((name) => name.startsWith(`${container}|`))
+      .map((name) => name.slice(container.length + 1));
+    const head = `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
+    const lines = [head, ...[...own, 'help'].map((name) => name.toUpperCase())].map(status);
+    return own.includes('help') ? [] : { name: `${container}|help`, arity: 2, run: () => lines };
+  });
+}
+
 /** `portGroups` includes the returned rows, so it is called only when a command runs. */
 export function introspectionCommands(portGroups: () => Groups): PortCommand[] {
   let described: ReadonlyMap<string, Description> | undefined;
@@ -122,7 +135,7 @@ export function introspectionCommands(portGroups: () => Groups): PortCommand[] {
       const [keyword, kind, pattern = '*'] = filter;
       const isPattern = filter.length === 3 && option(keyword) === 'filterby' && option(kind) === 'pattern';
       if (filter.length > 0 && !isPattern) return SYNTAX_ERROR;
-      return [...all().keys()].filter((name) => matchesGlob(pattern.toLowerCase(), name));
+      return matching([...all().keys()], [pattern.toLowerCase()]);
     }),
     row('command|getkeys', -3, ([, , ...args]) => {
       const found = all().get(`${option(args[0])}|${option(args[1])}`) ?? all().get(option(args[0]));

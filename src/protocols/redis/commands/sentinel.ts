@@ -20,7 +20,7 @@ function masterOf({ cluster, masters }: RedisSetup): RedisAddress {
   return master;
 }
 
-/** Clients tell Sentinels apart by this id. */
+/** Clients distinguish Sentinels by this id. */
 const runIdOf = ({ host, port }: RedisAddress): string =>
   createHash('sha1').update(`${host}:${port}`).digest('hex');
 

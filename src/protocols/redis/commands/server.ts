@@ -1,12 +1,17 @@
 /** The commands that describe and configure the server. They report only values that are true of kvraft. */
-import { matchesGlob } from '../../../kv/redis/glob.ts';
 import { parseInteger } from '../../../kv/redis/numbers.ts';
 import { CHANNEL, normalizeEvents, PATTERN, SHARD_CHANNEL } from '../../../kv/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../kv/redis/reply.ts';
 import { DATABASES } from '../../../kv/redis/request.ts';
 import type { ReadView } from '../../../service/kv-service.ts';
-import { REDIS_VERSION, type Answer, type PortCommand, type RedisClient } from '../redis-client.ts';
-import { error, NOT_AN_INTEGER, SYNTAX_ERROR, verbatim } from '../wire/resp-replies.ts';
+import {
+  REDIS_VERSION,
+  type Answer,
+  type PortCommand,
+  type RedisClient,
+  type Result,
+} from '../redis-client.ts';
+import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR, verbatim } from '../wire/resp-replies.ts';
 
 type Fields = Readonly<Record<string, string | number>>;
 
@@ -107,9 +112,9 @@ const TUNING =
 function getParameters(client: RedisClient, args: readonly string[]): Answer {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
-    const all = Object.entries({ ...fixedParameters(client), [EVENTS]: view.redisEvents });
-    const found = all.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern, name)));
-    return map(found.flat().map(String));
+    const all: Fields = { ...fixedParameters(client), [EVENTS]: view.redisEvents };
+    const names = matching(Object.keys(all), patterns);
+    return Array.isArray(names) ? map(names.flatMap((name) => [name, String(all[name])])) : names;
   });
 }
 
@@ -131,20 +136,26 @@ function setParameters(client: RedisClient, args: readonly string[]): Answer {
     else if (value.toLowerCase() !== String(fixed[name]))
       return failed(`in kvraft, its value is always '${fixed[name]}'`);
   }
-  const { setup, principal } = client;
-  return (done) =>
-    setup.service.authorize(
-      principal,
-      { type: 'admin', action: 'redis-config' },
-      client.deadlineMs,
-      (denial) => {
-        if (denial !== null || events === null) return done(denial ?? OK);
-        setup.service.redis.setEvents(events, client.deadlineMs, (failure) =>
-          principal.guard.run(done, failure ?? OK),
-        );
-      },
-    );
+  return configure(client, (done) => {
+    if (events === null) return done(OK);
+    const { setup, principal, deadlineMs } = client;
+    setup.service.redis.setEvents(events, deadlineMs, (failure) => principal.guard.run(done, failure ?? OK));
+  });
 }
+
+/** Makes a change that requires an administrator. */
+const configure =
+  ({ setup, principal, deadlineMs }: RedisClient, change: (done: (result: Result) => void) => void): Answer =>
+  (done) =>
+    setup.service.authorize(principal, { type: 'admin', action: 'redis-config' }, deadlineMs, (denial) =>
+      denial === null ? change(done) : done(denial),
+    );
+
+const resetStatistics = (client: RedisClient): Answer =>
+  configure(client, (done) => {
+    client.setup.service.redis.clients.calls.clear();
+    done(OK);
+  });
 
 /** Checks the arguments of WAIT and WAITAOF, which end with a timeout. Neither has to wait: a quorum has every acknowledged write on disk. */
 function invalidWait(args: readonly string[]): Reply {
@@ -161,8 +172,12 @@ export const serverCommands: readonly PortCommand[] = [
   { name: 'info', arity: -1, run: info },
   { name: 'config|get', arity: -3, run: getParameters },
   { name: 'config|set', arity: -4, run: setParameters },
+  { name: 'config|resetstat', arity: 2, run: resetStatistics },
   { name: 'role', arity: 1, run: () => ['master', 0, []] },
+  // There are never any modules or functions.
   { name: 'module|list', arity: 2, run: () => [] },
+  { name: 'function|list', arity: -2, run: () => [] },
+  { name: 'function|flush', arity: -2, run: () => OK },
   { name: 'wait', arity: 3, run: (client, args) => invalidWait(args) ?? replicas(client) },
   { name: 'waitaof', arity: 4, run: (client, args) => invalidWait(args) ?? [1, replicas(client)] },
 ];

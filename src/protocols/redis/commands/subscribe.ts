@@ -2,7 +2,6 @@
 import type { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { rangeOf } from '../../../kv/access/permissions.ts';
-import { matchesGlob } from '../../../kv/redis/glob.ts';
 import {
   CHANNEL,
   channelKey,
@@ -15,7 +14,7 @@ import { encodeReply, type Reply, type RespVersion } from '../../../kv/redis/rep
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
 import { FAILOVER_CHANNEL } from '../../../service/redis/subscriptions.ts';
 import type { Answer, PortCommand, RedisClient } from '../redis-client.ts';
-import { Encoded, error, push } from '../wire/resp-replies.ts';
+import { Encoded, error, matching, push } from '../wire/resp-replies.ts';
 
 const KINDS = [CHANNEL, PATTERN, SHARD_CHANNEL] as const;
 
@@ -45,7 +44,13 @@ function confirmation(client: RedisClient, verb: string, kind: TopicKind, name: 
 /** A pattern delivers only the channels that the user can read. */
 function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
   if (kind === PATTERN)
-    return { type: 'range', range: rangeOf(channelKey('')), isPartial: true, action: 'subscribe' };
+    return {
+      type: 'range',
+      range: rangeOf(channelKey('')),
+      isPartial: true,
+      right: 'read',
+      action: 'subscribe',
+    };
   const channels = names.filter((name) => name !== FAILOVER_CHANNEL);
   return channels.length === 0
     ? AUTHENTICATED
@@ -113,7 +118,7 @@ const channels = (kind: TopicKind): PortCommand['run'] =>
   inspect((view, [pattern = '*', ...more]) =>
     more.length > 0
       ? error("ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP.")
-      : view.redisTopics(kind).filter((name) => matchesGlob(pattern, name)),
+      : matching(view.redisTopics(kind), [pattern]),
   );
 
 const counts = (kind: TopicKind): PortCommand['run'] =>

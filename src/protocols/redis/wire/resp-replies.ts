@@ -1,6 +1,9 @@
 /** What a Redis port needs for its replies besides their encoder (`kv/redis/reply.ts`). Encoded replies are latin1 strings. */
+import { matchesCheaply } from '../../../kv/redis/pubsub.ts';
 import { RedisError, type Reply } from '../../../kv/redis/reply.ts';
 import { ReplyBuffer } from '../../../wire/reply-buffer.ts';
+
+const PATTERNS_BYTES_MAX = 2_048;
 
 /** `message` starts with the error code. */
 export const error = (message: string): RedisError => new RedisError(message);
@@ -9,6 +12,15 @@ export const NOT_AN_INTEGER = error('ERR value is not an integer or out of range
 
 export const verbatim = (text: string): Reply => ({ type: 'verbatim', format: 'txt', text });
 export const push = (items: readonly Reply[]): Reply => ({ type: 'push', items });
+
+/** The names that match any of the patterns, or an error if matching could stall the server. */
+export function matching(names: readonly string[], patterns: readonly string[]): string[] | RedisError {
+  const tooCostly = error('ERR the pattern is too long or too complex');
+  if (patterns.reduce((sum, { length }) => sum + length + 1, 0) > PATTERNS_BYTES_MAX) return tooCostly;
+  const results = names.map((name) => patterns.map((pattern) => matchesCheaply(pattern, name)));
+  if (results.some((each) => each.includes(null))) return tooCostly;
+  return names.filter((_name, at) => results[at]?.includes(true));
+}
 
 /** One or more replies that are already encoded. */
 export class Encoded {

@@ -14,7 +14,14 @@ const START_MS_MAX = 60_000;
 /** A request that waits for something, or is incomplete, gets no response. */
 const RESPONSE_MS_MAX = 1_000;
 
-export const portNames = ['clientPort', 'logPort', 'httpPort', 'etcdPort', 'memcachedPort'] as const;
+export const portNames = [
+  'clientPort',
+  'logPort',
+  'httpPort',
+  'etcdPort',
+  'memcachedPort',
+  'redisPort',
+] as const;
 export type PortName = (typeof portNames)[number];
 
 /** Returns ports that are free. */

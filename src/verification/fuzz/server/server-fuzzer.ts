@@ -7,6 +7,7 @@ import { etcdTargets } from './etcd-targets.ts';
 import { ephemeralPorts, FuzzedServer, sleep, type FindPorts } from './fuzzed-server.ts';
 import { httpTargets } from './http-targets.ts';
 import { logPortTargets } from './log-port-targets.ts';
+import { redisTargets } from './redis-targets.ts';
 import { rpcTargets } from './rpc-targets.ts';
 import type { Result, Target } from './target.ts';
 
@@ -43,6 +44,7 @@ export class ServerFuzzer implements FuzzProtocol {
       ...(await httpTargets(await this.#running())),
       ...etcdTargets,
       ...commandTargets,
+      ...redisTargets,
       ...rpcTargets,
       ...logPortTargets,
     ];

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { CLOSED, redisStage } from './redis.test-support.ts';
+
+/** The user `app` can write the keys and channels that start with `app:`, and read keyspace notifications. */
+async function withUsers(t: TestContext) {
+  const stage = await redisStage(t);
+  const db = await stage.cluster.client();
+  await db.access.setRole('app', {
+    write: ['redis/0/app:', 'redis/channels/app:'],
+    read: ['redis/channels/__key'],
+  });
+  await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  await db.access.setUser('app', { password: 'wörd', roles: ['app'] });
+  const { access } = await stage.cluster.client({ user: 'ada', password: 'secret' });
+  await access.enable();
+  const [ada, app] = [await stage.open(), await stage.open()];
+  await ada.expect(['AUTH ada secret', '+OK']);
+  await app.expect([['AUTH', 'app', Buffer.from('wörd').toString('latin1')], '+OK']);
+  return { ...stage, access, ada, app };
+}
+
+test('limits are small until a client has authenticated, which it can do in a pipeline', async (t) => {
+  const { open, access } = await withUsers(t);
+  const large = ['SET', 'app:a', 'v'.repeat(20_000)];
+  await (
+    await open()
+  ).expect(['HELLO 3', /^-NOAUTH/], [large, /unauthenticated bulk length/], ['PING', CLOSED]);
+  await (
+    await open()
+  ).expect(['DEL 1 2 3 4 5 6 7 8 9 10', /unauthenticated multibulk length/], ['PING', CLOSED]);
+  const { token } = await access.createToken('app');
+  await (
+    await open()
+  ).expect(
+    [`AUTH ${token}`, '+OK'],
+    [large, '+OK'],
+    ['AUTH ada wrong', /^-WRONGPASS/],
+    ['ACL WHOAMI', '$3 app'],
+    ['SET app:b 1', '+OK'],
+    ['SET other 1', /^-NOPERM/],
+    ['INCR app:b', ':2'],
+    ['RESET', '+RESET'],
+    ['GET app:b', /^-NOAUTH/],
+    [`HELLO 3 AUTH default ${token}`, /^%7/],
+  );
+});
+
+test('a subscriber gets only readable channels and keys, and is closed when it loses its login', async (t) => {
+  const { ada, app, access } = await withUsers(t);
+  await app.expect(['PSUBSCRIBE *', /:1$/]);
+  await ada.expect(
+    ['CONFIG SET notify-keyspace-events E$', '+OK'],
+    ['PUBLISH hidden m', ':1'],
+    ['SET hidden 1', '+OK'],
+    ['SET app:key 1', '+OK'],
+    ['PUBLISH app:news m', ':1'],
+  );
+  assert.match(await app.next(), /__keyevent@0__:set \$7 app:key$/);
+  assert.match(await app.next(), /app:news \$1 m$/);
+  await access.setUser('app', { password: 'changed' });
+  await ada.call('PUBLISH app:news m');
+  assert.equal(await app.next(), CLOSED);
+});
+
+test('a blocked client that loses its permission takes nothing', async (t) => {
+  const { ada, app, access } = await withUsers(t);
+  app.send('BLPOP app:q 0');
+  await ada.until('INFO clients', /blocked_clients:1/);
+  await access.setRole('app', {});
+  await ada.call('RPUSH app:q x');
+  assert.match(await app.next(), /^-NOPERM/);
+  await ada.expect(['LLEN app:q', ':1']);
+});
+
+test("only an administrator sees and closes other users' connections", async (t) => {
+  const { ada, app } = await withUsers(t);
+  assert.doesNotMatch(await app.call('CLIENT LIST'), /user=ada/);
+  await app.expect(['CLIENT KILL USER ada', ':0'], ['CLIENT KILL TYPE normal', ':0']);
+  await ada.expect(['CLIENT LIST', /user=app/], ['CLIENT KILL USER app', ':1']);
+});

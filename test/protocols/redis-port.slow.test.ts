@@ -1,0 +1,55 @@
+/** The Redis port of real servers. src/protocols/redis/ has the tests of its commands. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CLOSED, RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import { freePorts } from '../support/ports.ts';
+import { PrimaryBackupCluster } from '../support/primary-backup.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+/** Uses everything that involves a second server. */
+async function useTwoServers([first = 0, second = 0]: readonly number[], masterName: string): Promise<void> {
+  await until('both servers accept writes', async () => {
+    using one = new RawRedis(first);
+    using other = new RawRedis(second);
+    return (await one.call('SET a 1')) === '+OK' && (await other.call('GET a')) === '$1 1';
+  });
+  using redis = new RawRedis(first);
+  using subscriber = new RawRedis(second);
+  using worker = new RawRedis(second);
+  await subscriber.expect(['CLIENT SETNAME listener', '+OK'], ['SUBSCRIBE c', /:1$/]);
+  worker.send('BLPOP q 0');
+  await until('the worker is listed', async () =>
+    /flags=b .*cmd=blpop/.test(await redis.call('CLIENT LIST')),
+  );
+  await redis.expect(
+    ['PUBLISH c m', ':1'],
+    ['RPUSH q job', ':1'],
+    ['WAIT 1 0', ':1'],
+    [
+      `SENTINEL master ${masterName}`,
+      new RegExp(`port \\$\\d (${first}|${second}) .*num-other-sentinels \\$1 1 `),
+    ],
+  );
+  assert.deepEqual(
+    [await subscriber.next(), await worker.next()],
+    ['*3 $7 message $1 c $1 m', '*2 $1 q $3 job'],
+  );
+  await redis.expect(['CLIENT KILL TYPE pubsub', ':1']);
+  assert.equal(await subscriber.next(), CLOSED);
+}
+
+test('two Raft servers with client threads share their Redis clients, channels and keys', async () => {
+  const ports = await freePorts(2);
+  const settings = { clientThreads: 1, redisMasterName: 'mymaster' };
+  await using cluster = await ProcessCluster.create(2, settings, (id) => ({ RedisPort: ports[id] }));
+  cluster.startAll();
+  await useTwoServers(ports, 'mymaster');
+});
+
+test('a primary and its backup share their Redis clients, channels and keys', async () => {
+  const ports = await freePorts(2);
+  await using cluster = await PrimaryBackupCluster.create(2, 1, (id) => ({ listen: [`redis:${ports[id]}`] }));
+  await cluster.startAll();
+  await cluster.inSync();
+  await useTwoServers(ports, 'kvraft');
+});
