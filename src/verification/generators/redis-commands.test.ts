@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { createPrng } from '../../base/prng.ts';
+import { checkSaved } from '../../kv/kv.test-support.ts';
+import { Redis, replyOf } from '../../kv/redis/redis.test-support.ts';
+import { RedisError } from '../../kv/redis/reply.ts';
+import { commands, findCommand } from '../../kv/redis/table.ts';
+import { RedisCommands } from './redis-commands.ts';
+import { redisSyntax } from './redis-syntax.ts';
+
+const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 60;
+
+test('every Redis command has a pattern that fits its arity', () => {
+  const generator = new RedisCommands(createPrng(1));
+  assert.deepEqual([...redisSyntax.keys()].sort(), commands.map(({ name }) => name).sort());
+  for (const command of commands)
+    for (let i = 0; i < 20; i++) assert.equal(findCommand(generator.valid(command.name)), command);
+});
+
+test('no Redis command throws, and one that fails or only reads changes nothing', () => {
+  for (let seed = 0; seed < SEEDS; seed++) {
+    const generator = new RedisCommands(createPrng(seed), { mistakes: 0.4 });
+    const redis = new Redis({ valueBytesMax: 4_096 });
+    const { machine } = redis.opened;
+    redis.send({ commands: generator.growth(), watched: [] });
+    for (let step = 0; step < 200; step++) {
+      const args = generator.next();
+      const about = `seed ${seed}: ${JSON.stringify(args).slice(0, 500)}`;
+      const [version, pages] = [machine.version, redis.pageCount];
+      const reply = replyOf(redis.send({ commands: [args] }));
+      if (reply instanceof Error) assert.doesNotMatch(reply.message, /internal error/, about);
+      const command = findCommand(args);
+      const access = command instanceof RedisError ? undefined : command?.access;
+      // A script keeps the writes before its error.
+      if (access === 'read' || (reply instanceof Error && access !== 'logged'))
+        assert.deepEqual([machine.version, redis.pageCount], [version, pages], about);
+    }
+    checkSaved(redis.opened);
+  }
+});

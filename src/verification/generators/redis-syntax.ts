@@ -1,0 +1,165 @@
+/**
+ * The arguments of each Redis command, as a pattern from which `redis-commands.ts` draws them. A word in lower case names a kind of
+ * value, and any other word stands for itself. Parentheses group, `|` separates alternatives, and a suffix repeats:
+ *
+ *     ?   at most once        +   a few times, at least once        #   as often as the last `numkeys` or `streams` says
+ *     *   a few times         ~   like +, but sometimes hundreds of times
+ */
+const EXPIRY = 'EX seconds | PX ms | EXAT date | PXAT datems';
+const CONDITION = '(NX | XX | GT | LT | XX GT | XX LT)?';
+const SCAN = '(MATCH pattern | COUNT size)*';
+const END = '(LEFT | RIGHT)';
+const SORT = 'BY weights | LIMIT index count | GET weights | ASC | DESC | ALPHA';
+const FIELD = 'GET width position';
+const LIMIT = '(LIMIT count count)?';
+const BY_SCORE = `zset (min max BYSCORE | max min BYSCORE REV) ${LIMIT}`;
+const BY_LEX = `lexset (lexmin lexmax BYLEX | lexmax lexmin BYLEX REV) ${LIMIT}`;
+const SOURCES = 'numkeys (zset | zset | set)#';
+const COMBINE = 'WEIGHTS score# | AGGREGATE (SUM | MIN | MAX)';
+const TRIM = '(MAXLEN (exactly? length | about length (LIMIT length)?) | MINID (exactly? id | about id (LIMIT length)?))';
+const READ = '(COUNT count | BLOCK count)*';
+
+/** Several names can share one pattern. */
+// prettier-ignore
+const patterns: Readonly<Record<string, string>> = {
+  'del unlink exists touch': 'key+',
+  'type persist ttl pttl expiretime pexpiretime': 'key',
+  'rename renamenx': 'key key | list list | zset zset | stream stream | set set | hash hash',
+  copy: '(key key | list list | zset zset | stream stream | set set | hash hash) (DB database | REPLACE)*',
+  move: 'key database',
+  expire: `key seconds ${CONDITION}`,
+  pexpire: `key ms ${CONDITION}`,
+  expireat: `key date ${CONDITION}`,
+  pexpireat: `key datems ${CONDITION}`,
+  'memory|usage': 'key (SAMPLES count)?',
+  keys: 'pattern',
+  scan: `0 ${SCAN} (TYPE type)?`,
+  'randomkey dbsize time': '',
+  'flushdb flushall script|flush': '(SYNC | ASYNC)?',
+  select: 'database',
+  ping: 'value?',
+  echo: 'value',
+  sort: `(list | set | zset) (${SORT})* (STORE list)?`,
+  sort_ro: `(list | set | zset) (${SORT})*`,
+
+  'get getdel strlen incr decr': 'string',
+  set: `string value (NX | XX | GET | KEEPTTL | ${EXPIRY})*`,
+  'setnx getset append': 'string value',
+  setex: 'string seconds value',
+  psetex: 'string ms value',
+  getex: `string (PERSIST | ${EXPIRY})*`,
+  mget: 'string+',
+  'mset msetnx': '(string value)+',
+  'getrange substr': 'string index index',
+  setrange: 'string length value',
+  'incrby decrby': 'string integer',
+  incrbyfloat: 'string float',
+  lcs: 'string string (LEN | IDX | MINMATCHLEN count | WITHMATCHLEN)*',
+
+  getbit: 'string length',
+  setbit: 'string length (0 | 1)',
+  bitcount: 'string (index index (BYTE | BIT)?)?',
+  bitpos: 'string (0 | 1) (index (index (BYTE | BIT)?)?)?',
+  bitop: '(AND | OR | XOR) string string+ | NOT string string',
+  bitfield: `string (${FIELD} | (OVERFLOW (WRAP | SAT | FAIL))? (SET | INCRBY) width position integer)*`,
+  bitfield_ro: `string (${FIELD})*`,
+
+  'hset hmset': 'hash (member value)~',
+  hsetnx: 'hash member value',
+  'hget hexists hstrlen': 'hash member',
+  'hmget hdel': 'hash member~',
+  'hgetall hkeys hvals hlen': 'hash',
+  hincrby: 'hash member integer',
+  hincrbyfloat: 'hash member float',
+  hrandfield: 'hash (index WITHVALUES?)?',
+  hscan: `hash 0 ${SCAN}`,
+
+  'lpush rpush lpushx rpushx': 'list member~',
+  'lpop rpop': 'list length?',
+  'blpop brpop': 'list+ timeout',
+  lmpop: `numkeys list# ${END} (COUNT length)?`,
+  blmpop: `timeout numkeys list# ${END} (COUNT length)?`,
+  lmove: `list list ${END} ${END}`,
+  blmove: `list list ${END} ${END} timeout`,
+  rpoplpush: 'list list',
+  brpoplpush: 'list list timeout',
+  llen: 'list',
+  lindex: 'list index',
+  'lrange ltrim': 'list index index',
+  lpos: 'list member (RANK count | COUNT count | MAXLEN length)*',
+  lset: 'list index member',
+  linsert: 'list (BEFORE | AFTER) member member',
+  lrem: 'list count member',
+
+  'sadd srem smismember': 'set member~',
+  'scard smembers': 'set',
+  sismember: 'set member',
+  smove: 'set set member',
+  spop: 'set length?',
+  srandmember: 'set index?',
+  sscan: `set 0 ${SCAN}`,
+  sintercard: 'numkeys set# (LIMIT length)?',
+  'sinter sunion sdiff': 'set+',
+  'sinterstore sunionstore sdiffstore': 'set set+',
+
+  zadd: 'zset (NX | XX | GT | LT | CH)* ((score member)~ | INCR score member) | zset (score member)~ | lexset (0 member)~',
+  zincrby: 'zset score member',
+  'zrem zmscore': 'zset member~',
+  zcard: 'zset',
+  zscore: 'zset member',
+  'zrank zrevrank': 'zset member WITHSCORE?',
+  'zcount zremrangebyscore': 'zset min max',
+  'zlexcount zremrangebylex': 'lexset lexmin lexmax',
+  zremrangebyrank: 'zset index index',
+  zrange: `(zset index index REV? | ${BY_SCORE}) WITHSCORES? | ${BY_LEX}`,
+  zrangestore: `zset (zset index index REV? | ${BY_SCORE} | ${BY_LEX})`,
+  zrevrange: 'zset index index WITHSCORES?',
+  zrangebyscore: `zset min max WITHSCORES? ${LIMIT}`,
+  zrevrangebyscore: `zset max min ${LIMIT} WITHSCORES?`,
+  zrangebylex: `lexset lexmin lexmax ${LIMIT}`,
+  zrevrangebylex: `lexset lexmax lexmin ${LIMIT}`,
+  'zpopmin zpopmax': 'zset length?',
+  'bzpopmin bzpopmax': 'zset+ timeout',
+  zmpop: 'numkeys zset# (MIN | MAX) (COUNT length)?',
+  bzmpop: 'timeout numkeys zset# (MIN | MAX) (COUNT length)?',
+  zrandmember: 'zset (index WITHSCORES?)?',
+  zscan: `zset 0 ${SCAN}`,
+  'zunion zinter': `${SOURCES} (${COMBINE} | WITHSCORES)*`,
+  'zunionstore zinterstore': `zset ${SOURCES} (${COMBINE})*`,
+  zdiff: `${SOURCES} WITHSCORES?`,
+  zdiffstore: `zset ${SOURCES}`,
+  zintercard: `${SOURCES} (LIMIT length)?`,
+
+  xadd: `stream newid (member value)+ | stream NOMKSTREAM? ${TRIM}? newid member value`,
+  xtrim: `stream ${TRIM}`,
+  xdel: 'stream id~',
+  xsetid: 'stream (id | newid) (ENTRIESADDED length | MAXDELETEDID id)*',
+  xlen: 'stream',
+  xrange: 'stream first last (COUNT count)?',
+  xrevrange: 'stream last first (COUNT count)?',
+  xread: `${READ} streams stream# (id | $)#`,
+  xreadgroup: `GROUP group consumer ${READ} NOACK? streams stream# (> | > | > | id | 0)#`,
+  'xgroup|create': 'stream group (0 | id | $) MKSTREAM? (ENTRIESREAD count)?',
+  'xgroup|setid': 'stream group (0 | id | $) (ENTRIESREAD count)?',
+  'xgroup|destroy xinfo|consumers': 'stream group',
+  'xgroup|createconsumer xgroup|delconsumer': 'stream group consumer',
+  xack: 'stream group id~',
+  xclaim: 'stream group consumer idle id~ (IDLE idle | TIME datems | RETRYCOUNT count | FORCE | JUSTID | LASTID id)*',
+  xautoclaim: 'stream group consumer idle first (COUNT count | JUSTID)*',
+  xpending: 'stream group ((IDLE idle)? first last length consumer?)?',
+  'xinfo|stream': 'stream (FULL (COUNT count)?)?',
+  'xinfo|groups': 'stream',
+
+  'publish spublish': 'member value',
+
+  'eval eval_ro': 'script 0 command | keyscript numkeys key# value*',
+  'evalsha evalsha_ro': 'sha 0 command',
+  'script|load': 'script',
+  'script|exists': 'sha+',
+  'script|kill script|help': '',
+};
+
+/** By the name in the command table. */
+export const redisSyntax: ReadonlyMap<string, string> = new Map(
+  Object.entries(patterns).flatMap(([names, pattern]) => names.split(' ').map((name) => [name, pattern] as const)),
+);
