@@ -6,9 +6,10 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { DifferentialTester } from './differential/tester.ts';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';
 import { protocols as inProcess } from './protocols.ts';
+import { RedisTester } from './redis-differential/tester.ts';
 import { ServerFuzzer } from './server/server-fuzzer.ts';
 
-const protocols: readonly FuzzProtocol[] = [...inProcess, new ServerFuzzer(), new DifferentialTester()];
+const protocols: readonly FuzzProtocol[] = [...inProcess, new ServerFuzzer(), new DifferentialTester(), new RedisTester('machine'), new RedisTester('port')];
 
 const hangMsMax = 20_000;
 const heapGrowthBytesMax = 64 * 1_024 * 1_024;

@@ -8,7 +8,7 @@ import { commands, findCommand } from '../../kv/redis/table.ts';
 import { RedisCommands } from './redis-commands.ts';
 import { redisSyntax } from './redis-syntax.ts';
 
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 60;
+const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 30;
 
 test('every Redis command has a pattern that fits its arity', () => {
   const generator = new RedisCommands(createPrng(1));

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, rmSync } from 'node:fs';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import type { Server } from 'node:net';
-import { tmpdir } from 'node:os';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { HOST, openSink, portOf, sleep, type FindPorts } from '../server/fuzzed-server.ts';
@@ -29,7 +29,14 @@ export interface ServerOptions {
 
 const START_MS_MAX = 60_000;
 /** Syncs cost nothing in memory. */
-const DATA_PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
+export const DATA_PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
+
+/** The program that `test/programs/install.mjs` installs, or else the one on the path. */
+export function installedProgram(name: string): string {
+  const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
+  const installed = join(cache, 'kvraft', 'programs', 'bin', name);
+  return existsSync(installed) ? installed : name;
+}
 
 /** Preloaded into kvraft as the counterpart of etcd's `--bcrypt-cost`. A real hash costs as much as a thousand requests. */
 const CHEAP_PASSWORDS = `

@@ -1,3 +1,4 @@
+import { shrinkList } from '../shrink-list.ts';
 import { isFields } from './codec.ts';
 import { Ref, type Sequence, type Step } from './steps.ts';
 
@@ -13,13 +14,7 @@ export async function shrink(
     return true;
   };
   if (best.isFresh) await accept({ ...best, isFresh: false });
-  for (let size = best.steps.length; size > 1;) {
-    size = Math.ceil(size / 2);
-    for (let end = best.steps.length; end > 0; end -= size) {
-      const start = Math.max(0, end - size);
-      await accept({ ...best, steps: best.steps.toSpliced(start, end - start) });
-    }
-  }
+  await shrinkList(best.steps, (steps) => accept({ ...best, steps }));
   for (let at = best.steps.length - 1; at >= 0; at--) {
     if (await accept({ ...best, steps: best.steps.toSpliced(at, 1) })) continue;
     // After a success, the next variant has moved to the same index.

@@ -2,14 +2,12 @@
  * The differential tester: sends the same random requests to a real etcd 3.5 and to kvraft, and fails on every difference that
  * `differences.ts` does not list. One pair of servers runs many sequences, and is emptied between them.
  */
-import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { Prng } from '../../../base/prng.ts';
 import type { FuzzProtocol } from '../fuzz.ts';
 import { ephemeralPorts } from '../server/fuzzed-server.ts';
 import { SequenceRun } from './sequence-run.ts';
-import { Servers, type ServerOptions } from './servers.ts';
+import { installedProgram, Servers, type ServerOptions } from './servers.ts';
 import { Session, Statistics, type Finding } from './session.ts';
 import { shrink } from './shrink.ts';
 import { drawSequence, showStep, type Sequence } from './steps.ts';
@@ -20,13 +18,6 @@ const SHRINKING_PATIENCE_MS = 1_000;
 /** The number of candidates to try. Starting servers costs as much as many candidates. */
 const SHRINKING_BUDGET = 600;
 const RESTART_COST = 20;
-
-/** The etcd that `test/programs/install.mjs` installs, or else the one on the path. */
-function defaultEtcd(): string {
-  const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
-  const installed = join(cache, 'kvraft', 'programs', 'bin', 'etcd');
-  return existsSync(installed) ? installed : 'etcd';
-}
 
 export class DifferentialTester implements FuzzProtocol {
   readonly name = 'etcd-differential';
@@ -39,7 +30,7 @@ export class DifferentialTester implements FuzzProtocol {
 
   constructor(options: Partial<ServerOptions> = {}) {
     this.#options = {
-      etcd: process.env['FUZZ_ETCD'] ?? defaultEtcd(),
+      etcd: process.env['FUZZ_ETCD'] ?? installedProgram('etcd'),
       build: process.env['FUZZ_BUILD'] ?? join(import.meta.dirname, '..', '..', '..', '..'),
       findPorts: ephemeralPorts,
       ...options,

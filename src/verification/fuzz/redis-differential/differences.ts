@@ -1,0 +1,119 @@
+/**
+ * The accepted differences between kvraft's data commands and those of Redis 7.2, by title. This is the only list of them: the
+ * documentation shows the same texts. The tester fails on any other difference.
+ */
+import { limits } from '../../../base/limits.ts';
+import { option } from '../../../kv/redis/arguments.ts';
+import { formatDouble, parseInt64 } from '../../../kv/redis/numbers.ts';
+import type { Args } from './endpoints.ts';
+import { isError, mapScalars, type Frame } from './frames.ts';
+
+export interface Difference {
+  readonly text: string;
+  /** True for a command that the tester must not send. `name` is that of its row in the command table. */
+  readonly avoids?: (name: string, args: Args) => boolean;
+  /** Returns a function that removes the difference from both replies, or false if the command is not affected. */
+  readonly masks?: (name: string, args: Args) => false | ((reply: Frame) => Frame);
+}
+
+const integer = (text: string | undefined): number => Number(parseInt64(text ?? '') ?? NaN);
+
+/** The integers that follow any of these options. */
+const valuesAfter = (args: Args, ...options: readonly string[]): number[] =>
+  args.filter((_, at) => options.includes(option(args[at - 1]))).map(integer);
+
+const hasOption = (args: Args, ...options: readonly string[]): boolean =>
+  args.some((arg) => options.includes(option(arg)));
+
+/** The times to live that a command may set, in milliseconds. */
+export function relativeTtls(name: string, args: Args): number[] {
+  if (name === 'set' || name === 'getex')
+    return [...valuesAfter(args, 'ex').map((seconds) => 1_000 * seconds), ...valuesAfter(args, 'px')];
+  return /^p?(setex|expire)$/.test(name) ? [integer(args[2]) * (name.startsWith('p') ? 1 : 1_000)] : [];
+}
+
+const isBetween = (min: number, max: number) => (value: number) => value >= min && value <= max;
+
+/** Masks the values of these fields in a map. */
+export const withoutFields = (pattern: RegExp) => (reply: Frame) =>
+  mapScalars(reply, (text, siblings, at) => (pattern.test(siblings[at - 1]?.text ?? '') ? '' : text));
+
+export const differences: Readonly<Record<string, Difference>> = {
+  'Size limits': {
+    text: 'A string or an element can be as large as any value in kvraft, and not 512 MB. Keys and channel names have limits too, and so have the work and the reply of one request.',
+    avoids(name, args) {
+      if (name.endsWith('publish')) return (args[1]?.length ?? 0) > limits.redisChannelBytesMax;
+      if (name === 'setrange') return integer(args[2]) > 70_000;
+      if (name === 'setbit' || name === 'bitfield')
+        return args.some((arg) => isBetween(500_000, 2 ** 32 - 1)(integer(arg)) && (name === 'setbit' || isOffset(args, arg)));
+      return /rand(member|field)$/.test(name) && integer(args[2]) < -1_000 && args[2] !== '-9223372036854775808';
+    },
+  },
+  'Numbers above 2^53': {
+    text: "Expiry times in milliseconds, and a stream's counts of added, read and delivered entries, are capped at 2^53 − 1.",
+    avoids: (name, args) =>
+      name.startsWith('x')
+        ? valuesAfter(args, 'entriesadded', 'entriesread', 'retrycount').some((count) => count >= 2 ** 52)
+        : name.includes('expire') && hasOption(args, 'gt', 'lt') && integer(args[2]) > 9e12,
+    masks: (name) =>
+      /^p?(ttl|expiretime)$/.test(name) &&
+      ((reply) => mapScalars(reply, (text) => (Number(text) > 9e12 ? 'capped' : text))),
+  },
+  'SET with a time in the past': {
+    text: 'SET with EXAT or PXAT in the past deletes the key at once, and sends the event `del`. Redis 7.2 stores it until it is next used.',
+    avoids: (name, args) =>
+      name === 'set' &&
+      (valuesAfter(args, 'exat').some(isBetween(1, 4e9)) || valuesAfter(args, 'pxat').some(isBetween(1, 4e12))),
+  },
+  'Negative zero': {
+    text: 'A score of -0 is stored as 0. Redis does that only in small sorted sets.',
+    masks: (name) =>
+      /^b?z/.test(name) && ((reply) => mapScalars(reply, (text) => (text === '-0' ? '0' : text))),
+  },
+  'The last digit of a score': {
+    text: 'A score is printed with the shortest and closest digits. Redis sometimes chooses other digits for the same number.',
+    masks: (name) =>
+      /^b?z/.test(name) &&
+      ((reply) => mapScalars(reply, (text) => (/^-?[\d.]{16,}(e[+-]\d+)?$/.test(text) && !Number.isNaN(Number(text)) ? formatDouble(Number(text)) : text))),
+  },
+  'Order of elements': {
+    text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',
+  },
+  Cursors: {
+    text: 'The cursors of SCAN and its relatives, and the sizes of their pages, differ. SCAN refuses a cursor that it did not return.',
+    avoids(name, args) {
+      const cursor = args[name === 'scan' ? 1 : 2] ?? '';
+      return name.endsWith('scan') && cursor !== '0' && /^[+-]?\d*$/.test(cursor);
+    },
+  },
+  'Approximate trimming': {
+    text: 'XADD and XTRIM with `~` remove a multiple of 100 entries, or all of them.',
+  },
+  'Waiting consumers': {
+    text: 'While XREADGROUP finds nothing and blocks, the idle time of its consumer can be up to 5 seconds too high.',
+  },
+  'WATCH and consumer groups': {
+    text: 'Reading, acknowledging or claiming entries changes the key of a stream, so it makes a transaction that watches the key fail.',
+  },
+  'Internal details': {
+    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM reports 0 for the radix tree, and help texts are kvraft's own.",
+    avoids: (name, args) =>
+      name.endsWith('|help') ||
+      // Redis allocates memory for this many ids, and can fail.
+      (name === 'xautoclaim' && valuesAfter(args, 'count').some(isBetween(1e6, 2 ** 59))),
+    masks: (name) =>
+      name === 'memory|usage'
+        ? (reply) => (isError(reply) ? reply : { ...reply, text: '' })
+        : name === 'xinfo|stream' && withoutFields(/^radix-tree-/),
+  },
+  'Zero bytes in errors': {
+    text: 'An error message quotes an argument in full, where Redis stops at a zero byte.',
+    masks: (_name, args) =>
+      args.some((arg) => arg.includes('\0')) &&
+      ((reply) => (isError(reply) ? { ...reply, text: reply.text.replace(/\0[^']*/g, '') } : reply)),
+  },
+};
+
+/** Whether an argument of BITFIELD follows a type. */
+const isOffset = (args: Args, value: string): boolean =>
+  args.some((arg, at) => arg === value && /^[iu]\d/.test(args[at - 1] ?? ''));
