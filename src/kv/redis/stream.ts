@@ -189,7 +189,7 @@ export class Stream {
 
   /** Whether entries from this id on may have been deleted, so that counting the remaining ones is not enough. */
   hasGapsFrom(id: StreamId): boolean {
-    return this.length > 0 && this.maxDeletedId >= this.idAt(0) && this.maxDeletedId >= id;
+    return this.length > 0 && this.maxDeletedId > 0n && this.maxDeletedId >= id;
   }
 
   /** The number of entries ever added up to this id, or −1 if deletions have made that unknown. */
@@ -197,10 +197,20 @@ export class Stream {
     const { entriesAdded, length, lastId } = this;
     if (entriesAdded === 0) return 0;
     if (id > lastId) return -1;
-    if (id === lastId || length === 0) return entriesAdded;
+    if (length === 0) return entriesAdded;
+    if (id > 0n && id < this.maxDeletedId) return -1;
+    if (id === lastId) return entriesAdded;
     const firstId = this.idAt(0);
     if (this.maxDeletedId >= firstId || id > firstId) return -1;
     return entriesAdded - length + Number(id === firstId);
+  }
+
+  /** The number of entries that a group has yet to read, or null if deletions have made that unknown. */
+  lagOf({ lastId, entriesRead }: Group): number | null {
+    const firstId = this.idAt(0);
+    if (this.length === 0 || (lastId < firstId && this.maxDeletedId < firstId)) return this.length;
+    const read = entriesRead >= 0 && !this.hasGapsFrom(lastId) ? entriesRead : this.addedThrough(lastId);
+    return read < 0 ? null : this.entriesAdded - read;
   }
 
   get groupCount(): number {

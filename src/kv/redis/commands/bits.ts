@@ -189,6 +189,9 @@ function bitfield(db: Database, args: Args, isReadOnly: boolean): Reply {
     value = withField(db, value, offset, width, next);
     return name === 'set' ? current : next;
   });
-  if (value !== old) update(db, args[1], value, 'setbit');
+  const hasWritten = operations.some(({ name }, at) => name !== 'get' && replies[at] !== null);
+  // The string grows even if every write overflows, but that is no event.
+  if (value !== old) db.set(args[1], value, true);
+  if (value !== old && hasWritten) db.notify('$', 'setbit', args[1]);
   return replies;
 }

@@ -9,7 +9,7 @@ import { floatSum, longDouble, sum } from './strings.ts';
 
 export const hashCommands: readonly Command[] = [
   write('hset', -4, KEY, hset),
-  write('hmset', -4, KEY, (db, args) => (hset(db, args), OK)),
+  write('hmset', -4, KEY, hmset),
   write('hsetnx', 4, KEY, (db, args) =>
     hashAt(db, args[1]).get(args[2]) === undefined ? hset(db, args) : 0,
   ),
@@ -54,6 +54,11 @@ function hset(db: Database, args: Args): number {
   for (let at = 2; at < args.length; at += 2) hash.set(args[at] as string, args[at + 1] as string);
   db.changed(args[1], 'hset');
   return hash.size - before;
+}
+
+function hmset(db: Database, args: Args): Reply {
+  hset(db, args);
+  return OK;
 }
 
 function hmget(db: Database, [, key, ...fields]: Args): Reply {

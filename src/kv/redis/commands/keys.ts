@@ -19,8 +19,8 @@ export const keyCommands: readonly Command[] = [
   read('exists', -2, ALL_KEYS, exists),
   read('touch', -2, ALL_KEYS, exists),
   read('type', 2, KEY, (db, [, key]) => status(db.typeOf(key) ?? 'none')),
-  write('rename', 3, TWO_KEYS, (db, args) => (rename(db, args, true), OK)),
-  write('renamenx', 3, TWO_KEYS, (db, args) => Number(rename(db, args, false))),
+  write('rename', 3, TWO_KEYS, (db, args) => rename(db, args, true)),
+  write('renamenx', 3, TWO_KEYS, (db, args) => rename(db, args, false)),
   write('copy', -3, { ...TWO_KEYS, destination: 1 }, copy),
   write('move', 3, KEY, move),
   write('expire', -3, KEY, (db, args) => expire(db, args, 1_000n, db.nowMs)),
@@ -36,10 +36,10 @@ export const keyCommands: readonly Command[] = [
   read('keys', 2, NO_KEYS, (db, [, pattern]) => allKeys(db, pattern)),
   read('scan', -2, NO_KEYS, scan),
   read('randomkey', 1, NO_KEYS, randomKey),
-  read('dbsize', 1, NO_KEYS, (db) => (db.requireAll('read'), db.size)),
+  read('dbsize', 1, NO_KEYS, dbsize),
   write('flushdb', -1, NO_KEYS, (db, args) => flush(db, args, [db.index])),
   write('flushall', -1, NO_KEYS, (db, args) => flush(db, args, [...new Array<0>(DATABASES).keys()])),
-  read('select', 2, NO_KEYS, (db, [, index]) => ((db.index = databaseIndex(index)), OK)),
+  read('select', 2, NO_KEYS, select),
   read('ping', -1, NO_KEYS, ping),
   read('echo', 2, NO_KEYS, (_db, [, message]) => message),
   read('time', 1, NO_KEYS, ({ nowMs }) => [
@@ -63,6 +63,16 @@ export function databaseIndex(text: string | undefined): number {
   return index < 0 || index >= DATABASES ? fail('DB index is out of range') : index;
 }
 
+function select(db: Database, [, index]: Args): Reply {
+  db.index = databaseIndex(index);
+  return OK;
+}
+
+function dbsize(db: Database): Reply {
+  db.requireAll('read');
+  return db.size;
+}
+
 /** Gives the value and expiry of an existing key to a key of any database. */
 function transfer(db: Database, from: string, index: number, to: string, isCopy: boolean): void {
   const value = db.value(from) ?? '';
@@ -75,21 +85,24 @@ function transfer(db: Database, from: string, index: number, to: string, isCopy:
   });
 }
 
-function rename(db: Database, [, from, to]: Args, replaces: boolean): boolean {
+function rename(db: Database, [, from, to]: Args, replaces: boolean): Reply {
   if (db.typeOf(from) === null) fail('no such key');
   const isTaken = db.typeOf(to) !== null;
-  if (from === to || (isTaken && !replaces)) return false;
+  if (from === to || (isTaken && !replaces)) return replaces ? OK : 0;
   transfer(db, from, db.index, to, false);
   db.notify('g', 'rename_from', from);
   db.notify('g', 'rename_to', to);
-  return true;
+  return replaces ? OK : 1;
 }
 
 const SAME_OBJECTS = 'source and destination objects are the same';
 
 /** Whether the key exists in another database, where the user must be allowed to write it. */
 const existsIn = (db: Database, index: number, key: string): boolean =>
-  db.within(index, () => (db.require('write', key), db.typeOf(key) !== null));
+  db.within(index, () => {
+ db.require('write', key);
+ return db.typeOf(key) !== null;
+});
 
 function copy(db: Database, args: Args): Reply {
   const [, from, to] = args;
@@ -124,11 +137,7 @@ export function expiryTime(amount: bigint, unitMs: bigint, baseMs: number): numb
 
 function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply {
   const [name, key, amount, ...rest] = args;
-  const flags = rest.map((flag) => {
-    return ['nx', 'xx', 'gt', 'lt'].includes(option(flag))
-      ? option(flag)
-      : fail(`Unsupported option ${flag}`);
-  });
+  const flags = rest.map((flag) => ['nx', 'xx', 'gt', 'lt'].find((known) => known === option(flag)) ?? fail(`Unsupported option ${flag}`));
   if (flags.includes('nx') && flags.some((flag) => flag !== 'nx'))
     fail('NX and XX, GT or LT options at the same time are not compatible');
   if (flags.includes('gt') && flags.includes('lt'))
@@ -151,9 +160,9 @@ function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply
 
 /** Sets the expiry of an existing key, or deletes it if the time has passed. */
 export function expireAt(db: Database, key: string, atMs: number): void {
-  if (atMs <= db.nowMs) return void db.delete(key, 'del');
-  db.setExpiry(key, atMs);
-  db.notify('g', 'expire', key);
+  if (atMs <= db.nowMs) db.delete(key, 'del');
+ else { db.setExpiry(key, atMs);
+  db.notify('g', 'expire', key);}
 }
 
 export function persist(db: Database, key: string): boolean {

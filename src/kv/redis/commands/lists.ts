@@ -123,7 +123,9 @@ function move(db: Database, [, from, to]: Args, fromEnd: End, toEnd: End): strin
 
 function blockingMove(db: Database, args: Args, fromEnd: End, toEnd: End): Reply {
   const waitMs = timeoutMs(args.at(-1));
-  return move(db, args, fromEnd, toEnd) ?? (db.block([args[1]], waitMs), null);
+  const value = move(db, args, fromEnd, toEnd);
+  if (value === null) db.block([args[1]], waitMs);
+  return value;
 }
 
 /** Null if the index, which counts from the end if negative, is outside the list. */

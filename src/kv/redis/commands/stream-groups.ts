@@ -1,5 +1,5 @@
 /** Commands that change the consumer groups of streams. */
-import { atLeast, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { atLeast, choice, fail, integer, option, type Args } from '../arguments.ts';
 import { blockingWrite, KEY, keysAt, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { OK, RedisError, type Reply } from '../reply.ts';
@@ -52,8 +52,8 @@ function groupOptions(args: Args, mayCreate: boolean): { creates: boolean; entri
     const name = option(args[at]);
     if (name === 'mkstream' && mayCreate) options.creates = true;
     else if (name !== 'entriesread' || at + 1 === args.length) subcommandSyntaxError(args);
-    else if ((options.entriesRead = integer(args[++at])) < -1)
-      fail('value for ENTRIESREAD must be positive or -1');
+    else options.entriesRead = integer(args[++at]);
+    if (options.entriesRead < -1) fail('value for ENTRIESREAD must be positive or -1');
   }
   return options;
 }
@@ -145,6 +145,7 @@ function xreadgroup(db: Database, args: Args): Reply {
     return ids[at] === '>' ? null : ids[at] === '$' ? fail(NO_LAST_ID) : strictId(ids[at]);
   });
   const found: [string, Entry[]][] = [];
+  const idle: string[] = [];
   for (const [at, key] of keys.entries()) {
     const [stream, group] = groupAt(db, key, groupName);
     const consumer = consumerOf(db, key, stream, group, consumerName);
@@ -157,14 +158,26 @@ function xreadgroup(db: Database, args: Args): Reply {
           if (entry.fields !== null) stream.deliver(group, consumer, entry.id, db.nowMs, delivery.count + 1);
           return entry;
         });
-    const isServed = !isNew || entries.length > 0;
-    if (isServed) found.push([key, entries]);
-    // A waiting consumer must not change the key, because every change wakes the waiting consumers.
-    if (isServed || blockMs === null)
-      finish(db, key, stream, group, consumer, isNew && isServed && !options.isAcknowledged);
+    if (isNew && entries.length === 0) idle.push(key);
+    else {
+      found.push([key, entries]);
+      finish(db, key, stream, group, consumer, isNew && !options.isAcknowledged);
+    }
   }
-  return found.length > 0 || blockMs === null ? readReply(db, found) : db.block(keys, blockMs);
+  const waits = found.length === 0 && blockMs !== null;
+  for (const key of idle) {
+    const [stream, group] = groupAt(db, key, groupName);
+    const consumer = consumerOf(db, key, stream, group, consumerName);
+    if (!waits || consumer.seenMs < db.nowMs - (db.nowMs % SEEN_PERIOD_MS)) finish(db, key, stream, group, consumer, false);
+  }
+  return waits ? db.block(keys, blockMs) : readReply(db, found);
 }
+
+/**
+ * A consumer that has to wait is recorded as seen only once per period, because each change of the key wakes all waiting consumers.
+ * They all have the same periods, so one wake-up updates them all.
+ */
+const SEEN_PERIOD_MS = 5_000;
 
 const NO_LAST_ID =
   'The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.';
@@ -178,7 +191,8 @@ function deliverNew(
 ): Entry[] {
   const entries = stream.range(group.lastId + 1n, ID_MAX, options.count);
   for (const { id } of entries) {
-    const isCounted = group.entriesRead >= 0 && !stream.hasGapsFrom(id);
+    // Entries before the first one may have been trimmed without being read.
+    const isCounted = group.entriesRead >= 0 && group.lastId >= stream.idAt(0) && !stream.hasGapsFrom(group.lastId);
     group.entriesRead = isCounted ? group.entriesRead + 1 : stream.addedThrough(id);
     group.lastId = id;
     if (!options.isAcknowledged) stream.deliver(group, consumer, id, db.nowMs, 1);
@@ -219,7 +233,10 @@ function xclaim(db: Database, args: Args): Reply {
   const consumer = consumerOf(db, key, stream, group, consumerName);
   const claimed = ids.flatMap((id) => {
     const entry = stream.entry(id);
-    if (entry.fields === null) return (stream.acknowledge(group, id), []);
+    if (entry.fields === null) {
+ stream.acknowledge(group, id);
+ return [];
+}
     const delivery = stream.delivery(group, id);
     if (delivery === undefined ? !flags.has('force') : idleMsMin > 0 && db.nowMs - delivery.atMs < idleMsMin)
       return [];
@@ -245,8 +262,8 @@ function xautoclaim(db: Database, args: Args): Reply {
   let isIdOnly = false;
   for (let at = 6; at < args.length; at++) {
     if (choice(args[at], 'justid', 'count') === 0) isIdOnly = true;
-    else if ((count = atLeast(1, args[++at] ?? syntaxError(), 'COUNT must be > 0')) >= 2 ** 59)
-      fail('COUNT must be > 0');
+    else count = atLeast(1, args[++at], 'COUNT must be > 0');
+    if (count >= 2 ** 59) fail('COUNT must be > 0');
   }
   const [stream, group] = groupAt(db, key, name);
   const consumer = consumerOf(db, key, stream, group, consumerName);

@@ -45,13 +45,12 @@ function pendingEntries(db: Database, args: Args): Reply {
     .map(({ id, consumer, atMs, count }) => [formatId(id), consumer, Math.max(0, db.nowMs - atMs), count]);
 }
 
-/** How far the group has read, and how many entries it has not; null where deletions have made that unknown. */
-function progressOf(stream: Stream, { lastId, entriesRead }: Group): Record<string, Reply> {
-  const read = entriesRead >= 0 && !stream.hasGapsFrom(lastId) ? entriesRead : stream.addedThrough(lastId);
+function progressOf(stream: Stream, group: Group): Record<string, Reply> {
+  const { lastId, entriesRead } = group;
   return {
     'last-delivered-id': formatId(lastId),
     'entries-read': entriesRead < 0 ? null : entriesRead,
-    lag: stream.entriesAdded === 0 ? 0 : read < 0 ? null : stream.entriesAdded - read,
+    lag: stream.lagOf(group),
   };
 }
 

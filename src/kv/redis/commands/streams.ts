@@ -40,6 +40,12 @@ export function existingStream(db: Database, key: string): Stream {
   return db.typeOf(key) === null ? fail('no such key') : streamAt(db, key);
 }
 
+/** Unlike with `atLeast`, the message is only for a negative number. */
+function nonNegative(text: string | undefined, message: string): number {
+  const value = integer(text);
+  return value < 0 ? fail(message) : value;
+}
+
 interface Trimming {
   lengthMax: number | null;
   idMin: StreamId | null;
@@ -69,10 +75,9 @@ function trimmingOf(args: Args, isAdd: boolean): Trimming {
       if (left > 1 && (args[at + 1] === '~' || args[at + 1] === '='))
         options.isApproximate = args[++at] === '~';
       if (name === 'minid') options.idMin = strictId(args[++at]);
-      else if ((options.lengthMax = integer(args[++at])) < 0) fail('The MAXLEN argument must be >= 0.');
-    } else if (name === 'limit' && left > 0) {
-      if ((options.limit = integer(args[++at])) < 0) fail('The LIMIT argument must be >= 0.');
-    } else if (!isAdd) syntaxError();
+      else options.lengthMax = nonNegative(args[++at], 'The MAXLEN argument must be >= 0.');
+    } else if (name === 'limit' && left > 0) options.limit = nonNegative(args[++at], 'The LIMIT argument must be >= 0.');
+    else if (!isAdd) syntaxError();
     else if (name === 'nomkstream') options.creates = false;
     else break;
   }
@@ -145,10 +150,9 @@ function xsetid(db: Database, args: Args): Reply {
   let maxDeletedId = 0n;
   for (let at = 3; at < args.length; at += 2) {
     const value = args[at + 1] ?? syntaxError();
-    if (choice(args[at], 'entriesadded', 'maxdeletedid') === 0) {
-      if ((entriesAdded = integer(value)) < 0) fail('entries_added must be positive');
-    } else if (id < (maxDeletedId = strictId(value)))
-      fail('The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
+    if (choice(args[at], 'entriesadded', 'maxdeletedid') === 0) entriesAdded = nonNegative(value, 'entries_added must be positive');
+    else maxDeletedId = strictId(value);
+    if (id < maxDeletedId) fail('The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
   }
   const stream = existingStream(db, args[1]);
   if (id < stream.maxDeletedId)

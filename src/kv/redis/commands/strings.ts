@@ -29,8 +29,8 @@ export const stringCommands: readonly Command[] = [
   write('getdel', 2, KEY, getdel),
   write('getex', -2, KEY, getex),
   read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => stringOrNull(db, key))),
-  write('mset', -3, keysAt(1, -1, 2), (db, args) => (mset(db, args, true), OK)),
-  write('msetnx', -3, keysAt(1, -1, 2), (db, args) => Number(mset(db, args, false))),
+  write('mset', -3, keysAt(1, -1, 2), mset),
+  write('msetnx', -3, keysAt(1, -1, 2), msetnx),
   read('strlen', 2, KEY, (db, [, key]) => db.string(key)?.length ?? 0),
   write(
     'append',
@@ -121,11 +121,17 @@ function getex(db: Database, args: Args): Reply {
   return value;
 }
 
-function mset(db: Database, args: Args, replaces: boolean): boolean {
-  if (args.length % 2 === 0) throw arityError(option(args[0]));
-  if (!replaces && args.some((key, at) => at % 2 === 1 && db.typeOf(key) !== null)) return false;
+function mset(db: Database, args: Args): Reply {
+  if (args.length % 2 === 0) throw arityError('mset');
   for (let at = 1; at < args.length; at += 2) set(db, args[at] as string, args[at + 1] as string, PLAIN);
-  return true;
+  return OK;
+}
+
+function msetnx(db: Database, args: Args): Reply {
+  if (args.length % 2 === 0) throw arityError('msetnx');
+  if (args.some((key, at) => at % 2 === 1 && db.typeOf(key) !== null)) return 0;
+  mset(db, args);
+  return 1;
 }
 
 /** Unlike the ranges of lists, one that ends before the start of the string still has its first byte. */
