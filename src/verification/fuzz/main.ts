@@ -9,7 +9,13 @@ import { protocols as inProcess } from './protocols.ts';
 import { RedisTester } from './redis-differential/tester.ts';
 import { ServerFuzzer } from './server/server-fuzzer.ts';
 
-const protocols: readonly FuzzProtocol[] = [...inProcess, new ServerFuzzer(), new DifferentialTester(), new RedisTester('machine'), new RedisTester('port')];
+const protocols: readonly FuzzProtocol[] = [
+  ...inProcess,
+  new ServerFuzzer(),
+  new DifferentialTester(),
+  new RedisTester('machine'),
+  new RedisTester('port'),
+];
 
 const hangMsMax = 20_000;
 const heapGrowthBytesMax = 64 * 1_024 * 1_024;

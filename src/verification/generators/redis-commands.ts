@@ -57,8 +57,12 @@ const FLOATS = words(
 );
 const JUNK = [
   ...['', ' ', ' 1', '1 ', 'a\r\nb'],
-  ...words('x 01 +1 -0 - + ( [ (1 (( * $ > ~ = # 1-1 1- -1-1 0-0 1-* 1.0 1e 1e400 1e-400 1e5000 nan 0x 9223372036854775808'),
-  ...words('-9223372036854775809 18446744073709551615 18446744073709551616 18446744073709551615-18446744073709551615'),
+  ...words(
+    'x 01 +1 -0 - + ( [ (1 (( * $ > ~ = # 1-1 1- -1-1 0-0 1-* 1.0 1e 1e400 1e-400 1e5000 nan 0x 9223372036854775808',
+  ),
+  ...words(
+    '-9223372036854775809 18446744073709551615 18446744073709551616 18446744073709551615-18446744073709551615',
+  ),
 ];
 const ODD_MEMBERS = ['', ' ', 'A', 'nul\0byte', '\xff\xfe', 'a\r\nb', '-1', '01', '1.5', '*', '[a]'];
 const KEYWORDS = [...new Set([...redisSyntax.values()].join(' ').match(/\b[A-Z_]+\b/g))];
@@ -101,7 +105,8 @@ export class RedisCommands {
   growth(): string[][] {
     const group = this.#pick(this.profile.groups);
     const count = group === 'stream' ? 1 + this.#prng.below(Math.min(this.profile.members, 300)) : 3;
-    if (group !== 'stream') return Array.from({ length: count }, () => this.valid(this.#pick(GROWING[group] ?? ['set'])));
+    if (group !== 'stream')
+      return Array.from({ length: count }, () => this.valid(this.#pick(GROWING[group] ?? ['set'])));
     const key = this.#key('stream');
     return Array.from({ length: count }, () => ['xadd', key, this.#newId(), this.#member(), this.#value()]);
   }
@@ -172,7 +177,8 @@ export class RedisCommands {
     },
     database: () => this.#pick([0, 0, 0, 1, 15, 16]),
     type: () => this.#pick(words('string hash list set zset stream ZSET none')),
-    pattern: () => this.#pick(words('* ** ? *1 [a-m]* [^l]? m1* *[0-3] ?\\1 [9-0]* *1*2 [ \\ m[]1] [\\]-a]* s0 *.')),
+    pattern: () =>
+      this.#pick(words('* ** ? *1 [a-m]* [^l]? m1* *[0-3] ?\\1 [9-0]* *1*2 [ \\ m[]1] [\\]-a]* s0 *.')),
     weights: () => this.#pick(words('# s* h*->1 h*->m1 h*-> nosort')),
     member: () => this.#member(),
     value: () => this.#value(),
@@ -183,7 +189,8 @@ export class RedisCommands {
     max: () => this.#sometimes(0.3, ['+inf']) ?? this.#pick(['', '(']) + this.#score(),
     lexmin: () => this.#sometimes(0.3, ['-', '-', '+']) ?? this.#pick(['[', '(']) + this.#member(),
     lexmax: () => this.#sometimes(0.3, ['+', '+', '-']) ?? this.#pick(['[', '(']) + this.#member(),
-    index: () => this.#sometimes(0.05, INTEGERS) ?? (this.#prng.chance(0.5) ? this.#length() : -1 - this.#length()),
+    index: () =>
+      this.#sometimes(0.05, INTEGERS) ?? (this.#prng.chance(0.5) ? this.#length() : -1 - this.#length()),
     length: () => this.#sometimes(0.03, INTEGERS) ?? this.#length(),
     count: () => this.#sometimes(0.05, INTEGERS) ?? this.#prng.below(8) - 2,
     size: () => this.#pick([1, 7, 50, 1_000]),
@@ -219,7 +226,8 @@ export class RedisCommands {
   /** Usually a key that the group's commands have created. */
   #key(group: string): string {
     const own = (KEY_LETTERS as Readonly<Record<string, string>>)[group];
-    const letter = own === undefined || this.#prng.chance(0.03) ? this.#pick(Object.values(KEY_LETTERS)) : own;
+    const letter =
+      own === undefined || this.#prng.chance(0.03) ? this.#pick(Object.values(KEY_LETTERS)) : own;
     return this.#sometimes(0.01, ODD_MEMBERS) ?? letter + this.#pick([0, 0, 0, 1, 1, 2]);
   }
 
@@ -228,14 +236,19 @@ export class RedisCommands {
     const number = this.#prng.below(members);
     if (hasOnlyIntegers) return String(number);
     // A common prefix makes the keys in branches long.
-    return this.#sometimes(0.03, ODD_MEMBERS) ?? `m${number}`.padStart(number % 4 === 0 ? 0 : memberBytes, '.');
+    return (
+      this.#sometimes(0.03, ODD_MEMBERS) ?? `m${number}`.padStart(number % 4 === 0 ? 0 : memberBytes, '.')
+    );
   }
 
   #value(): string {
     const prng = this.#prng;
-    if (prng.chance(0.4)) return this.#sometimes(0.2, INTEGERS) ?? this.#sometimes(0.2, FLOATS) ?? String(prng.below(20));
+    if (prng.chance(0.4))
+      return this.#sometimes(0.2, INTEGERS) ?? this.#sometimes(0.2, FLOATS) ?? String(prng.below(20));
     if (prng.chance(0.5)) return this.#member().slice(-300);
-    return Array.from({ length: prng.below(12) }, () => this.#pick(['a', 'b', 'c', '\x01', '\xff', '\x80'])).join('');
+    return Array.from({ length: prng.below(12) }, () =>
+      this.#pick(['a', 'b', 'c', '\x01', '\xff', '\x80']),
+    ).join('');
   }
 
   #score(): string {

@@ -16,7 +16,8 @@ const BY_SCORE = `zset (min max BYSCORE | max min BYSCORE REV) ${LIMIT}`;
 const BY_LEX = `lexset (lexmin lexmax BYLEX | lexmax lexmin BYLEX REV) ${LIMIT}`;
 const SOURCES = 'numkeys (zset | zset | set)#';
 const COMBINE = 'WEIGHTS score# | AGGREGATE (SUM | MIN | MAX)';
-const TRIM = '(MAXLEN (exactly? length | about length (LIMIT length)?) | MINID (exactly? id | about id (LIMIT length)?))';
+const TRIM =
+  '(MAXLEN (exactly? length | about length (LIMIT length)?) | MINID (exactly? id | about id (LIMIT length)?))';
 const READ = '(COUNT count | BLOCK count)*';
 
 /** Several names can share one pattern. */
@@ -161,5 +162,7 @@ const patterns: Readonly<Record<string, string>> = {
 
 /** By the name in the command table. */
 export const redisSyntax: ReadonlyMap<string, string> = new Map(
-  Object.entries(patterns).flatMap(([names, pattern]) => names.split(' ').map((name) => [name, pattern] as const)),
+  Object.entries(patterns).flatMap(([names, pattern]) =>
+    names.split(' ').map((name) => [name, pattern] as const),
+  ),
 );

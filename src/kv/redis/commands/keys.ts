@@ -100,9 +100,9 @@ const SAME_OBJECTS = 'source and destination objects are the same';
 /** Whether the key exists in another database, where the user must be allowed to write it. */
 const existsIn = (db: Database, index: number, key: string): boolean =>
   db.within(index, () => {
- db.require('write', key);
- return db.typeOf(key) !== null;
-});
+    db.require('write', key);
+    return db.typeOf(key) !== null;
+  });
 
 function copy(db: Database, args: Args): Reply {
   const [, from, to] = args;
@@ -137,7 +137,10 @@ export function expiryTime(amount: bigint, unitMs: bigint, baseMs: number): numb
 
 function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply {
   const [name, key, amount, ...rest] = args;
-  const flags = rest.map((flag) => ['nx', 'xx', 'gt', 'lt'].find((known) => known === option(flag)) ?? fail(`Unsupported option ${flag}`));
+  const flags = rest.map(
+    (flag) =>
+      ['nx', 'xx', 'gt', 'lt'].find((known) => known === option(flag)) ?? fail(`Unsupported option ${flag}`),
+  );
   if (flags.includes('nx') && flags.some((flag) => flag !== 'nx'))
     fail('NX and XX, GT or LT options at the same time are not compatible');
   if (flags.includes('gt') && flags.includes('lt'))
@@ -161,8 +164,10 @@ function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply
 /** Sets the expiry of an existing key, or deletes it if the time has passed. */
 export function expireAt(db: Database, key: string, atMs: number): void {
   if (atMs <= db.nowMs) db.delete(key, 'del');
- else { db.setExpiry(key, atMs);
-  db.notify('g', 'expire', key);}
+  else {
+    db.setExpiry(key, atMs);
+    db.notify('g', 'expire', key);
+  }
 }
 
 export function persist(db: Database, key: string): boolean {

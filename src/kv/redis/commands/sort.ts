@@ -1,4 +1,5 @@
 /** SORT, which orders a list, set or sorted set by its elements or by other keys. */
+import { limits } from '../../../base/limits.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -50,6 +51,8 @@ function lookUp(db: Database, pattern: string, element: string): string | null {
   const arrow = pattern.indexOf('->', star);
   const field = arrow < 0 ? '' : pattern.slice(arrow + 2);
   const key = pattern.slice(0, star) + element + pattern.slice(star + 1, field === '' ? undefined : arrow);
+  // An element can be longer than any key.
+  if (db.prefix.length + key.length > limits.keyBytesCeiling) return null;
   if (field === '') return stringOrNull(db, key);
   return db.typeOf(key) === 'hash' ? (hashAt(db, key).get(field) ?? null) : null;
 }

@@ -168,7 +168,8 @@ function xreadgroup(db: Database, args: Args): Reply {
   for (const key of idle) {
     const [stream, group] = groupAt(db, key, groupName);
     const consumer = consumerOf(db, key, stream, group, consumerName);
-    if (!waits || consumer.seenMs < db.nowMs - (db.nowMs % SEEN_PERIOD_MS)) finish(db, key, stream, group, consumer, false);
+    if (!waits || consumer.seenMs < db.nowMs - (db.nowMs % SEEN_PERIOD_MS))
+      finish(db, key, stream, group, consumer, false);
   }
   return waits ? db.block(keys, blockMs) : readReply(db, found);
 }
@@ -192,7 +193,8 @@ function deliverNew(
   const entries = stream.range(group.lastId + 1n, ID_MAX, options.count);
   for (const { id } of entries) {
     // Entries before the first one may have been trimmed without being read.
-    const isCounted = group.entriesRead >= 0 && group.lastId >= stream.idAt(0) && !stream.hasGapsFrom(group.lastId);
+    const isCounted =
+      group.entriesRead >= 0 && group.lastId >= stream.idAt(0) && !stream.hasGapsFrom(group.lastId);
     group.entriesRead = isCounted ? group.entriesRead + 1 : stream.addedThrough(id);
     group.lastId = id;
     if (!options.isAcknowledged) stream.deliver(group, consumer, id, db.nowMs, 1);
@@ -234,9 +236,9 @@ function xclaim(db: Database, args: Args): Reply {
   const claimed = ids.flatMap((id) => {
     const entry = stream.entry(id);
     if (entry.fields === null) {
- stream.acknowledge(group, id);
- return [];
-}
+      stream.acknowledge(group, id);
+      return [];
+    }
     const delivery = stream.delivery(group, id);
     if (delivery === undefined ? !flags.has('force') : idleMsMin > 0 && db.nowMs - delivery.atMs < idleMsMin)
       return [];

@@ -76,7 +76,8 @@ function trimmingOf(args: Args, isAdd: boolean): Trimming {
         options.isApproximate = args[++at] === '~';
       if (name === 'minid') options.idMin = strictId(args[++at]);
       else options.lengthMax = nonNegative(args[++at], 'The MAXLEN argument must be >= 0.');
-    } else if (name === 'limit' && left > 0) options.limit = nonNegative(args[++at], 'The LIMIT argument must be >= 0.');
+    } else if (name === 'limit' && left > 0)
+      options.limit = nonNegative(args[++at], 'The LIMIT argument must be >= 0.');
     else if (!isAdd) syntaxError();
     else if (name === 'nomkstream') options.creates = false;
     else break;
@@ -150,9 +151,11 @@ function xsetid(db: Database, args: Args): Reply {
   let maxDeletedId = 0n;
   for (let at = 3; at < args.length; at += 2) {
     const value = args[at + 1] ?? syntaxError();
-    if (choice(args[at], 'entriesadded', 'maxdeletedid') === 0) entriesAdded = nonNegative(value, 'entries_added must be positive');
+    if (choice(args[at], 'entriesadded', 'maxdeletedid') === 0)
+      entriesAdded = nonNegative(value, 'entries_added must be positive');
     else maxDeletedId = strictId(value);
-    if (id < maxDeletedId) fail('The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
+    if (id < maxDeletedId)
+      fail('The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
   }
   const stream = existingStream(db, args[1]);
   if (id < stream.maxDeletedId)

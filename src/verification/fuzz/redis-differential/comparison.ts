@@ -12,7 +12,9 @@ export class Mismatch extends Error {
     let same = 0;
     while (same < expected.length && expected[same] === actual[same]) same++;
     const from = Math.max(0, same - 150);
-    super(`${kind}\n  Redis:  ${expected.slice(from, same + 200)}\n  kvraft: ${actual.slice(from, same + 200)}`);
+    super(
+      `${kind}\n  Redis:  ${expected.slice(from, same + 200)}\n  kvraft: ${actual.slice(from, same + 200)}`,
+    );
     this.kind = kind;
   }
 }
@@ -30,7 +32,15 @@ const TIMED = /^(time|p?ttl|xpending|xinfo\|(stream|consumers))$/;
 /** The databases that the generator uses. */
 const DATABASES = ['15', '1', '0'];
 /** Together, these commands return all that a key contains. The key goes after the name. */
-const CONTENTS = ['get', 'hgetall', 'lrange 0 -1', 'smembers', 'zrange 0 -1 withscores', 'xinfo|stream full count 0', 'pexpiretime'].map((line) => line.split(' '));
+const CONTENTS = [
+  'get',
+  'hgetall',
+  'lrange 0 -1',
+  'smembers',
+  'zrange 0 -1 withscores',
+  'xinfo|stream full count 0',
+  'pexpiretime',
+].map((line) => line.split(' '));
 
 /** What the random commands choose from. */
 const POPULATIONS: Readonly<Record<string, (key: string, withValues: boolean) => Args>> = {
@@ -42,7 +52,8 @@ const POPULATIONS: Readonly<Record<string, (key: string, withValues: boolean) =>
 
 const nameOf = (args: Args): string => rowOf(args)?.name ?? '';
 const has = (args: Args, name: string): boolean => args.some((arg) => option(arg) === name);
-const scalarsOf = (frame: Frame): readonly Frame[] => ('*%~'.includes(frame.type) ? frame.items.flatMap(scalarsOf) : [frame]);
+const scalarsOf = (frame: Frame): readonly Frame[] =>
+  '*%~'.includes(frame.type) ? frame.items.flatMap(scalarsOf) : [frame];
 
 type Pair = readonly [redis: Frame, kvraft: Frame];
 
@@ -70,7 +81,8 @@ export class Comparison {
     for (const step of steps) {
       const commands = step.filter((args) => this.#canSend(args));
       const [first = []] = commands;
-      const special = step.length === 0 ? () => this.#compareAll() : commands.length === 1 ? this.#specialFor(first) : null;
+      const special =
+        step.length === 0 ? () => this.#compareAll() : commands.length === 1 ? this.#specialFor(first) : null;
       if (special === null) pipeline.push(commands.filter((args) => this.#specialFor(args) === null));
       else {
         await this.#compare(pipeline.splice(0));
@@ -83,11 +95,15 @@ export class Comparison {
   /** Leaves database 0 selected. */
   async #compareAll(): Promise<void> {
     await this.#compareEvents();
-    const lists = await this.#compare(DATABASES.map((index) => [['select', index], ['keys', '*'], ['dbsize']]));
+    const lists = await this.#compare(
+      DATABASES.map((index) => [['select', index], ['keys', '*'], ['dbsize']]),
+    );
     // Only the command for a key's type succeeds.
     const reads = DATABASES.map((index, at) => [
       ['select', index],
-      ...(lists[3 * at + 1]?.[0].items ?? []).flatMap(({ text }) => CONTENTS.map(([name = '', ...rest]) => [...name.split('|'), text, ...rest])),
+      ...(lists[3 * at + 1]?.[0].items ?? []).flatMap(({ text }) =>
+        CONTENTS.map(([name = '', ...rest]) => [...name.split('|'), text, ...rest]),
+      ),
     ]);
     await this.#compare(reads, 'contents: ');
   }
@@ -101,7 +117,8 @@ export class Comparison {
   #canSend(args: Args): boolean {
     const name = nameOf(args);
     if (Object.values(differences).some(({ avoids }) => avoids?.(name, args))) return false;
-    if (name.startsWith('eval')) return this.#canSendInScript(args.slice(3 + Math.max(0, Number(args[2]) || 0)));
+    if (name.startsWith('eval'))
+      return this.#canSendInScript(args.slice(3 + Math.max(0, Number(args[2]) || 0)));
     if (this.#sharesClock) return !relativeTtls(name, args).some((ms) => ms > 0 && ms < TTL_MS_MIN);
     const isShortIdle = (arg: string, at: number): boolean =>
       (option(args[at - 1]) === 'idle' || (at === 4 && name.endsWith('claim'))) && Number(arg) > 0;
@@ -125,7 +142,8 @@ export class Comparison {
     if (name.endsWith('scan')) return () => this.#compareScan(name, args);
     if (name.startsWith('sort') && has(args, 'by')) return () => this.#compareSort(args);
     if (name.includes('lex') || has(args, 'bylex')) return () => this.#compareLexRange(name, args);
-    if ((name === 'xadd' || name === 'xtrim') && args.includes('~')) return () => this.#compareTrim(name, args);
+    if ((name === 'xadd' || name === 'xtrim') && args.includes('~'))
+      return () => this.#compareTrim(name, args);
     if (name === 'xreadgroup' && has(args, 'block')) return () => this.#compareWaitingRead(args);
     return null;
   }
@@ -143,7 +161,8 @@ export class Comparison {
   #count(args: Args, reply: Frame | undefined): void {
     this.compared++;
     const name = nameOf(args);
-    if (!isError(reply) && reply?.text !== 'QUEUED') this.successes.set(name, (this.successes.get(name) ?? 0) + 1);
+    if (!isError(reply) && reply?.text !== 'QUEUED')
+      this.successes.set(name, (this.successes.get(name) ?? 0) + 1);
   }
 
   async #compare(steps: readonly Step[], context = ''): Promise<Pair[]> {
@@ -151,7 +170,11 @@ export class Comparison {
     for (const [at, args] of steps.flat().entries()) {
       const [expected, actual] = pairs[at] as Pair;
       if (show(expected) === show(actual)) continue;
-      expectSame(context + (nameOf(args) || 'refusal'), this.#canonical(args, expected), this.#canonical(args, actual));
+      expectSame(
+        context + (nameOf(args) || 'refusal'),
+        this.#canonical(args, expected),
+        this.#canonical(args, actual),
+      );
     }
     return pairs;
   }
@@ -159,7 +182,9 @@ export class Comparison {
   /** Sends a command to both, and compares only what `describe` returns for a reply that is not an error. */
   async #compareBy(args: Args, describe: (reply: Frame) => string): Promise<Pair> {
     const [pair] = (await this.#send([[args]])) as [Pair];
-    const [expected, actual] = pair.map((reply) => (isError(reply) ? this.#canonical(args, reply) : describe(reply)));
+    const [expected, actual] = pair.map((reply) =>
+      isError(reply) ? this.#canonical(args, reply) : describe(reply),
+    );
     expectSame(nameOf(args), expected as string, actual as string);
     return pair;
   }
@@ -170,7 +195,8 @@ export class Comparison {
 
   #masked(args: Args, given: Frame): Frame {
     let reply = given;
-    for (const { masks } of Object.values(differences)) reply = (masks?.(nameOf(args), args) || ((same) => same))(reply);
+    for (const { masks } of Object.values(differences))
+      reply = (masks?.(nameOf(args), args) || ((same) => same))(reply);
     return reply;
   }
 
@@ -178,9 +204,17 @@ export class Comparison {
     const name = nameOf(args);
     const reply = this.#masked(args, given);
     if (isError(reply)) return show(reply);
-    if (UNORDERED.test(name)) return reply.type + reply.text + rowsOf(reply.items, name === 'hgetall' ? 2 : 1).sort().join(' ');
+    if (UNORDERED.test(name))
+      return (
+        reply.type +
+        reply.text +
+        rowsOf(reply.items, name === 'hgetall' ? 2 : 1)
+          .sort()
+          .join(' ')
+      );
     // TIME has microseconds in Redis.
-    if (name === 'time') return show(mapScalars(reply, (text, _, at) => (at === 0 && this.#sharesClock ? text : '')));
+    if (name === 'time')
+      return show(mapScalars(reply, (text, _, at) => (at === 0 && this.#sharesClock ? text : '')));
     return show(TIMED.test(name) && !this.#sharesClock ? withoutTimes(name, reply) : reply);
   }
 
@@ -199,23 +233,40 @@ export class Comparison {
   async #compareRandomPop(args: Args): Promise<void> {
     const key = args[1] ?? '';
     const pair = await this.#compareBy(args, shapeOf);
-    const [expected = [], actual = []] = pair.map((reply) => scalarsOf(reply).flatMap(({ type, text }) => (type === '$' ? text : [])));
+    const [expected = [], actual = []] = pair.map((reply) =>
+      scalarsOf(reply).flatMap(({ type, text }) => (type === '$' ? text : [])),
+    );
     if (actual.length === 0) return;
     await this.#compareEvents();
-    const [, removed] = await this.#redis.run([[['sadd', key, ...expected], ['srem', key, ...actual]]]);
+    const [, removed] = await this.#redis.run([
+      [
+        ['sadd', key, ...expected],
+        ['srem', key, ...actual],
+      ],
+    ]);
     expectSame('spop: missing or repeated members', String(actual.length), removed?.text ?? '');
     await this.#redis.takeEvents();
   }
 
   /** A complete iteration must return each element once. */
   async #compareScan(name: string, args: Args): Promise<void> {
-    const [first, page] = await this.#compareBy(args, ({ type, items }) => type + items.map((item) => item.type).join(''));
+    const [first, page] = await this.#compareBy(
+      args,
+      ({ type, items }) => type + items.map((item) => item.type).join(''),
+    );
     if (isError(first)) return;
-    const rows = (reply: Frame): string[] => rowsOf(this.#masked(args, reply).items[1]?.items ?? [], /^[hz]/.test(name) ? 2 : 1);
+    const rows = (reply: Frame): string[] =>
+      rowsOf(this.#masked(args, reply).items[1]?.items ?? [], /^[hz]/.test(name) ? 2 : 1);
     const expected = rows(await this.#ask([...args, 'count', '1000000']));
     const actual = rows(page);
-    for (let reply = page; reply.items[0]?.text !== '0' && actual.length <= expected.length; actual.push(...rows(reply))) {
-      [reply] = (await this.#kvraft.run([[args.with(name === 'scan' ? 1 : 2, reply.items[0]?.text ?? '')]])) as [Frame];
+    for (
+      let reply = page;
+      reply.items[0]?.text !== '0' && actual.length <= expected.length;
+      actual.push(...rows(reply))
+    ) {
+      [reply] = (await this.#kvraft.run([
+        [args.with(name === 'scan' ? 1 : 2, reply.items[0]?.text ?? '')],
+      ])) as [Frame];
       if (isError(reply)) throw new Mismatch(name, '', show(reply));
     }
     expectSame(name, expected.sort().join(' '), actual.sort().join(' '));
@@ -234,7 +285,13 @@ export class Comparison {
 
   /** Such a range is defined only if all scores are equal. */
   async #compareLexRange(name: string, args: Args): Promise<void> {
-    const members = await this.#ask(['zrange', args[name === 'zrangestore' ? 2 : 1] ?? '', '0', '-1', 'withscores']);
+    const members = await this.#ask([
+      'zrange',
+      args[name === 'zrangestore' ? 2 : 1] ?? '',
+      '0',
+      '-1',
+      'withscores',
+    ]);
     const scores = scalarsOf(members).filter((_, at) => at % 2 === 1);
     if (new Set(scores.map(({ text }) => text)).size <= 1) await this.#compare([[args]]);
   }
@@ -265,6 +322,8 @@ function withoutTimes(name: string, reply: Frame): Frame {
   if (name.endsWith('ttl')) return mapScalars(reply, (text) => (Number(text) > 0 ? '' : text));
   // The time of a pending entry is the second last item of a list that starts with its id.
   return mapScalars(withoutFields(/^(idle|inactive|seen-time|active-time)$/)(reply), (text, siblings, at) =>
-    at === siblings.length - 2 && siblings[at]?.type === ':' && /^\d+-\d+$/.test(siblings[0]?.text ?? '') ? '' : text,
+    at === siblings.length - 2 && siblings[at]?.type === ':' && /^\d+-\d+$/.test(siblings[0]?.text ?? '')
+      ? ''
+      : text,
   );
 }

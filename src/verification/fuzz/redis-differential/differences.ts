@@ -4,8 +4,9 @@
  */
 import { limits } from '../../../base/limits.ts';
 import { option } from '../../../kv/redis/arguments.ts';
+import { keysOf, NO_KEYS } from '../../../kv/redis/command.ts';
 import { formatDouble, parseInt64 } from '../../../kv/redis/numbers.ts';
-import type { Args } from './endpoints.ts';
+import { rowOf, type Args } from './endpoints.ts';
 import { isError, mapScalars, type Frame } from './frames.ts';
 
 export interface Difference {
@@ -42,11 +43,17 @@ export const differences: Readonly<Record<string, Difference>> = {
   'Size limits': {
     text: 'A string or an element can be as large as any value in kvraft, and not 512 MB. Keys and channel names have limits too, and so have the work and the reply of one request.',
     avoids(name, args) {
+      if (keysOf(rowOf(args) ?? { keys: NO_KEYS }, args).some(({ length }) => length > 1_800)) return true;
       if (name.endsWith('publish')) return (args[1]?.length ?? 0) > limits.redisChannelBytesMax;
       if (name === 'setrange') return integer(args[2]) > 70_000;
       if (name === 'setbit' || name === 'bitfield')
-        return args.some((arg) => isBetween(500_000, 2 ** 32 - 1)(integer(arg)) && (name === 'setbit' || isOffset(args, arg)));
-      return /rand(member|field)$/.test(name) && integer(args[2]) < -1_000 && args[2] !== '-9223372036854775808';
+        return args.some(
+          (arg) =>
+            isBetween(500_000, 2 ** 32 - 1)(integer(arg)) && (name === 'setbit' || isOffset(args, arg)),
+        );
+      return (
+        /rand(member|field)$/.test(name) && integer(args[2]) < -1_000 && args[2] !== '-9223372036854775808'
+      );
     },
   },
   'Numbers above 2^53': {
@@ -63,7 +70,8 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'SET with EXAT or PXAT in the past deletes the key at once, and sends the event `del`. Redis 7.2 stores it until it is next used.',
     avoids: (name, args) =>
       name === 'set' &&
-      (valuesAfter(args, 'exat').some(isBetween(1, 4e9)) || valuesAfter(args, 'pxat').some(isBetween(1, 4e12))),
+      (valuesAfter(args, 'exat').some(isBetween(1, 4e9)) ||
+        valuesAfter(args, 'pxat').some(isBetween(1, 4e12))),
   },
   'Negative zero': {
     text: 'A score of -0 is stored as 0. Redis does that only in small sorted sets.',
@@ -74,7 +82,12 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A score is printed with the shortest and closest digits. Redis sometimes chooses other digits for the same number.',
     masks: (name) =>
       /^b?z/.test(name) &&
-      ((reply) => mapScalars(reply, (text) => (/^-?[\d.]{16,}(e[+-]\d+)?$/.test(text) && !Number.isNaN(Number(text)) ? formatDouble(Number(text)) : text))),
+      ((reply) =>
+        mapScalars(reply, (text) =>
+          /^-?[\d.]{16,}(e[+-]\d+)?$/.test(text) && !Number.isNaN(Number(text))
+            ? formatDouble(Number(text))
+            : text,
+        )),
   },
   'Order of elements': {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',

@@ -92,7 +92,12 @@ export class ServerEndpoint implements Endpoint {
   readonly #subscriber: Connection;
   readonly #isRedis: boolean;
 
-  private constructor(client: Connection, subscriber: Connection, isRedis: boolean, close: () => Promise<void>) {
+  private constructor(
+    client: Connection,
+    subscriber: Connection,
+    isRedis: boolean,
+    close: () => Promise<void>,
+  ) {
     this.#client = client;
     this.#subscriber = subscriber;
     this.#isRedis = isRedis;
@@ -113,7 +118,12 @@ export class ServerEndpoint implements Endpoint {
     return ServerEndpoint.#start(command, JSON.stringify({ path: 'data', servers }), redisPort, false);
   }
 
-  static async #start([program = '', ...args]: Args, config: string, port: number, isRedis: boolean): Promise<ServerEndpoint> {
+  static async #start(
+    [program = '', ...args]: Args,
+    config: string,
+    port: number,
+    isRedis: boolean,
+  ): Promise<ServerEndpoint> {
     const cwd = mkdtempSync(join(DATA_PARENT, 'kvraft-differential-'));
     writeFileSync(join(cwd, 'config'), config);
     const server = spawn(program, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -142,7 +152,10 @@ export class ServerEndpoint implements Endpoint {
     };
     try {
       const [client, subscriber] = [await open(), await open()];
-      const [info] = await client.send([['info', 'server'], ['config', 'set', 'notify-keyspace-events', EVENTS]]);
+      const [info] = await client.send([
+        ['info', 'server'],
+        ['config', 'set', 'notify-keyspace-events', EVENTS],
+      ]);
       assert.match(info?.text ?? '', /redis_version:7\.2\./, 'the tester needs Redis 7.2');
       await subscriber.send([['psubscribe', '__keyevent@*']]);
       return new ServerEndpoint(client, subscriber, isRedis, close);
@@ -153,15 +166,23 @@ export class ServerEndpoint implements Endpoint {
   }
 
   async reset(resp: RespVersion): Promise<void> {
-    const replies = await this.#client.send([['hello', String(resp)], ['flushall'], ['script', 'flush'], ['select', '0']]);
+    const replies = await this.#client.send([
+      ['hello', String(resp)],
+      ['flushall'],
+      ['script', 'flush'],
+      ['select', '0'],
+    ]);
     assert.deepEqual(replies.filter(isError), []);
     await this.takeEvents();
   }
 
   async run(steps: readonly Step[]): Promise<Frame[]> {
-    const isBare = (step: Step): boolean => !this.#isRedis && step.length === 1 && rowOf(step[0] ?? [])?.isBlocking !== true;
+    const isBare = (step: Step): boolean =>
+      !this.#isRedis && step.length === 1 && rowOf(step[0] ?? [])?.isBlocking !== true;
     // Redis's clock stands still within a block.
-    const all = await this.#client.send(steps.flatMap((step) => (isBare(step) ? step : [['multi'], ['time'], ...step, ['exec']])));
+    const all = await this.#client.send(
+      steps.flatMap((step) => (isBare(step) ? step : [['multi'], ['time'], ...step, ['exec']])),
+    );
     this.timesMs = [];
     return steps.flatMap((step) => {
       if (isBare(step)) return all.splice(0, 1);
@@ -259,13 +280,21 @@ export class MachineEndpoint implements Endpoint {
 
   #execute(parts: Pick<RedisRequest, 'commands' | 'watched'>, isRead: boolean): string {
     const [machine, stampMs] = [this.#machine, this.#stampMs];
-    if ((machine.nextDeadlineMs() ?? Infinity) <= stampMs) machine.apply(machine.deadlineCommand(stampMs), stampMs);
+    if ((machine.nextDeadlineMs() ?? Infinity) <= stampMs)
+      machine.apply(machine.deadlineCommand(stampMs), stampMs);
     const origin = { user: '', epochMs: this.#epochMs, isLeader: true };
     const request = { ...parts, database: this.#database, resp: this.#resp, origin };
     if (isRead) return encodeReply(machine.redis.read(request, origin, stampMs, null).reply, this.#resp);
     const number = ++this.#requests;
     const ops = [{ op: 'redis', request }] as const;
-    const batch = { command: 'batch', session: this.#session, number, lowest: number, atomic: false, ops } as const;
+    const batch = {
+      command: 'batch',
+      session: this.#session,
+      number,
+      lowest: number,
+      atomic: false,
+      ops,
+    } as const;
     const reply = machine.apply(encodeCommand(batch), stampMs);
     assert(reply.status === 'ok', reply.status);
     return textOf(reply.results[0]?.value ?? new Uint8Array());

@@ -48,7 +48,10 @@ export function show(frame: Frame): string {
 /** Shows each run of `size` items. */
 export function rowsOf(items: readonly Frame[], size: number): string[] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, row) =>
-    items.slice(row * size, (row + 1) * size).map(show).join(' '),
+    items
+      .slice(row * size, (row + 1) * size)
+      .map(show)
+      .join(' '),
   );
 }
 

@@ -95,7 +95,8 @@ export class RedisTester implements FuzzProtocol {
       for (const [index, args] of step.entries()) {
         // Fields and scores come in pairs.
         const pairs = repeat(Math.floor(args.length / 2), (pair) => args.slice(2 + 2 * pair, 4 + 2 * pair));
-        const changed = (kept: readonly Args[]): Step => (best[at] ?? []).with(index, [...args.slice(0, 2), ...kept.flat()]);
+        const changed = (kept: readonly Args[]): Step =>
+          (best[at] ?? []).with(index, [...args.slice(0, 2), ...kept.flat()]);
         await shrinkList(pairs, (kept) => stillFails(best.with(at, changed(kept))));
       }
     }
@@ -120,7 +121,9 @@ export class RedisTester implements FuzzProtocol {
     const redis = await ServerEndpoint.startRedis(program, findPorts);
     this.#endpoints.push(redis);
     const build = join(import.meta.dirname, '..', '..', '..', '..');
-    const kvraft = this.#usesPort ? await ServerEndpoint.startKvraft(build, findPorts) : new MachineEndpoint(redis);
+    const kvraft = this.#usesPort
+      ? await ServerEndpoint.startKvraft(build, findPorts)
+      : new MachineEndpoint(redis);
     this.#endpoints.push(kvraft);
     return new Comparison(redis, kvraft, !this.#usesPort);
   }
@@ -128,6 +131,11 @@ export class RedisTester implements FuzzProtocol {
 
 function showStep(step: Step): string {
   const quote = (arg: string): string => (/^[!-~]+$/.test(arg) ? arg : JSON.stringify(arg));
-  const commands = step.map((args) => args.map(quote).join(' ').replace(/\.{10,}/g, (dots) => `<${dots.length} dots>`));
+  const commands = step.map((args) =>
+    args
+      .map(quote)
+      .join(' ')
+      .replace(/\.{10,}/g, (dots) => `<${dots.length} dots>`),
+  );
   return `  ${step.length > 1 ? ['MULTI', ...commands, 'EXEC'].join('; ') : (commands[0] ?? '(compare the contents)')}`;
 }
