@@ -220,7 +220,6 @@ const shows = (text: string, { key }: Fixture): string | null =>
  */
 const substitutes: readonly (readonly [RegExp, Verdict, RegExp])[] = [
   [/^text /, 'unauthenticated', /^ERR_AUTH/],
-  [/^etcd Watch$/, 'unauthenticated', /"cancel_reason":"[^"]*etcdserver: permission denied"/],
   [/^http POST \/v1\/locks/, 'too-large', new RegExp(`^400 .*INVALID_ARGUMENT.* ${limits.keyBytesMax} `)],
 ];
 
