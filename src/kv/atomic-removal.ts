@@ -99,7 +99,7 @@ export class AtomicRemoval {
     return true;
   }
 
-  /** False while leases that ended without an announcement are stored, because their keys could not be told apart. */
+  /** False while leases that ended without an announcement are stored, because their keys could not be distinguished. */
   get #canAnnounce(): boolean {
     const { tombstones, goneThroughMs } = this.#keys;
     return tombstones.announcesLeases || (this.#leases.nextMs() ?? Infinity) > goneThroughMs;

@@ -245,18 +245,10 @@ export class Txn {
     return this.#state.runRedis(request);
   }
 
-  /** Deletes all keys of a range, however many. Returns their number, or null if there are too many to count. From release 3. */
-  deleteRange(range: KeyRange): number | null {
-    const keys: string[] = [];
-    if (!this.scanIfSmall(range, (key) => keys.push(key) > 0)) {
-      this.hideRange(range);
-      return null;
-    }
-    for (const key of keys) this.delete(key);
-    return keys.length;
-  }
-
-  /** Deletes a large range with a tombstone, which takes one version. `commit` is deferred while there are too many. */
+  /**
+   * Deletes all keys of a range, however many, with a tombstone that takes one version. Later writes can use the range again.
+   * `commit` is deferred while there are too many tombstones. From release 3.
+   */
   hideRange(range: KeyRange): void {
     assert(this.#release >= 3 && this.#mode !== 'single', 'this transaction can delete a range');
     const version = this.version + 1;
