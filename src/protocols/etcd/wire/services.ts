@@ -18,7 +18,7 @@ export interface Unary<Request = unknown, Response = unknown> {
   readonly paths: readonly string[];
   /** True if the call can wait indefinitely for another client to release something. */
   readonly waits?: boolean;
-  /** True if a token is ignored. Clients send their expired token along when they log in again. */
+  /** True if the method needs no login, and must work for a client whose token has expired. */
   readonly ignoresToken?: boolean;
   /** For a stream: each request gets exactly one response, and counts as in flight until then. */
   readonly answersEach?: boolean;
@@ -190,8 +190,8 @@ export const services = {
     Resign: unary(coordination.ResignRequest, coordination.ResignResponse, '/v3/election/resign'),
   },
   'grpc.health.v1.Health': {
-    Check: unary(health.HealthCheckRequest, health.HealthCheckResponse),
-    Watch: streaming(health.HealthCheckRequest, health.HealthCheckResponse),
+    Check: { ...unary(health.HealthCheckRequest, health.HealthCheckResponse), ignoresToken: true },
+    Watch: { ...streaming(health.HealthCheckRequest, health.HealthCheckResponse), ignoresToken: true },
   },
 } as const;
 
