@@ -1,5 +1,5 @@
 /** Compares a result of etcd with one of kvraft, field by field. */
-import { isFields, show, type Fields, type Value } from './codec.ts';
+import { int, isFields, show, type Fields, type Value } from './codec.ts';
 import { errorOf } from './endpoint.ts';
 import { revisionFields, type RevisionMap } from './translation.ts';
 
@@ -14,12 +14,16 @@ export interface Mismatch {
 const OPAQUE = new Set(
   'raft_term raftTerm raftIndex raftAppliedIndex dbSize dbSizeInUse authRevision token'.split(' '),
 );
+/** The servers count down a lease from slightly different moments, and etcd renews it for a `Lock`. */
+const TTL_TOLERANCE_S = 60;
 /** Lists that etcd returns in no particular order. */
 const UNORDERED = new Set(['leases', 'keys', 'members', 'perm']);
 
 /** Both results use etcd's ids. Revisions are compared through the map, which learns the new ones. */
 export function compare(etcd: Fields, kvraft: Fields, revisions: RevisionMap): Mismatch[] {
   if (errorOf(etcd) !== errorOf(kvraft)) return [{ path: '', etcd, kvraft }];
+  const isCountingDown =
+    'grantedTTL' in etcd && Math.abs(Number(int(etcd, 'TTL') - int(kvraft, 'TTL'))) <= TTL_TOLERANCE_S;
   const mismatches: Mismatch[] = [];
   const visit = (path: string, name: string, left: Value | undefined, right: Value | undefined): void => {
     if (isFields(left) && isFields(right)) {
@@ -32,7 +36,7 @@ export function compare(etcd: Fields, kvraft: Fields, revisions: RevisionMap): M
     } else if (!isEquivalent(name, left, right, revisions))
       mismatches.push({ path, etcd: left, kvraft: right });
   };
-  visit('', '', etcd, kvraft);
+  visit('', '', etcd, isCountingDown ? { ...kvraft, TTL: etcd['TTL'] } : kvraft);
   return mismatches;
 }
 

@@ -3,7 +3,7 @@
  * test keeps the two in step. A rule recognizes the mismatches that its difference causes, as narrowly as it can. A string says why the
  * tester needs no rule.
  */
-import { child, children, int, itemsOf, show, text, type Fields, type Value } from './codec.ts';
+import { child, children, int, itemsOf, revisionIn, show, text, type Fields, type Value } from './codec.ts';
 import type { Mismatch } from './compare.ts';
 import { errorOf } from './endpoint.ts';
 
@@ -15,7 +15,6 @@ export interface Case extends Mismatch {
   readonly user?: string | undefined;
   readonly results: readonly [etcd: Fields, kvraft: Fields];
   readonly compacted: bigint;
-  readonly endedLeases: ReadonlySet<unknown>;
 }
 
 type Rule = (mismatch: Case) => boolean;
@@ -39,6 +38,10 @@ function nested(request: Fields, name: string): Fields[] {
       : ops.filter((op) => name in op).map((op) => child(op, name));
   return [...own, ...ops.flatMap((op) => nested(child(op, 'request_txn'), name))];
 }
+
+/** Whether etcd runs a transaction through its log. */
+export const mayWrite = (txn: Fields): boolean =>
+  [...children(txn, 'success'), ...children(txn, 'failure')].some((op) => !('request_range' in op));
 
 const rangesIn = ({ method, request }: Case): Fields[] =>
   method === 'Range' ? [request] : nested(request, 'request_range');
@@ -70,6 +73,15 @@ const countsIn = (response: Fields): bigint[] => [
   ),
 ];
 
+/** The key of the watch event whose `prev_kv` differs, or an empty one for another mismatch. */
+function kvWithOtherPrevious({ path, results }: Case): Fields {
+  const index = /^events\[(\d+)\]\.prev_kv/.exec(path)?.[1];
+  return child(children(results[0], 'events')[Number(index)] ?? {}, 'kv');
+}
+
+const hasBoundFrom = (range: Fields, revision: bigint): boolean =>
+  Object.keys(range).some((name) => /^(min|max)_/.test(name) && int(range, name) >= revision);
+
 const names = ({ request }: Case, name: string): boolean => Object.values(request).includes(name);
 const withoutRoot = (roles: Value | undefined): string =>
   show(itemsOf(roles).filter((role) => role !== 'root'));
@@ -93,11 +105,17 @@ export const differences = {
   'A request with several faults': (each) =>
     (each.user !== undefined &&
       (outcomes(each, ACCESS_ERROR, OTHER_ERROR) || outcomes(each, OTHER_ERROR, ACCESS_ERROR))) ||
+    (each.path === 'cancel_reason' &&
+      each.results.every((result) => 'canceled' in result) &&
+      each.results.filter((result) => ACCESS_ERROR.test(text(result, 'cancel_reason'))).length === 1) ||
     outcomes(each, /(key|lease) not found/, /required revision/) ||
     (each.request['lease'] !== undefined && outcomes(each, /lease not found/, /key not found/)) ||
     outcomes(each, /provided|duplicate key|key not found|too many operations/, /request is too large/),
 
   'Revisions in a transaction': (each) =>
+    (/\.(kvs\b|more$)/.test(each.path) &&
+      mayWrite(each.request) &&
+      rangesIn(each).some((range) => hasBoundFrom(range, revisionIn(each.results[0])))) ||
     (outcomes(each, /has been compacted/, /^$|required revision/) &&
       rangesIn(each).some((range) => int(range, 'revision') < 0n)) ||
     (outcomes(each, /^$|required revision/, /required revision/) &&
@@ -114,9 +132,11 @@ export const differences = {
           countsIn(each.results[0]).some((count) => count > STABLE_SORT_MAX)),
     ),
 
-  'A put into a deleted range': (each) =>
-    outcomes(each, ANY, /duplicate key/) &&
-    nested(each.request, 'request_delete_range').some((range) => range['range_end'] === '\0'),
+  'A key that a transaction changes twice': (each) => {
+    const { key, mod_revision: revision } = kvWithOtherPrevious(each);
+    const kvs = children(each.results[0], 'events').map((event) => child(event, 'kv'));
+    return kvs.filter((kv) => kv['key'] === key && kv['mod_revision'] === revision).length > 1;
+  },
 
   'Comparing lease ids': ({ path, request, results }) =>
     (path === '' || branchesOf(results[0]) !== branchesOf(results[1])) &&
@@ -124,23 +144,18 @@ export const differences = {
       ({ target, result }) => target === 'LEASE' && (result === 'GREATER' || result === 'LESS'),
     ),
 
-  'The id of a lease that has ended': (each) =>
-    each.path.endsWith('.lease') &&
-    each.kvraft !== undefined &&
-    each.endedLeases.has(each.etcd) &&
-    (each.method === 'Watch' || rangesIn(each).some((range) => int(range, 'revision') > 0n)),
-
   'Keys with a TTL': 'the etcd API cannot set one',
   Keys: 'no key is drawn that exceeds the limit',
   'The comparisons of a transaction that writes': 'no transaction is that large',
+  Requests: (each) =>
+    each.method === 'Txn' && !mayWrite(each.request) && outcomes(each, ANY, /request is too large/),
   Responses: 'no response is that large',
 
   Compaction: (each) => {
-    const { method, path, request, etcd, results, compacted } = each;
+    const { method, request, etcd, compacted } = each;
     if (method === 'Compact')
       return compacted <= 1n && int(request, 'revision') <= 1n && outcomes(each, /has been compacted/, OK);
-    const index = etcd === undefined ? /^events\[(\d+)\]\.prev_kv$/.exec(path)?.[1] : undefined;
-    return child(children(results[0], 'events')[Number(index)] ?? {}, 'kv')['mod_revision'] === compacted;
+    return etcd === undefined && kvWithOtherPrevious(each)['mod_revision'] === compacted;
   },
 
   'A server accepts 32,768 watches': 'no sequence opens that many',
@@ -148,7 +163,15 @@ export const differences = {
   'A watch gets a very large revision in fragments': 'no revision is that large',
 
   // The tester closes its watches before it changes permissions.
-  'Watches and permissions': (each) => each.method === 'Watch' && outcomes(each, OK, /invalid auth token/),
+  'Watches and permissions': ({ method, request, user, results: [etcd, kvraft] }) =>
+    method === 'Watch' &&
+    user !== undefined &&
+    ([kvraft, ...children(kvraft, 'replies')].some((result) =>
+      errorOf(result)?.endsWith('invalid auth token'),
+    ) ||
+      (child(request, 'create_request')['range_end'] === '\0' &&
+        !('canceled' in etcd) &&
+        DENIED.test(text(kvraft, 'cancel_reason')))),
 
   "memcached's `flush_all`": 'it is not part of the etcd API',
 

@@ -157,6 +157,8 @@ export class SequenceRun {
   }
 
   async #won({ request }: Request, result: Fields): Promise<void> {
+    // A `Campaign` that changes its value does not report that revision.
+    await this.#session.exchange({ method: 'Range', request: { key: 'a' } });
     if (errorOf(result) !== undefined) return;
     const leader = result['leader'] as Fields | undefined;
     // Without a lease, the server has granted one for a minute.
@@ -166,7 +168,6 @@ export class SequenceRun {
 
   /** The results are not compared, because the lease may have expired already. */
   async #revoke(ID: bigint): Promise<void> {
-    this.#session.endedLeases.add(ID);
     await this.#session.askBoth({ method: 'LeaseRevoke', request: { ID } });
     await this.#session.exchange({ method: 'Range', request: { key: 'a' } });
   }
@@ -200,7 +201,6 @@ export class SequenceRun {
       }
     };
     await Promise.all(both(untilGone));
-    session.endedLeases.add(ID);
     await session.exchange({ method: 'Range', request: ALL_KEYS });
     for (const method of ['LeaseTimeToLive', 'LeaseKeepAlive', 'LeaseRevoke'])
       await session.exchange({ method, request: { ID } });

@@ -1,7 +1,7 @@
 /** The two servers during one sequence: sends a request to both, compares the results, and records what differs. */
 import { child, children, int, itemsOf, show, text, type Fields, type JsonStyle } from './codec.ts';
 import { compare, type Mismatch } from './compare.ts';
-import { explain, type Difference } from './differences.ts';
+import { explain, mayWrite, type Difference } from './differences.ts';
 import { errorOf, type Call } from './endpoint.ts';
 import { both, ETCD, KVRAFT, type Pair, type Servers, type Side } from './servers.ts';
 import { IMPOSTOR, PASSWORD, ROOT, type Step } from './steps.ts';
@@ -49,9 +49,6 @@ export const ALL_KEYS: Fields = { key: '\0', range_end: '\0' };
 const READS =
   /^(Range|Authenticate|Lease(Keep|Time|Leases)|Watch|Leader|Observe|Hash|Health|Snap|Defrag|Downgrade)|(Get|List|Status)$/;
 
-const mayWrite = (txn: Fields): boolean =>
-  [...children(txn, 'success'), ...children(txn, 'failure')].some((op) => !('request_range' in op));
-
 export class Session {
   readonly servers: Servers;
   readonly statistics: Statistics;
@@ -63,8 +60,6 @@ export class Session {
   compacted = 0n;
   /** etcd's member id. */
   ownId = 0n;
-  /** The ids of the leases that have ended. They may have been granted again. */
-  readonly endedLeases = new Set<unknown>();
   isAuthEnabled = false;
   readonly #passwords = new Map<string, string>();
   readonly #tokens = new Map<string, Pair<string>>();
@@ -135,7 +130,6 @@ export class Session {
         ...request,
         ...mismatch,
         results: [etcd, kvraft],
-        endedLeases: this.endedLeases,
         compacted: this.compacted,
       });
       if (difference === undefined) this.#report(label, mismatch);
@@ -176,10 +170,10 @@ export class Session {
       members.add(url, this.servers.urls[KVRAFT][i] ?? '');
     this.ownId = int(child(etcd, 'header'), 'member_id');
     if (isFresh) return;
-    await this.exchange({ method: 'Put', request: { key: '\0' } });
-    // The servers may hold different keys from the previous sequence.
+    // The servers may hold different keys from the previous sequence, so that deletion must not remain in the history.
     await this.askBoth({ method: 'DeleteRange', request: ALL_KEYS });
-    await this.exchange({ method: 'Range', request: ALL_KEYS });
+    await this.exchange({ method: 'Put', request: { key: '\0' } });
+    await this.exchange({ method: 'DeleteRange', request: ALL_KEYS });
     await this.exchange({ method: 'Compact', request: { revision: this.now } });
   }
 
@@ -223,9 +217,6 @@ export class Session {
     switch (method) {
       case 'Compact':
         this.compacted = int(request, 'revision');
-        break;
-      case 'LeaseRevoke':
-        this.endedLeases.add(request['ID']);
         break;
       case 'LeaseGrant':
         if (int(request, 'ID') === 0n) leases.add(...values(own, 'ID'));
