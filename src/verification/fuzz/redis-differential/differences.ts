@@ -78,16 +78,18 @@ export const differences: Readonly<Record<string, Difference>> = {
     masks: (name) =>
       /^b?z/.test(name) && ((reply) => mapScalars(reply, (text) => (text === '-0' ? '0' : text))),
   },
-  'The last digit of a score': {
-    text: 'A score is printed with the shortest and closest digits. Redis sometimes chooses other digits for the same number.',
-    masks: (name) =>
-      /^b?z/.test(name) &&
-      ((reply) =>
-        mapScalars(reply, (text) =>
-          /^-?[\d.]{16,}(e[+-]\d+)?$/.test(text) && !Number.isNaN(Number(text))
-            ? formatDouble(Number(text))
-            : text,
-        )),
+  'The digits of a score': {
+    text: 'A score is printed with the shortest and closest digits. Redis sometimes prints other digits for the same number, and 17 in ZSCAN.',
+    masks(name) {
+      const digits = name === 'zscan' ? /^-?\d/ : /^-?[\d.]{16,}/;
+      const shortest = (text: string): string => digits.test(text) && !Number.isNaN(Number(text)) ? formatDouble(Number(text)) : text;
+      return /^b?z/.test(name) && ((reply) => mapScalars(reply, shortest));
+    },
+  },
+  'Extreme arguments': {
+    text: 'A timeout must fit into a double. An index of LSET or LINDEX near 2^63 is out of range, where it overflows in Redis.',
+    avoids: (name, args) =>
+      rowOf(args)?.isBlocking === true ? args.some((arg) => /^1e-?400$/.test(arg)) : /^l(set|index)$/.test(name) && Math.abs(integer(args[2])) >= 2 ** 62,
   },
   'Order of elements': {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',
