@@ -161,6 +161,10 @@ test('connection and server commands reply as in Redis', async (t) => {
   );
   redis.send('CLIENT REPLY SKIP', 'INCR a', 'INCR a', 'CLIENT REPLY OFF', 'INCR a', 'CLIENT REPLY ON');
   assert.deepEqual([await redis.next(), await redis.next()], [':3', '+OK']);
+  redis.send('CLIENT REPLY OFF', 'SUBSCRIBE c', 'PING', 'UNSUBSCRIBE', 'CLIENT REPLY ON');
+  assert.match(await redis.next(), /\bsubscribe/);
+  assert.match(await redis.next(), /unsubscribe/);
+  assert.equal(await redis.next(), '+OK');
 });
 
 test('CLIENT LIST and CLIENT KILL cover all servers', async (t) => {

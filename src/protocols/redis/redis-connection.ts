@@ -19,7 +19,7 @@ import { DataRequest } from './data-request.ts';
 import { plan, type Step } from './dispatch.ts';
 import { readWith, RedisClient, type Answer, type RedisSetup, type Result } from './redis-client.ts';
 import { RespParser } from './wire/resp-parser.ts';
-import { error, RespOutput } from './wire/resp-replies.ts';
+import { error, Confirmations, RespOutput } from './wire/resp-replies.ts';
 
 const KIB = 1_024;
 const FLOW_LIMITS: FlowLimits = {
@@ -314,21 +314,21 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   /** Completes the next step, now or later. */
   #complete(answer: Answer): void {
-    if (typeof answer !== 'function') return this.#answer(this.#state.encode(answer));
+    if (typeof answer !== 'function') return this.#answer(this.#state.encode(answer), answer instanceof Confirmations);
     this.#isBusy = true;
     answer((result) => {
-      this.#answer(this.#state.encode(result));
+      this.#answer(this.#state.encode(result), result instanceof Confirmations);
       this.#resume();
     });
   }
 
   /** Sends the encoded reply of the next step, or closes the connection if it is null. */
-  #answer(reply: string | Uint8Array | null): void {
+  #answer(reply: string | Uint8Array | null, isPushed = false): void {
     const state = this.#state;
     this.#next++;
     if (this.#hasEnded) return;
+    if (reply !== null && (state.mutedCommands === 0 || isPushed)) this.#output.add(reply);
     if (state.mutedCommands > 0) state.mutedCommands--;
-    else if (reply !== null) this.#output.add(reply);
     if (reply === null || state.isQuitting) this.#end();
   }
 

@@ -14,7 +14,7 @@ import { encodeReply, type Reply, type RespVersion } from '../../../kv/redis/rep
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
 import { FAILOVER_CHANNEL } from '../../../service/redis/subscriptions.ts';
 import type { Answer, PortCommand, RedisClient } from '../redis-client.ts';
-import { Encoded, error, matching, push } from '../wire/resp-replies.ts';
+import { Confirmations, error, matching, push } from '../wire/resp-replies.ts';
 
 const KINDS = [CHANNEL, PATTERN, SHARD_CHANNEL] as const;
 
@@ -73,7 +73,7 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
       let reply = '';
       const refusal = setup.service.redis.subscriptions.add(client.subscriber, added, (failure) => {
         if (failure !== null) client.isQuitting = true;
-        done(failure ?? new Encoded(reply));
+        done(failure ?? new Confirmations(reply));
       });
       if (refusal !== null) return done(refusal);
       for (const name of names) {
@@ -92,11 +92,11 @@ function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly strin
     if (own?.delete(name) === true) removed.push(kind + name);
     reply += confirmation(client, 'unsubscribe', kind, name);
   }
-  if (removed.length === 0) return new Encoded(reply);
+  if (removed.length === 0) return new Confirmations(reply);
   // The subscriptions end even if the update of the counts fails.
   return (done) =>
     client.setup.service.redis.subscriptions.remove(client.subscriber, removed, () =>
-      done(new Encoded(reply)),
+      done(new Confirmations(reply)),
     );
 }
 
