@@ -65,12 +65,12 @@ export class Collection implements Pages {
     return node;
   }
 
-  save(node: Node): void {
+  save(node: Node): boolean {
     node.page ||= ++this.#lastPage;
     this.#nodes.set(node.page, node);
-    if (this.#changed.has(node.page)) return;
+    const isFirst = !this.#changed.has(node.page);
     this.#changed.add(node.page);
-    this.work.charge(2 * COST.page);
+    return isFirst;
   }
 
   free(node: Node): void {

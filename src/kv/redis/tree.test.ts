@@ -19,10 +19,12 @@ class Stored {
   change(action: (tree: Tree) => void): number {
     const collection = new Collection('list', this.#pages, new Work(() => undefined), this.#record);
     action(collection.trees[0]);
+    const { used } = collection.work;
     const view = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, value: collection.encode() };
     this.#record = encodeRecord({ ...view, type: 'list' });
     collection.writePages();
-    return collection.work.used;
+    assert.equal(collection.work.used, used, 'work that is charged while committing can abort nothing');
+    return used;
   }
 }
 

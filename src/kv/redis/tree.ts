@@ -10,7 +10,7 @@
  * Numbers and text are as in `encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
  */
 import { encodeNumber, encodeText, Malformed, type Reader } from './encoding.ts';
-import { COST, type Work } from './work.ts';
+import { COST, costOfBytes, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
 const ROOT_ENTRIES_MAX = 128;
@@ -38,8 +38,8 @@ export interface Node {
 export interface Pages {
   readonly work: Work;
   load(page: number): Node;
-  /** Schedules the node for writing, and gives it a page number if it has none. */
-  save(node: Node): void;
+  /** Schedules the node for writing, and gives it a page number if it has none. Returns false if it was already scheduled. */
+  save(node: Node): boolean;
   free(node: Node): void;
 }
 
@@ -66,7 +66,7 @@ export class Tree {
     if (typeof this.#storedRoot !== 'number') pages.work.charge(COST.element * this.count);
   }
 
-  /** Call this before the pages are written, because the root may move into or out of one. */
+  /** Call this before the pages are written, because the root may move into or out of one. It charges no work, because the request can no longer be aborted. */
   encode(): string {
     const root = this.#storedRoot;
     const head = encodeNumber(this.count) + encodeNumber(this.bytes);
@@ -164,6 +164,10 @@ export class Tree {
     return this.#storedRoot;
   }
 
+  #save(node: Node): void {
+    if (this.#pages.save(node)) this.#pages.work.charge(2 * COST.page);
+  }
+
   #child({ values }: Node, at: number): Node {
     return this.#pages.load((values[at] as Child).page);
   }
@@ -219,13 +223,15 @@ export class Tree {
       leaf.keys.splice(at, removed, key);
       leaf.values.splice(at, removed, value);
       this.bytes += key.length + value.length;
+      // A request can store many copies of an element that it has loaded once.
+      this.#pages.work.charge(costOfBytes(key.length + value.length));
     }
     for (let depth = path.length - 1; depth > 0; depth--) {
       const { node } = path[depth] as Step;
       const parent = path[depth - 1] as Step;
       const parentLength = parent.node.keys.length;
       (parent.node.values[parent.at] as Child).count += growth;
-      this.#pages.save(node);
+      this.#save(node);
       if (node.keys.length === 0) {
         this.#pages.free(node);
         removeEntries(parent.node, parent.at, 1);
@@ -243,11 +249,11 @@ export class Tree {
 
   #rebalanceRoot(edge: Edge): void {
     let root = this.#root;
-    if (root.page !== 0) this.#pages.save(root);
+    if (root.page !== 0) this.#save(root);
     const isSmall = root.isLeaf && this.count <= ROOT_ENTRIES_MAX && this.bytes <= NODE_BYTES_MAX;
     if (isSmall) return;
     while (isOverfull(root, root.isLeaf ? ROOT_ENTRIES_MAX : ENTRIES_MAX)) {
-      this.#pages.save(root);
+      this.#save(root);
       root = { page: 0, isLeaf: false, keys: [''], values: [{ page: root.page, count: this.count }] };
       this.#split({ node: root, at: 0 }, edge);
     }
@@ -265,7 +271,7 @@ export class Tree {
     const cut = edge === 'first' ? 1 : edge === 'last' ? keys.length - 1 : keys.length >>> 1;
     const bound = isLeaf ? separator(keys[cut - 1] as string, keys[cut] as string) : (keys[cut] as string);
     const right: Node = { page: 0, isLeaf, keys: keys.splice(cut), values: left.values.splice(cut) };
-    this.#pages.save(right);
+    this.#save(right);
     const count = countOf(right);
     (parent.values[at] as Child).count -= count;
     parent.keys.splice(at + 1, 0, bound);
@@ -284,7 +290,7 @@ export class Tree {
       if (!left.isLeaf) keys[left.keys.length] = parent.keys[at + 1] as string;
       const merged = { ...left, keys, values: left.values.concat(right.values) };
       if (isOverfull(merged, ENTRIES_MAX)) continue;
-      this.#pages.save(merged);
+      this.#save(merged);
       this.#pages.free(right);
       (parent.values[at] as Child).count = countOf(merged);
       return removeEntries(parent, at + 1, 1);

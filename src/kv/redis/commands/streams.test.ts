@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { assertError, Redis, type Parsed } from '../redis.test-support.ts';
+
+/** The value of a field in the first item of an XINFO reply. */
+function infoField(reply: Parsed, name: string): Parsed | undefined {
+  const [fields = []] = reply as Parsed[][];
+  return fields[fields.indexOf(name) + 1];
+}
+
+test('the lag of a group counts only the entries that it can still read', () => {
+  const redis = new Redis();
+  const lag = (): Parsed | undefined => infoField(redis.call('xinfo', 'groups', 's'), 'lag');
+  redis.block(['xgroup create s g 0 mkstream', ...[1, 2, 3, 4, 5].map((id) => `xadd s ${id} f v`)]);
+  redis.block(['xreadgroup group g c count 1 streams s >', 'xtrim s maxlen 2']);
+  assert.equal(lag(), 2);
+  redis.block(['xreadgroup group g c count 1 streams s >']);
+  assert.equal(lag(), 1);
+  redis.call('xtrim', 's', 'maxlen', 0);
+  assert.equal(lag(), 0);
+});
+
+test('a waiting consumer is recorded as seen, but does not wake the others each time', () => {
+  const redis = new Redis();
+  const { machine } = redis.opened;
+  const wait = (): Parsed => redis.call(...'xreadgroup group g c block 0 streams s >'.split(' '));
+  redis.block(['xgroup create s g 0 mkstream', 'xgroup createconsumer s g c']);
+  redis.nowMs += 10_000;
+  wait();
+  const { version } = machine;
+  redis.nowMs += 100;
+  wait();
+  assert.equal(machine.version, version);
+  assert.equal(infoField(redis.call('xinfo', 'consumers', 's', 'g'), 'idle'), 100);
+});
+
+test('an entry must fit into a log entry, although each of its values fits', () => {
+  const fields = new Array<string>(18).fill('x'.repeat(1_000_000));
+  assertError(new Redis().call('xadd', 's', '*', ...fields), /too large/);
+});
