@@ -111,7 +111,14 @@ test('an error keeps the other writes of a block, and an exceeded limit discards
 test('copies of a large element count toward the work limit', () => {
   const redis = new Redis();
   const large = 'x'.repeat(1_000_000);
-  redis.send({ commands: [['rpush', 'l', large], ['sadd', 's', large], ['zadd', 'z', '1', large]], watched: [] });
+  redis.send({
+    commands: [
+      ['rpush', 'l', large],
+      ['sadd', 's', large],
+      ['zadd', 'z', '1', large],
+    ],
+    watched: [],
+  });
   for (const line of ['copy l #', 'sunionstore # s', 'zrangestore # z 0 -1', 'zunionstore # 1 z'])
     assertError(redis.block(numbers(250).map((key) => line.replace('#', key))), /work limit/);
   assert.equal(redis.call('dbsize'), 3);

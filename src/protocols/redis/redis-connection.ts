@@ -314,7 +314,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   /** Completes the next step, now or later. */
   #complete(answer: Answer): void {
-    if (typeof answer !== 'function') return this.#answer(this.#state.encode(answer), answer instanceof Confirmations);
+    if (typeof answer !== 'function')
+      return this.#answer(this.#state.encode(answer), answer instanceof Confirmations);
     this.#isBusy = true;
     answer((result) => {
       this.#answer(this.#state.encode(result), result instanceof Confirmations);

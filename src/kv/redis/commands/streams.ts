@@ -119,7 +119,8 @@ function xadd(db: Database, args: Args): Reply {
   const [text = '*', ...fields] = args.slice(options.end);
   if (fields.length < 2 || fields.length % 2 === 1) throw arityError('xadd');
   // An entry is one page, which a restore sends in one log entry.
-  if (fields.reduce((bytes, { length }) => bytes + length, 0) > limits.valueBytesCeiling) fail('Elements are too large to be stored');
+  if (fields.reduce((bytes, { length }) => bytes + length, 0) > limits.valueBytesCeiling)
+    fail('Elements are too large to be stored');
   let id = text === '*' ? BigInt(db.nowMs) << 64n : givenId(text);
   if (id === 0n && !text.endsWith('*')) fail('The ID specified in XADD must be greater than 0-0');
   const stream = streamAt(db, args[1]);

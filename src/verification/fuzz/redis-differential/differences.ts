@@ -82,14 +82,17 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A score is printed with the shortest and closest digits. Redis sometimes prints other digits for the same number, and 17 in ZSCAN.',
     masks(name) {
       const digits = name === 'zscan' ? /^-?\d/ : /^-?[\d.]{16,}/;
-      const shortest = (text: string): string => digits.test(text) && !Number.isNaN(Number(text)) ? formatDouble(Number(text)) : text;
+      const shortest = (text: string): string =>
+        digits.test(text) && !Number.isNaN(Number(text)) ? formatDouble(Number(text)) : text;
       return /^b?z/.test(name) && ((reply) => mapScalars(reply, shortest));
     },
   },
   'Extreme arguments': {
     text: 'A timeout must fit into a double. An index of LSET or LINDEX near 2^63 is out of range, where it overflows in Redis.',
     avoids: (name, args) =>
-      rowOf(args)?.isBlocking === true ? args.some((arg) => /^1e-?400$/.test(arg)) : /^l(set|index)$/.test(name) && Math.abs(integer(args[2])) >= 2 ** 62,
+      rowOf(args)?.isBlocking === true
+        ? args.some((arg) => /^1e-?400$/.test(arg))
+        : /^l(set|index)$/.test(name) && Math.abs(integer(args[2])) >= 2 ** 62,
   },
   'Order of elements': {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',
@@ -104,6 +107,13 @@ export const differences: Readonly<Record<string, Difference>> = {
   'Approximate trimming': {
     text: 'XADD and XTRIM with `~` remove a multiple of 100 entries, or all of them.',
   },
+  'Blocked clients': {
+    text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Another client can take the element first, and clients are served in order only within one server.',
+  },
+  'Server commands in scripts': {
+    text: 'A script can call only the data commands, PUBLISH, PING, ECHO, SELECT and TIME. It cannot call INFO, PUBSUB or WAIT, for example.',
+  },
+  'Key miss events': { text: 'The class `m` of `notify-keyspace-events` has no events.' },
   'Waiting consumers': {
     text: 'While XREADGROUP finds nothing and blocks, the idle time of its consumer can be up to 5 seconds too high.',
   },
