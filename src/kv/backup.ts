@@ -26,11 +26,10 @@ export class StateBackup {
   readonly #held: HeldState;
   readonly #entries: Iterator<BackupEntry>;
 
-  /** Throws `RESTORING` if the state is itself a partly restored backup. */
-  constructor(held: HeldState) {
+  /** TTLs count from the log time `stampMs`. Throws `RESTORING` if the state is itself a partly restored backup. */
+  constructor(held: HeldState, stampMs = held.position.stampMs) {
     this.#held = held;
     if (held.read(isHalfRestored)) throw halfRestored();
-    const { stampMs } = held.position;
     const { version, keyCount } = held.read(loadHeader);
     this.facts = { version, keys: keyCount, logTimeMs: stampMs };
     this.#entries = held.read((state) => takenEntries(state, stampMs));

@@ -26,7 +26,9 @@ export type ReadRefusal = () => KvraftError | null;
 
 /** The outcome of `holdState`. */
 export type HoldOutcome =
-  { readonly ok: true; readonly state: HeldState } | { readonly ok: false; readonly error: KvraftError };
+  /** `stampMs` is a log time at which the state was current. It can be much later than the last entry of an idle cluster. */
+  | { readonly ok: true; readonly state: HeldState; readonly stampMs: number }
+  | { readonly ok: false; readonly error: KvraftError };
 
 /** Provides point-in-time views of the state. */
 export interface StateHolder {

@@ -5,6 +5,8 @@ import type { HoldOutcome, Replicator } from './replicator.ts';
 interface Waiting {
   /** The index up to which the state must be durable. */
   readonly index: number;
+  /** The log time of the read barrier, or 0 without one. */
+  readonly stampMs: number;
   /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
   readonly done: (outcome: HoldOutcome) => void;
@@ -30,9 +32,9 @@ export class StateHolds {
   }
 
   open(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
-    if (stale) return this.#wait(deadlineMs, done);
+    if (stale) return this.#wait(0, deadlineMs, done);
     this.#readBarrier(deadlineMs, (outcome) => {
-      if (outcome.ok) this.#wait(deadlineMs, done);
+      if (outcome.ok) this.#wait(outcome.stampMs, deadlineMs, done);
       else done(outcome);
     });
   }
@@ -42,7 +44,7 @@ export class StateHolds {
     const { index } = this.#store.durablePosition;
     const due = this.waiting.filter((each) => each.index <= index);
     this.waiting = this.waiting.filter((each) => each.index > index);
-    for (const { done } of due) done(this.#hold());
+    for (const { stampMs, done } of due) done(this.#hold(stampMs));
     // If an older checkpoint is still in progress, the turn after it ends requests another one.
     if (this.waiting.length > 0) this.#store.checkpoint();
   }
@@ -65,14 +67,15 @@ export class StateHolds {
   }
 
   /** Waits until everything that is applied now is durable. */
-  #wait(deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
-    this.waiting = [...this.waiting, { index: this.#store.position.index, deadlineMs, done }];
+  #wait(stampMs: number, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
+    this.waiting = [...this.waiting, { index: this.#store.position.index, stampMs, deadlineMs, done }];
     this.#schedule();
   }
 
-  #hold(): HoldOutcome {
+  #hold(stampMs: number): HoldOutcome {
     try {
-      return { ok: true, state: this.#store.holdState() };
+      const state = this.#store.holdState();
+      return { ok: true, state, stampMs: Math.max(Math.floor(stampMs), state.position.stampMs) };
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
       return { ok: false, error };

@@ -235,7 +235,7 @@ export class Service {
         if (!outcome.ok) return principal.guard.run(done, outcome.error);
         let backup: StateBackup | KvraftError;
         try {
-          backup = new StateBackup(outcome.state);
+          backup = new StateBackup(outcome.state, outcome.stampMs);
         } catch (error) {
           if (!(error instanceof KvraftError)) throw error;
           outcome.state.close();

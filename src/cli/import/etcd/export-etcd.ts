@@ -21,7 +21,7 @@ import {
   type EtcdAccess,
 } from './access-copy.ts';
 import { clientsOf, refuseItself, warnIfOpen, type Ends } from './connections.ts';
-import { unlessRefused, type EtcdClient } from './etcd-client.ts';
+import { type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
 import { KeyExport } from './key-export.ts';
 import type { ConnectionOptions } from './options.ts';
@@ -121,8 +121,6 @@ const notEmpty = (what: string): KvraftError =>
   );
 
 async function download(kvraft: EtcdClient, state: SavedState, signal: AbortSignal): Promise<void> {
-  // The TTLs in a backup count from the last log entry, which is old in an idle cluster. This adds an entry that changes nothing.
-  await unlessRefused(kvraft.ask('etcdserverpb.KV', 'DeleteRange', { key: bytesOf(LOAD_PREFIX) }));
   await kvraft.retry(async () => {
     // The server writes a checkpoint before its first response.
     const silenceMs = Math.max(kvraft.connection.timeoutMs, limits.pinMsMax);

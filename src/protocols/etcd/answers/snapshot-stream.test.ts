@@ -17,7 +17,7 @@ for (const isRevoked of [false, true]) {
     const backend = backendOf(store);
     store.holdState = (_stale, _deadlineMs, done) => {
       if (isRevoked) token.end();
-      done({ ok: true, state: heldAt(open(), 1_000) });
+      done({ ok: true, state: heldAt(open(), 1_000), stampMs: 1_000 });
     };
     const client = await serve(t, { [MAINTENANCE]: maintenanceAnswers(backend) }, store);
     const call = client.open(MAINTENANCE, 'Snapshot', { token: token.text });

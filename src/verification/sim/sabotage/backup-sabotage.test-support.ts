@@ -12,7 +12,10 @@ export const backupSabotages: readonly Sabotage[] = [
     play: playRestores,
     apply: () =>
       onStart(({ open: { replica, store } }) => {
-        replica.holdState = (_stale, _deadlineMs, done) => done({ ok: true, state: store.holdState() });
+        replica.holdState = (_stale, _deadlineMs, done) => {
+          const state = store.holdState();
+          done({ ok: true, state, stampMs: state.position.stampMs });
+        };
       }),
   },
   {
