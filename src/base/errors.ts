@@ -30,6 +30,7 @@ export const errorCodes = [
   'EXISTS',
   'NOT_FOUND',
   'NOT_A_NUMBER',
+  'WRONG_TYPE',
   'TOO_LARGE',
   'FENCED',
   'LEASE_LOST',

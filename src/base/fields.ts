@@ -70,6 +70,10 @@ export class Fields {
     return null;
   }
 
+  get isAtText(): boolean {
+    return typeof this.#values[this.#at] === 'string';
+  }
+
   /** Whether any fields remain. */
   get hasMore(): boolean {
     return this.#at < this.#values.length;

@@ -1,8 +1,11 @@
 /**
  * Parses a line of a load file, for `kvraft load` and for the console's import: `{"key": "k", "value": "v"}`, as `kvraft export` writes
  * it. `op` is `put` (the default), `append` or `delete`, `ttl` is in milliseconds, and `flags` are those of memcached clients. Binary
- * data is in `keyBase64` and `valueBase64`. `version` is ignored. This module also runs in the browser.
+ * data is in `keyBase64` and `valueBase64`. `version` is ignored. `collections/lines.ts` describes the lines of Redis collections. This module also runs in the browser.
  */
+import { collectionTypes, fromJson, redisKeyOf } from './collections/commands.ts';
+import type { CollectionLine } from './collections/lines.ts';
+import { isRowOf } from './collections/write.ts';
 import { describe } from './describe.ts';
 import { messageOf } from './errors.ts';
 import { lineError, type Line } from './text-lines.ts';
@@ -19,7 +22,8 @@ export type LineOperation =
       readonly flags?: number;
     }
   | { readonly op: 'append'; readonly key: LineBytes; readonly value: LineBytes }
-  | { readonly op: 'delete'; readonly key: LineBytes };
+  | { readonly op: 'delete'; readonly key: LineBytes }
+  | CollectionLine;
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -28,6 +32,16 @@ const OPS = ['put', 'append', 'delete'] as const;
 const PUT_FIELDS = ['ttl', 'flags'] as const;
 
 const KNOWN = new Set(['op', 'key', 'keyBase64', 'value', 'valueBase64', 'ttl', 'flags', 'version']);
+const KNOWN_FOR_COLLECTION = new Set([
+  'key',
+  'keyBase64',
+  'collection',
+  'part',
+  'more',
+  'elements',
+  'ttl',
+  'version',
+]);
 
 /** Returns null for a blank line. Throws `INVALID_ARGUMENT` with the file name and the line number. */
 export function parseLine(
@@ -44,8 +58,11 @@ export function parseLine(
 
 function parseOperation(line: string): LineOperation {
   const fields = parseObject(line);
+  const isCollection = fields['collection'] !== undefined;
+  if (isCollection && fields['elements'] === undefined)
+    throw new Error('this line only describes a Redis collection: kvraft export writes its elements');
   for (const name of Object.keys(fields)) {
-    if (!KNOWN.has(name)) throw new Error(`unknown field "${name}"`);
+    if (!(isCollection ? KNOWN_FOR_COLLECTION : KNOWN).has(name)) throw new Error(`unknown field "${name}"`);
   }
   const { op = 'put', ttl, flags } = fields;
   if (!isOp(op)) throw new Error(`"op" must be one of ${OPS.join(', ')}, got ${describe(op)}`);
@@ -58,6 +75,7 @@ function parseOperation(line: string): LineOperation {
     throw new Error(`"ttl" must be a positive integer number of milliseconds, got ${describe(ttl)}`);
   if (flags !== undefined && (typeof flags !== 'number' || flags >>> 0 !== flags))
     throw new Error(`"flags" must be an unsigned 32-bit integer, got ${describe(flags)}`);
+  if (isCollection) return parseCollection(fields, fromJson(key));
   switch (op) {
     case 'put':
       return {
@@ -72,6 +90,41 @@ function parseOperation(line: string): LineOperation {
     case 'delete':
       return { op, key };
   }
+}
+
+function parseCollection(
+  { collection, part = 1, more = false, elements, ttl }: Fields,
+  key: string,
+): CollectionLine {
+  const type = collectionTypes.find((each) => each === collection);
+  if (type === undefined)
+    throw new Error(`"collection" must be one of ${collectionTypes.join(', ')}, got ${describe(collection)}`);
+  if (redisKeyOf(key) === null)
+    throw new Error('the key of a collection must start with redis/0/ to redis/15/');
+  if (!Number.isSafeInteger(part) || typeof more !== 'boolean')
+    throw new Error('"part" must be an integer, and "more" true or false');
+  if (!Array.isArray(elements) || elements.length === 0)
+    throw new Error('"elements" must be an array that is not empty');
+  const rows = elements.map((element: unknown) => {
+    const row = Array.isArray(element) ? element.map(itemOf) : [];
+    if (row.length > 0 && isRowOf(type, row)) return row;
+    throw new Error(`${describe(element)} is not an element of a ${type}`);
+  });
+  return {
+    op: 'collection',
+    key,
+    type,
+    part: part as number,
+    hasMore: more,
+    rows,
+    ttl: (ttl ?? null) as number | null,
+  };
+}
+
+function itemOf(item: unknown): string {
+  const isBinary = typeof item === 'object' && item !== null && 'base64' in item;
+  const given = bytes(isBinary ? { elementsBase64: item.base64 } : { elements: item }, 'elements');
+  return fromJson(given);
 }
 
 function parseObject(line: string): Fields {

@@ -168,6 +168,7 @@ export interface ClusterStatus {
  * | `EXISTS` | `not-applied` | `ifAbsent` was set, and the key exists with `error.version` |
  * | `NOT_FOUND` | `not-applied` | the call requires a version, and the key does not exist |
  * | `NOT_A_NUMBER` | `not-applied` | the value to increment is not an integer from 0 to 2^64 − 1 |
+ * | `WRONG_TYPE` | `not-applied` | the call needs the key's value, but the key is a Redis collection |
  * | `FENCED` | `not-applied` | the lock was released or lost, or another client holds it |
  * | `LEASE_LOST` | `not-applied` | the lease of a put has ended |
  * | `LOCK_LOST` | `unknown` | the function passed to `lock` completed, but the lock was lost before then |

@@ -1,9 +1,11 @@
+import type { CollectionType } from '../base/collections/commands.ts';
 import type { RpcRecord } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { Entry, KeyEntry, StoredValue } from './entry.ts';
 import { bytesOf, textOf, viewOf } from './input.ts';
 
 abstract class ReadableValue {
   abstract readonly value: Uint8Array;
+  declare collection?: CollectionType;
 
   string(): string {
     return viewOf(this.value).toString('utf8');
@@ -20,10 +22,11 @@ export class ValueView extends ReadableValue implements StoredValue {
   readonly value: Uint8Array;
   readonly flags: number;
 
-  constructor(value: Uint8Array, flags: number) {
+  constructor({ value, flags, collection }: Pick<RpcRecord, 'value' | 'flags' | 'collection'>) {
     super();
     this.value = new Uint8Array(value);
     this.flags = flags;
+    if (collection !== undefined) this.collection = collection;
   }
 }
 
@@ -36,7 +39,7 @@ export class EntryView extends ReadableValue implements Entry {
   readonly flags: number;
   readonly #key: string;
 
-  constructor(key: string, { value, version, ttlMs, flags }: RpcRecord) {
+  constructor(key: string, { value, version, ttlMs, flags, collection }: RpcRecord) {
     super();
     this.#key = key;
     this.key = textOf(key);
@@ -44,6 +47,7 @@ export class EntryView extends ReadableValue implements Entry {
     this.version = version;
     this.ttl = ttlMs === 0 ? null : ttlMs;
     this.flags = flags;
+    if (collection !== undefined) this.collection = collection;
   }
 
   get keyBytes(): Uint8Array {
@@ -52,7 +56,7 @@ export class EntryView extends ReadableValue implements Entry {
 }
 
 /** Builds a key's metadata from a reply record. */
-export const keyEntryOf = (key: string, { version, ttlMs, flags }: RpcRecord): KeyEntry => ({
+export const keyEntryOf = (key: string, { version, ttlMs, flags, collection }: RpcRecord): KeyEntry => ({
   key: textOf(key),
   get keyBytes() {
     return bytesOf(key);
@@ -60,6 +64,7 @@ export const keyEntryOf = (key: string, { version, ttlMs, flags }: RpcRecord): K
   version,
   ttl: ttlMs === 0 ? null : ttlMs,
   flags,
+  ...(collection !== undefined && { collection }),
 });
 
 /** An entry that is also a watch's `put` event. */

@@ -1,9 +1,13 @@
+import type { CollectionType } from '../base/collections/commands.ts';
+
 /** A stored value. */
 export interface StoredValue {
   /** The value's bytes. This is a copy that the caller can modify. */
   readonly value: Uint8Array;
   /** The 32-bit flags that memcached clients store with a value. 0 if not set. */
   readonly flags: number;
+  /** The type of a Redis collection; absent for an ordinary value. The value of a collection only describes it. */
+  readonly collection?: CollectionType;
   /** Decodes the value as UTF-8. */
   string(): string;
   /** Parses the value as JSON. Throws a `SyntaxError` if it is invalid. The type `T` is not checked. */
@@ -24,6 +28,8 @@ export interface KeyEntry {
   readonly ttl: number | null;
   /** The 32-bit flags that memcached clients store with a value. */
   readonly flags: number;
+  /** The type of a Redis collection; absent for an ordinary value. The value of a collection only describes it. */
+  readonly collection?: CollectionType;
 }
 
 /** A key with its value. */

@@ -1,6 +1,7 @@
 /** The TypeScript client for a kvraft cluster. */
 export { KvraftError, type ErrorCode, type Outcome } from '../base/errors.ts';
 
+export type { CollectionType } from '../base/collections/commands.ts';
 export type * from './access.ts';
 export type * from './quotas.ts';
 export type { ServerAddress } from './address.ts';

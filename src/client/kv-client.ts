@@ -2,6 +2,7 @@ import { EventEmitter } from 'node:events';
 import { KvraftError } from '../base/errors.ts';
 import {
   parseReply,
+  typeOfMarks,
   type RpcKeyChange,
   type RpcRangeEntry,
   type RpcRecord,
@@ -80,8 +81,8 @@ import { Watcher } from './watcher.ts';
 const NOTHING = new Uint8Array(0);
 
 const changeOf = ({ version, type, agoMs, record, previous }: RpcKeyChange): KeyChange => ({
-  ...{ version, type, ago: agoMs, value: record && new ValueView(record.value, record.flags) },
-  previous: previous && new ValueView(previous.value, previous.flags),
+  ...{ version, type, ago: agoMs, value: record && new ValueView(record) },
+  previous: previous && new ValueView(previous),
 });
 
 /** The promise-based client, built on a connected `ClientCore`. */
@@ -158,14 +159,16 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     checkOptions(options, optionNames.write);
     const op = { op: 'getset', key: keyText(key), value: valueBytes(value) } as const;
     const { version, value: previous, flags = 0 } = await this.#sender.write(op, options);
-    return { version, previous: previous === undefined ? null : new ValueView(previous, flags) };
+    return { version, previous: previous === undefined ? null : new ValueView({ value: previous, flags }) };
   }
 
   async touch(key: Bytes, ttl: number | null, options: WriteOptions = {}): Promise<Entry | null> {
     checkOptions(options, optionNames.write);
     const op = { op: 'touch', key: keyText(key), ttlMs: lastingTtlMs(ttl) } as const;
-    const { status, version, value = NOTHING, flags = 0 } = await this.#sender.write(op, options);
-    return status === 'not-found' ? null : new EntryView(op.key, { ...op, version, value, flags });
+    const { status, version, value = NOTHING, flags = 0, marks = 0 } = await this.#sender.write(op, options);
+    if (status === 'not-found') return null;
+    const collection = typeOfMarks(marks);
+    return new EntryView(op.key, { ...op, version, value, flags, ...(collection && { collection }) });
   }
 
   async putHash(key: Bytes, value: Bytes, options: WriteOptions = {}): Promise<PutHashResult> {

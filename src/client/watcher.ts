@@ -99,8 +99,7 @@ export class Watcher implements Watch {
 }
 
 function eventOf({ version, type, key, record, previous }: RpcEvent): WatchEvent {
-  const before =
-    previous === undefined ? {} : { previous: previous && new ValueView(previous.value, previous.flags) };
+  const before = previous === undefined ? {} : { previous: previous && new ValueView(previous) };
   if (type === 'put' && record !== null) return Object.assign(new PutEventView(key, record), before);
   if (type === 'flush' || type === 'put') return { type: 'flush', version };
   return { type, version, key: textOf(key), keyBytes: bytesOf(key), ...before };

@@ -1,7 +1,7 @@
 import type { Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import { isUrgent, type Fence, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
+import { isUrgent, requestBytes, type Fence, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import { endError, type CallOutcome, type EndCode, type PendingCall } from './pending-call.ts';
 import type { Link } from './link.ts';
 
@@ -30,7 +30,10 @@ const OP_BYTES = 64;
 
 /** The maximum size of an operation in a frame. */
 export const opBytes = (op: Op): number =>
-  OP_BYTES + ('key' in op ? op.key.length : 0) + ('value' in op ? op.value.length : 0);
+  OP_BYTES +
+  ('key' in op ? op.key.length : 0) +
+  ('value' in op ? op.value.length : 0) +
+  (op.op === 'redis' && op.request !== null ? requestBytes(op.request) : 0);
 
 export type WriteDone = (outcome: CallOutcome<readonly OpResult[]>) => void;
 

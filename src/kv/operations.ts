@@ -313,7 +313,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     fields: { request: embedded('redis', encodeRequest, decodeRequest) },
     hasKey: false,
     right: 'write',
-    isPublic: false,
+    isPublic: true,
     readsBack: 'value',
     rewrites: false,
     isUrgent: false,

@@ -23,6 +23,7 @@
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  */
 import { crc32 } from 'node:zlib';
+import { collectionTypes, type CollectionType } from '../base/collections/commands.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey } from '../store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
@@ -40,9 +41,7 @@ const LONG = { expiresAtMs: 8, lease: 16, created: 32, changes: 40, modified: 48
 const FORM = { short: 0x40, long: 0x80 } as const;
 const FORM_BITS = FORM.short | FORM.long;
 
-/** The log and the store hold a type as its index in this list, plus one. */
-export const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
-export type CollectionType = (typeof collectionTypes)[number];
+export type { CollectionType };
 const TYPE_SHIFT = 2;
 const TYPE_BITS = 7 << TYPE_SHIFT;
 
@@ -162,7 +161,7 @@ export function changeRecord(
   const value = rawValue(record);
   const changed = makeRecord(view, value.length, readUint32(record, VALUE_CRC), record, recordOptions);
   changed.set(value, changed.length - value.length);
-  addMarks(changed, (record[MARKS] ?? 0) & TYPE_BITS);
+  addMarks(changed, typeMarks(record));
   return changed;
 }
 
@@ -252,11 +251,17 @@ export const recordFlags = (record: Uint8Array): number => readUint32(record, FL
 /** Returns a view of the stored value. */
 export const rawValue = (record: Uint8Array): Uint8Array => record.subarray(headerBytes(record));
 
-const isCollection = (record: Uint8Array): boolean => ((record[MARKS] ?? 0) & TYPE_BITS) !== 0;
+/** The bits of the marks that give the type; 0 for a string. */
+export const typeMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & TYPE_BITS;
+
+export const typeOfMarks = (marks: number): CollectionType | undefined =>
+  (marks & TYPE_BITS) === 0 ? undefined : collectionTypes[((marks & TYPE_BITS) >> TYPE_SHIFT) - 1];
+
+export const isCollection = (record: Uint8Array): boolean => typeMarks(record) !== 0;
 
 /** Undefined for a string. */
 export const collectionType = (record: Uint8Array): CollectionType | undefined =>
-  isCollection(record) ? collectionTypes[(((record[MARKS] ?? 0) & TYPE_BITS) >> TYPE_SHIFT) - 1] : undefined;
+  typeOfMarks(record[MARKS] ?? 0);
 
 /** The id of the record's pages, or 0 if it has none. */
 export const collectionId = (record: Uint8Array): number =>

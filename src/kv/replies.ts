@@ -19,6 +19,7 @@ const statusCodes = {
   'too-many-leases': 11,
   deferred: 12,
   'quota-exceeded': 13,
+  'wrong-type': 14,
   won: 20,
 } as const;
 
@@ -39,6 +40,7 @@ export type OpStatus = keyof typeof statusCodes;
  * - `reply-too-large`: the values returned by the batch would be too large. Retry in another batch.
  * - `deferred`: the log entry has used up its budget for large values. Retry in another entry.
  * - `quota-exceeded`: the write would exceed the quota on a prefix of the key.
+ * - `wrong-type`: the operation needs the old value, but the key is a Redis collection.
  * - `won`: a visit succeeded, and this client must recompute the value.
  * - `fenced`: the batch's lock is no longer held under its token, so none of the batch was applied.
  */
@@ -56,7 +58,7 @@ export interface OpResult {
   readonly lease?: number;
   /** The key's expiry time, for a successful visit or increment. */
   readonly expiresAtMs?: number;
-  /** The record's marks, for a successful visit. Absent if there are none. */
+  /** The record's marks, for a successful visit. Absent if there are none. For a touch of a collection, its `typeMarks`. */
   readonly marks?: number;
   /**
    * With `ok`, the result of a transaction. `value` then holds its encoding, which is what reply limits count, the state hash

@@ -9,15 +9,16 @@ import type * as ops from './ops.ts';
 import {
   appendToRecord,
   changeRecord,
-  collectionType,
   decodeRecord,
   encodeRecord,
+  isCollection,
   mark,
   recordExpiresAtMs,
   recordFlags,
   recordMarks,
   recordValue,
   recordVersion,
+  typeMarks,
   valueBytes,
   type RecordView,
 } from './records.ts';
@@ -59,7 +60,7 @@ export function runAppend(txn: Txn, op: ops.AppendOp): OpResult {
   if (current === undefined)
     return op.when === 'present' ? failed('not-found') : put(txn, key, { value, flags: 0, ttlMs: 0 });
   if (!hasVersion(current, op.version)) return mismatch(current);
-  if (collectionType(current) !== undefined) return failed('not-applied');
+  if (isCollection(current)) return failed('wrong-type');
   if (valueBytes(current) + value.length > txn.options.valueBytesMax) return failed('too-large');
   const version = txn.version + 1;
   const record =
@@ -110,12 +111,15 @@ export function runTouch(txn: Txn, { key, ttlMs }: ops.TouchOp): OpResult {
   const current = txn.get(key);
   if (current === undefined) return failed('not-found');
   const { version, value, flags } = decodeRecord(current);
-  txn.touch(key, changeRecord(current, { expiresAtMs: expiryOf(txn, ttlMs) }, txn.recordOptions));
-  return { status: 'ok', version, value, flags };
+  const [expiresAtMs, marks] = [expiryOf(txn, ttlMs), typeMarks(current)];
+  txn.touch(key, changeRecord(current, { expiresAtMs }, txn.recordOptions));
+  const result = { status: 'ok', version, value, flags } as const;
+  return marks === 0 ? result : { ...result, expiresAtMs, marks };
 }
 
 export function runPutHash(txn: Txn, { key, value }: ops.PutHashOp): OpResult {
   const current = txn.get(key);
+  if (current !== undefined && isCollection(current)) return failed('wrong-type');
   const old = current === undefined ? NOTHING : recordValue(current);
   const result = put(txn, key, { value: textOf(fnv1a(old, value)), flags: 0, ttlMs: 0 });
   return carrying(result, { value: old, flags: 0 });
@@ -123,6 +127,7 @@ export function runPutHash(txn: Txn, { key, value }: ops.PutHashOp): OpResult {
 
 export function runGetset(txn: Txn, { key, value }: ops.GetsetOp): OpResult {
   const current = txn.get(key);
+  if (current !== undefined && isCollection(current)) return failed('wrong-type');
   const result = put(txn, key, { value, flags: 0, ttlMs: 0 });
   if (current === undefined) return result;
   return carrying(result, { value: recordValue(current), flags: recordFlags(current) });

@@ -3,6 +3,7 @@ import type { KvraftError } from '../base/errors.ts';
 import type { KeyRange } from '../kv/access/access-change.ts';
 import type { PermissionLevel } from '../kv/access/permissions.ts';
 import type { Fence, Op } from '../kv/ops.ts';
+import type { CollectionType } from '../kv/records.ts';
 import type { RedisRequest } from '../kv/redis/request.ts';
 import type { OpResult } from '../kv/replies.ts';
 
@@ -38,6 +39,8 @@ export interface WriteTerms {
 }
 
 export interface ReadRecord {
+  /** If present, the value only describes a Redis collection of this type. */
+  readonly collection?: CollectionType;
   /** Belongs to the store: valid until the end of the turn, and read-only. */
   readonly value: Uint8Array;
   readonly version: number;

@@ -214,7 +214,7 @@ export class Service {
           if (this.#policy.denial(principal, request) === null) guard.run(propose, null);
           else this.authorize(principal, request, deadlineMs, propose);
         } else if (result.status === 'ok' && command.command === 'batch') {
-          if (!command.ops.every(isKeyOp)) this.gate.leaseHolders.saw(command.ops, result.results, principal);
+          if (!command.ops.every(isKeyOp)) this.#observe(command.ops, result.results, principal);
           guard.run(done, { ok: true, result, recorded: this.#recorded(command.session, command.number) });
         } else guard.run(done, outcome);
       });
@@ -340,23 +340,26 @@ export class Service {
     else this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
   }
 
-  /** Records who holds the leases of a write and which keys its scripts used, and adds the records that its `visit` operations read back. */
+  /** Observes a write, and adds the records that its `visit` operations read back. */
   #completed(ops: readonly Op[], outcome: WriteOutcome, principal: Principal): WriteOutcome {
     if (!outcome.ok) return outcome;
-    if (principal !== this.self) this.gate.leaseHolders.saw(ops, outcome.results, principal);
+    if (principal !== this.self) this.#observe(ops, outcome.results, principal);
     const results = outcome.results.map((result, at) => {
       const op = ops[at];
-      if (
-        op?.op === 'redis' &&
-        op.request !== null &&
-        result.accesses !== undefined &&
-        principal !== this.self
-      )
-        this.gate.auditor?.recordAccesses(principal, op.request, result.accesses);
       const isVisited = op?.op === 'visit' && (result.status === 'ok' || result.status === 'won');
       return isVisited ? { ...result, record: this.#machine.stored(op.key) } : result;
     });
     return { ...outcome, results };
+  }
+
+  /** Records who holds the leases of a write, and audits the keys that its Redis requests have used. */
+  #observe(ops: readonly Op[], results: readonly OpResult[], principal: Principal): void {
+    this.gate.leaseHolders.saw(ops, results, principal);
+    for (const [at, { accesses }] of results.entries()) {
+      const op = ops[at];
+      if (op?.op === 'redis' && op.request !== null && accesses !== undefined)
+        this.gate.auditor?.recordAccesses(principal, op.request, accesses);
+    }
   }
 
   /** Adds what the state machine needs to detect a change of permissions. Release 1 has no users and cannot decode these fields. */
@@ -366,7 +369,11 @@ export class Service {
     switch (command.command) {
       case 'batch': {
         principal.session = command.session;
-        const ops = withOwner(command.ops, principal);
+        // This also overwrites any origin that the client has sent.
+        const named = command.ops.some(isRedis)
+          ? command.ops.map((op) => this.#withOrigin(op, principal))
+          : command.ops;
+        const ops = withOwner(named, principal);
         if (version > 0) return { ...command, ops, access: { user, version } };
         return ops === command.ops ? command : { ...command, ops };
       }

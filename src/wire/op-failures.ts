@@ -52,6 +52,8 @@ function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftE
         `the value of ${key} is not an integer from 0 to 2^64 − 1`,
         details,
       );
+    case 'wrong-type':
+      return new KvraftError('WRONG_TYPE', `${'key' in op ? key : 'the key'} is a Redis collection`, details);
     case 'too-large': {
       const orElse = index === undefined ? '' : ', or the batch appends to too many large values';
       return new KvraftError('TOO_LARGE', `the value of ${key} would be too large${orElse}`, details);

@@ -25,6 +25,7 @@ import {
 } from '../support/policy/entry.ts';
 import { pages } from '../support/policy/etcd.ts';
 import { http, HttpConnection } from '../support/policy/http.ts';
+import { httpRedis, rpcRedis } from '../support/policy/redis-blocks.ts';
 import { redisChannels, redisCommandNames, redisKeys } from '../support/policy/redis.ts';
 import { operations, setOp } from '../support/policy/rpc.ts';
 import { newToken, PolicyServer, protocols, setPassword, setRole } from '../support/policy/server.ts';
@@ -355,7 +356,8 @@ for (const protocol of protocols) {
       traits.includes('stores') ? 'write' : null;
 
     test('takes the longest key, and refuses one more byte', async () => {
-      const keyBytes = isEtcd || protocol.family === 'redis' ? limits.keyBytesCeiling : limits.keyBytesMax;
+      const keyBytes =
+        isEtcd || protocol.keyPrefix !== undefined ? limits.keyBytesCeiling : limits.keyBytesMax;
       await run(protocol, { rank: stores, keyBytes, check: succeeded });
       await runRefused(protocol, { rank: stores, keyBytes: keyBytes + 1 }, 'too-large');
     });
@@ -382,11 +384,17 @@ test('every HTTP route, etcd page, public operation, memcached command and Redis
   const routes = Object.entries(paths).flatMap(([path, methods]) =>
     Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
   );
-  assert.deepEqual(new Set(Object.keys(http.entries).map(baseName)), new Set(routes));
+  assert.deepEqual(
+    new Set(Object.keys({ ...http.entries, ...httpRedis.entries }).map(baseName)),
+    new Set(routes),
+  );
   const served = [...etcdPages({ config: {} } as never, null as never).keys()].map((path) => `GET ${path}`);
   assert.deepEqual(new Set(Object.keys(pages)), new Set(served));
   const names = table.filter(({ isPublic }) => isPublic).map(({ name }) => `batch, ${name}`);
-  assert.deepEqual(new Set(Object.keys(operations)), new Set(names));
+  assert.deepEqual(
+    new Set([...Object.keys(operations), ...Object.keys(rpcRedis.entries)]),
+    new Set([...names, 'redis']),
+  );
   assert.deepEqual(
     new Set(Object.keys(memcached.entries).map(baseName)),
     new Set(MemcachedLine.commands.keys()),

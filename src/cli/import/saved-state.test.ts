@@ -3,10 +3,11 @@ import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { encodeBlock } from '../../kv/backup-block.ts';
 import { namespaces } from '../../kv/namespaces.ts';
-import { COLLECTION, collectionTypes, encodeRecord, mark, recordKey } from '../../kv/records.ts';
+import { COLLECTION, encodeRecord, mark, recordKey } from '../../kv/records.ts';
 import { BackupWriter } from '../../wire/backup/writer.ts';
 import { LOAD_PREFIX } from '../../wire/own-keys.ts';
 import { SavedState } from './saved-state.ts';
+import { collectionTypes } from '../../base/collections/commands.ts';
 
 test('a saved state marks every type of collection, and omits pages and progress records', async () => {
   const view = {

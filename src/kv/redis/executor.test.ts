@@ -200,7 +200,7 @@ test('other protocols see the type and length of a collection, and cannot corrup
   const key = 'redis/0/a';
   redis.call('sadd', 'a', ...numbers(200));
   assert.equal(textOf(machine, key), '{"redis":"set","length":200}');
-  assert.equal(redis.client.do(1, append(key, 'x')).status, 'not-applied');
+  assert.equal(redis.client.do(1, append(key, 'x')).status, 'wrong-type');
   redis.client.do(1, { op: 'touch', key, ttlMs: 5_000 });
   redis.client.do(1, { op: 'invalidate', key, version: 0, ttlMs: null });
   assert.deepEqual(redis.block(['scard a', 'pttl a']), [200, 5_000]);

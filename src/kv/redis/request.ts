@@ -1,8 +1,9 @@
 /** A Redis command or MULTI block, as it travels from a connection to the state machine. */
+import { DATABASES } from '../../base/collections/commands.ts';
 import { bytesOf, encodeNumber, encodeText, Malformed, Reader, textOf } from './encoding.ts';
 import type { RespVersion } from './reply.ts';
 
-export const DATABASES = 16;
+export { DATABASES };
 
 /** All Redis keys have this prefix in the store. */
 export const REDIS_PREFIX = 'redis/';

@@ -1,6 +1,6 @@
 /** The `transaction` operation: evaluates the conditions, then runs the chosen steps and commits all of them or none. */
 import type { TransactionOp } from '../ops.ts';
-import { historyOf, recordLease, recordValue, recordVersion } from '../records.ts';
+import { historyOf, isCollection, recordLease, recordValue, recordVersion } from '../records.ts';
 import { failed, type OpResult, type OpStatus } from '../replies.ts';
 import { put } from '../run-op.ts';
 import type { Txn } from '../txn.ts';
@@ -162,6 +162,7 @@ class StepRunner {
   #put({ key, value, lease, withPrevious }: Extract<Step, { step: 'put' }>): StepResult | null {
     const old = this.#txn.get(key);
     if (old === undefined && (value === null || lease === null)) throw new Abort('not-found');
+    if (value === null && isCollection(old as Uint8Array)) throw new Abort('wrong-type');
     const { status } = put(this.#txn, key, {
       value: value ?? recordValue(old ?? NOTHING),
       lease: lease ?? recordLease(old ?? NOTHING),

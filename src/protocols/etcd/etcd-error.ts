@@ -108,6 +108,7 @@ const equivalents: Readonly<
   VERSION_MISMATCH: { status: 'failedPrecondition' },
   EXISTS: { status: 'failedPrecondition' },
   NOT_A_NUMBER: { status: 'failedPrecondition' },
+  WRONG_TYPE: { status: 'failedPrecondition' },
   FENCED: { status: 'failedPrecondition' },
   LOCK_LOST: { status: 'failedPrecondition' },
   SNAPSHOT_EXPIRED: { status: 'unavailable' },

@@ -27,7 +27,7 @@ export const wholeValues = (style: ValueStyle | undefined): Writing =>
 /** The data of an event, with the previous record if the change has one. */
 export function dataOf({ version, type, key, record, previous }: ChangeEvent, write: Writing): object {
   const valueOf = (record: RecordView | null): object | undefined =>
-    record === null ? undefined : write?.(record.value);
+    record === null ? undefined : { ...write?.(record.value), collection: record.collection };
   if (type === 'flush') return { version };
   return {
     key: escapeBytes(key),

@@ -21,6 +21,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   PERMISSION_DENIED: 403,
   NOT_FOUND: 404,
   NOT_A_NUMBER: 409,
+  WRONG_TYPE: 409,
   LEASE_LOST: 409,
   EXISTS: 412,
   FENCED: 412,

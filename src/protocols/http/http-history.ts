@@ -1,12 +1,13 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../kv/history/changes.ts';
+import type { RecordView } from '../../kv/records.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { valuesField } from './http-fields.ts';
 import { checkKey } from './http-keys.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
 import { list, optional, oneOf, orNull, record, text, whole } from './http-shapes.ts';
-import { valueFields, writtenValue, type ValueStyle } from './http-values.ts';
+import { storedFields, writtenValue, type ValueStyle } from './http-values.ts';
 import { read, type HttpStore } from './http-store.ts';
 
 const changesMax = 100;
@@ -36,8 +37,8 @@ const answer = record({
       type: oneOf('put', 'delete', 'expire'),
       version: whole(1),
       ago: whole(0),
-      ...valueFields,
-      previous: orNull(record({ version: whole(1), ...valueFields })),
+      ...storedFields,
+      previous: orNull(record({ version: whole(1), ...storedFields })),
     }),
     Infinity,
   ),
@@ -93,8 +94,10 @@ function formatChange(
   values: ValueStyle | undefined,
   stampMs: number,
 ): object {
-  const valueOf = ({ value }: { readonly value: Uint8Array }): object =>
-    values === undefined ? {} : writtenValue(value, values);
+  const valueOf = ({ value, collection }: RecordView): object => ({
+    ...(values !== undefined && writtenValue(value, values)),
+    collection,
+  });
   return {
     ...{ type, version, ago: Math.max(0, Math.round(stampMs - madeAtMs)) },
     ...(record !== null && valueOf(record)),

@@ -16,7 +16,7 @@ import { HttpLists, pageKeysMax } from './http-lists.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
 import { list, optional, orNull, record, text, whole } from './http-shapes.ts';
 import type { HttpStore } from './http-store.ts';
-import { valueFields } from './http-values.ts';
+import { storedFields } from './http-values.ts';
 
 const KEY = '/v1/keys/{key}';
 
@@ -52,6 +52,7 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
           type: octets,
           headers: {
             ETag,
+            'Kvraft-Collection': 'the type of a Redis collection, which the body then only describes',
             'Kvraft-Ttl': 'the remaining time to live in seconds; absent if the key does not expire',
           },
         },
@@ -143,7 +144,7 @@ const page = record({
       bytes: optional(whole(0)),
       ttl: optional(orNull(whole(1))),
       lease: optional(orNull(whole(1))),
-      ...valueFields,
+      ...storedFields,
     }),
     Infinity,
   ),

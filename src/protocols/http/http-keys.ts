@@ -1,6 +1,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { When } from '../../kv/ops.ts';
+import { typeOfMarks } from '../../kv/records.ts';
 import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-conditions.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { fenceOf } from './http-fields.ts';
@@ -123,7 +124,7 @@ const otherVersion = (version: number): KvraftError =>
   new KvraftError('VERSION_MISMATCH', `the key has version ${version}`, { version });
 
 function answerRead(
-  { value, version, expiresAtMs }: ReadRecord,
+  { value, version, expiresAtMs, collection }: ReadRecord,
   stampMs: number,
   exchange: HttpExchange,
 ): void {
@@ -133,6 +134,7 @@ function answerRead(
     ETag: etagOf(version),
     // Caches can store the value, but must revalidate it on every use.
     'Cache-Control': 'no-cache',
+    ...(collection && { 'Kvraft-Collection': collection }),
     ...(expiresAtMs === 0 ? {} : { 'Kvraft-Ttl': Math.max(1, Math.ceil((expiresAtMs - stampMs) / 1_000)) }),
   };
   if (conditions.isKnown(version)) return exchange.answer(304, headers, null);
@@ -141,8 +143,13 @@ function answerRead(
 }
 
 /** `isNew` is true if the write, when successful, created the key. */
-function answerWrite({ status, version, value }: WriteResult, isNew: boolean, exchange: HttpExchange): void {
-  const headers = { ETag: etagOf(version) };
+function answerWrite(
+  { status, version, value, marks = 0 }: WriteResult,
+  isNew: boolean,
+  exchange: HttpExchange,
+): void {
+  const collection = typeOfMarks(marks);
+  const headers = { ETag: etagOf(version), ...(collection && { 'Kvraft-Collection': collection }) };
   switch (status) {
     case 'ok':
       if (value === undefined) return exchange.answer(isNew ? 201 : 204, headers, null);
@@ -160,6 +167,8 @@ function answerWrite({ status, version, value }: WriteResult, isNew: boolean, ex
     }
     case 'not-a-number':
       return exchange.fail(new KvraftError('NOT_A_NUMBER', 'the value is not an integer from 0 to 2^64 − 1'));
+    case 'wrong-type':
+      return exchange.fail(new KvraftError('WRONG_TYPE', 'the key is a Redis collection'));
     case 'quota-exceeded':
       return exchange.fail(
         new KvraftError('QUOTA_EXCEEDED', 'the write would exceed a quota that applies to the key'),

@@ -2,6 +2,7 @@ import { HttpConnection, type HttpConnectionSetup } from './http-connection.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import { batchRoute } from './http-batches.ts';
+import { redisRoute } from './http-redis.ts';
 import { changesRoute } from './http-changes.ts';
 import { withDescription } from './http-description.ts';
 import { keyRoutes } from './http-key-routes.ts';
@@ -39,6 +40,7 @@ const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
     ...keyRoutes(options),
     changesRoute(options),
     batchRoute(options),
+    redisRoute(options),
     ...lockRoutes(options),
     ...loginRoutes(options),
   ]);

@@ -160,11 +160,12 @@ function rowOf(
   scan: Scan,
   stampMs: number,
 ): object {
-  const { version, lease } = record;
+  const { version, lease, collection } = record;
   const endsAtMs = details ? scan.endsAtMs(record) : 0;
   return {
     key: escapeBytes(key),
     version,
+    collection,
     ...(details && {
       ...facts,
       ttl: endsAtMs === 0 ? null : Math.max(1, Math.ceil((endsAtMs - stampMs) / 1_000)),

@@ -1,7 +1,8 @@
 /** The encoding of values in JSON. The field name (`value` or `base64`) identifies the encoding. */
 import { isUtf8 } from 'node:buffer';
+import { collectionTypes } from '../../base/collections/commands.ts';
 import { invalid } from './http-key-requests.ts';
-import { made, optional, text, type Schema } from './http-shapes.ts';
+import { made, oneOf, optional, text, type Schema, type Shape } from './http-shapes.ts';
 
 export type ValueStyle = 'text' | 'base64';
 
@@ -31,28 +32,28 @@ function withoutPadding(base64: string): string {
   return base64.slice(0, end);
 }
 
+export const base64: Shape<Uint8Array> = made(
+  text,
+  (written) => {
+    const bytes = Buffer.from(written, 'base64');
+    if (withoutPadding(bytes.toString('base64')) === withoutPadding(written)) return bytes;
+    throw invalid('base64 must be a value encoded as in RFC 4648');
+  },
+  BASE64,
+);
+
 /** The JSON fields that can hold a value. */
-export const valueFields = {
-  value: optional(text),
-  base64: optional(
-    made(
-      text,
-      (written) => {
-        const bytes = Buffer.from(written, 'base64');
-        if (withoutPadding(bytes.toString('base64')) === withoutPadding(written)) return bytes;
-        throw invalid('base64 must be a value encoded as in RFC 4648');
-      },
-      BASE64,
-    ),
-  ),
-} as const;
+export const valueFields = { value: optional(text), base64: optional(base64) } as const;
+
+/** The JSON fields of a stored value. With `collection`, the value is only the description of a Redis collection. */
+export const storedFields = { ...valueFields, collection: optional(oneOf(...collectionTypes)) } as const;
 
 /** Returns the bytes in `value` or `base64`, exactly one of which must be present. */
 export function givenValue(
-  { value, base64 }: { readonly value: string | undefined; readonly base64: Uint8Array | undefined },
+  given: { readonly value: string | undefined; readonly base64: Uint8Array | undefined },
   path: string,
 ): Uint8Array {
-  if ((value === undefined) === (base64 === undefined))
+  if ((given.value === undefined) === (given.base64 === undefined))
     throw invalid(`${path} must have exactly one of value and base64`);
-  return base64 ?? Buffer.from(value ?? '', 'utf8');
+  return given.base64 ?? Buffer.from(given.value ?? '', 'utf8');
 }

@@ -7,6 +7,7 @@ import type { Stat } from './memcached-stats.ts';
 const tooLarge = 'SERVER_ERROR object too large for cache';
 const pastQuota = 'SERVER_ERROR quota exceeded';
 const notNumeric = 'CLIENT_ERROR cannot increment or decrement non-numeric value';
+const wrongType = 'CLIENT_ERROR the key is a Redis collection';
 /** The reply for a status that no operation of this protocol should produce. */
 const unforeseen = 'SERVER_ERROR not executed';
 
@@ -30,6 +31,8 @@ export function lineOf(kind: MemcachedRequest['kind'], { status, value }: WriteR
       return pastQuota;
     case 'not-a-number':
       return notNumeric;
+    case 'wrong-type':
+      return wrongType;
     default:
       return unforeseen;
   }
@@ -59,6 +62,8 @@ export function metaCodeOf(kind: MemcachedRequest['kind'], isCas: boolean, statu
       return pastQuota;
     case 'not-a-number':
       return notNumeric;
+    case 'wrong-type':
+      return wrongType;
     default:
       return unforeseen;
   }

@@ -281,6 +281,8 @@ export function faultOf(kind: BinaryWrite['kind'], status: OpStatus): BinaryFaul
       return pastQuota;
     case 'not-a-number':
       return [binaryStatus.notANumber, 'Non-numeric server-side value for incr or decr'];
+    case 'wrong-type':
+      return [binaryStatus.notStored, 'The key is a Redis collection'];
     default:
       // No operation of this protocol should produce another status.
       return [binaryStatus.internal, 'Not executed'];

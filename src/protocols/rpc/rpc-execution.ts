@@ -16,6 +16,7 @@ import { restore } from './rpc-restores.ts';
 import { RpcResults } from './rpc-results.ts';
 import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
+import { blockFault } from '../../wire/redis-block.ts';
 
 /**
  * After each use, a session cannot be evicted for this fraction of its time to live: 20 seconds of ten
@@ -42,6 +43,7 @@ const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   range: false,
   'range-next': false,
   history: false,
+  redis: false,
   watch: false,
   turn: false,
   status: false,
@@ -121,6 +123,7 @@ export class RpcExecution {
       case 'range':
       case 'range-next':
       case 'history':
+      case 'redis':
         return this.#reads.start(call, request);
       case 'range-close':
         this.#reads.closeRange(request.range);
@@ -272,6 +275,8 @@ export class RpcExecution {
     for (const op of ops) {
       if (!isKeyOp(op)) {
         if (atomic) return invalid('an atomic batch can contain only operations on keys');
+        const refusal = op.op === 'redis' ? blockFault(op.request, valueBytesMax) : null;
+        if (refusal !== null) return refusal;
         for (const { key, value } of op.op === 'transaction' ? putsOf(op.transaction) : []) {
           const fault = keyFault(key, keyBytesMax) ?? (value && valueFault(value, valueBytesMax));
           if (fault !== null) return fault;

@@ -1,10 +1,14 @@
 import { KvraftError } from '../../base/errors.ts';
+import { bytesOf } from '../../kv/redis/encoding.ts';
+import { encodeReply as encodeResp } from '../../kv/redis/reply.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-service.ts';
+import { blockFault, isReadOnly } from '../../wire/redis-block.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
+import { fittingReply, oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
 import { clientFeature } from './wire/rpc-handshake.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { encodeReply, type RpcRangePage } from './wire/rpc-replies.ts';
@@ -12,7 +16,7 @@ import type { GetRequest, HistoryRequest, RpcRequest, RangeRequest } from './wir
 
 type ReadRequest = Extract<
   RpcRequest,
-  { readonly type: 'get' | 'range' | 'range-next' | 'history' | 'access' }
+  { readonly type: 'get' | 'range' | 'range-next' | 'history' | 'access' | 'redis' }
 >;
 
 interface Read {
@@ -29,7 +33,7 @@ export class RpcReads {
   readonly #longAnswers: PacedWork;
   readonly #host: RpcExecutionHost;
   readonly #principal: Principal;
-  readonly #ranges = new RpcRanges();
+  readonly #ranges: RpcRanges;
   /** The reads that arrived in this iteration or wait for capacity. If it is empty, `turn` need not be called. */
   waiting: Read[] = [];
   /** The ids of range requests that have not been answered yet. */
@@ -41,6 +45,7 @@ export class RpcReads {
     this.#longAnswers = admission.longAnswers;
     this.#host = host;
     this.#principal = principal;
+    this.#ranges = new RpcRanges(host);
   }
 
   /** Queues a read, which starts at the next `turn` or when there is capacity. */
@@ -164,6 +169,8 @@ export class RpcReads {
         return encodeReply.access(id, view.accessPage(request.after));
       case 'history':
         return this.#history(id, request, view);
+      case 'redis':
+        return encodeReply.redis(id, readRedis(request.request, view));
     }
   }
 
@@ -192,7 +199,10 @@ export class RpcReads {
       })
       .map(({ version, type, record, previous, stampMs: madeAtMs }) => ({
         ...{ version, type, agoMs: Math.max(0, view.stampMs - madeAtMs) },
-        ...{ record: record && oldRecordOf(record), previous: previous && oldRecordOf(previous) },
+        ...{
+          record: record && oldRecordOf(record, this.#host),
+          previous: previous && oldRecordOf(previous, this.#host),
+        },
       }));
     return encodeReply.history(id, changes);
   }
@@ -214,15 +224,23 @@ export class RpcReads {
         const message = `the values exceed ${rpcLimits.readBytesMax} bytes in total: request fewer keys`;
         throw new KvraftError('TOO_LARGE', message);
       }
-      return at === null ? recordOf(record, view.stampMs) : oldRecordOf(record);
+      return at === null ? recordOf(record, this.#host, view.stampMs) : oldRecordOf(record, this.#host);
     });
     return encodeReply.get(id, records);
   }
 }
 
+function readRedis(request: RedisRequest | null, view: ReadView): Uint8Array | null {
+  const fault = blockFault(request);
+  if (fault !== null) throw fault;
+  if (request === null || !isReadOnly(request)) return null;
+  return fittingReply(bytesOf(encodeResp(view.redis(request).reply, 2)));
+}
+
 const needsBarrier = (request: ReadRequest): boolean =>
   request.type === 'history' ||
   request.type === 'access' ||
+  request.type === 'redis' ||
   (request.type !== 'range-next' && !request.stale);
 
 /** A range that is read page by page. */
@@ -240,6 +258,11 @@ interface OpenRange {
 /** The open ranges of one connection. Each reads from a fixed version of the store. */
 class RpcRanges {
   readonly #ranges = new Map<number, OpenRange>();
+  readonly #host: RpcExecutionHost;
+
+  constructor(host: RpcExecutionHost) {
+    this.#host = host;
+  }
 
   /**
    * Opens a range, identified by its request id, and returns its first page. Throws `OVERLOADED` if too many are open.
@@ -288,7 +311,7 @@ class RpcRanges {
       const isPartial = !scan.isComplete;
       const records = entries.map(({ key, record }) => ({
         key,
-        ...(at === null ? recordOf(record, stampMs, scan) : oldRecordOf(record)),
+        ...(at === null ? recordOf(record, this.#host, stampMs, scan) : oldRecordOf(record, this.#host)),
       }));
       if (next === null) this.close(id);
       else if (reverse) range.end = next;

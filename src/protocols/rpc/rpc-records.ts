@@ -1,5 +1,8 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { RecordView } from '../../kv/records.ts';
+import type { RpcExecutionHost } from './rpc-call.ts';
+import { clientFeature } from './wire/rpc-handshake.ts';
+import { rpcLimits } from './wire/rpc-limits.ts';
 import type { RpcRecord } from './wire/rpc-replies.ts';
 import type { Past } from './wire/rpc-requests.ts';
 import type { KvService, ReadView, Scan } from '../../service/kv-service.ts';
@@ -14,14 +17,35 @@ export function versionOf(past: Past, view: ReadView, { store }: KvService): num
   throw new KvraftError('COMPACTED', message, { version: oldestVersion });
 }
 
+type Client = Pick<RpcExecutionHost, 'canRead'>;
+
 /** Converts an earlier record for sending. Its TTL is omitted, because it has elapsed or passed to a newer record. */
-export const oldRecordOf = ({ version, flags, value }: RecordView): RpcRecord => ({
-  ...{ version, flags, value, ttlMs: 0 },
-});
+export const oldRecordOf = (record: RecordView, client: Client): RpcRecord => converted(record, 0, client);
 
 /** Converts a current record for sending. Expired keys are never returned, so a TTL is at least 1 ms. */
-export function recordOf(record: RecordView, stampMs: number, scan?: Pick<Scan, 'endsAtMs'>): RpcRecord {
-  const { version, flags, value } = record;
+export function recordOf(
+  record: RecordView,
+  client: Client,
+  stampMs: number,
+  scan?: Pick<Scan, 'endsAtMs'>,
+): RpcRecord {
   const endsAtMs = scan?.endsAtMs(record) ?? record.expiresAtMs;
-  return { version, flags, value, ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - stampMs) };
+  return converted(record, endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - stampMs), client);
 }
+
+const converted = (
+  { version, flags, value, collection }: RecordView,
+  ttlMs: number,
+  client: Client,
+): RpcRecord =>
+  collection !== undefined && client.canRead(clientFeature.collections)
+    ? { version, flags, value, ttlMs, collection }
+    : { version, flags, value, ttlMs };
+
+const TOO_LARGE = Buffer.from(
+  `-ERR the commands were executed, but the reply exceeds the limit of ${rpcLimits.readBytesMax} bytes\r\n`,
+);
+
+/** The state machine allows larger Redis replies than a frame holds. */
+export const fittingReply = (reply: Uint8Array): Uint8Array =>
+  reply.length > rpcLimits.readBytesMax ? TOO_LARGE : reply;

@@ -3,14 +3,23 @@ import type { OpResult } from '../../kv/replies.ts';
 import { clientFeature } from './wire/rpc-handshake.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
+import { fittingReply } from './rpc-records.ts';
 import type { CommandOutcome } from '../../service/kv-service.ts';
 
-/**
- * Reports an exceeded quota as `too-large` to clients that predate quotas and would treat an unknown status
- * as corruption.
- */
-const olderResult = (result: OpResult): OpResult =>
-  result.status === 'quota-exceeded' ? { ...result, status: 'too-large' } : result;
+const isUnusual = ({ status, value }: OpResult): boolean =>
+  status === 'quota-exceeded' ||
+  status === 'wrong-type' ||
+  (value !== undefined && fittingReply(value) !== value);
+
+/** Adapts a result to the client. An older one would treat an unknown status as corruption. */
+function sentResult(result: OpResult, host: RpcExecutionHost): OpResult {
+  const { status, value } = result;
+  if (status === 'quota-exceeded' && !host.canRead(clientFeature.quotas))
+    return { ...result, status: 'too-large' };
+  if (status === 'wrong-type' && !host.canRead(clientFeature.collections))
+    return { ...result, status: 'not-applied' };
+  return value === undefined ? result : { ...result, value: fittingReply(value) };
+}
 
 /** An executed batch, and a function that rereads its results. */
 interface Executed {
@@ -51,8 +60,8 @@ export class RpcResults {
   }
 
   #reply({ id }: RpcCall, results: readonly OpResult[]): Buffer {
-    const canRead = this.#host.canRead(clientFeature.quotas);
-    return encodeReply.batch(id, 'executed', canRead ? results : results.map(olderResult));
+    const sent = results.some(isUnusual) ? results.map((result) => sentResult(result, this.#host)) : results;
+    return encodeReply.batch(id, 'executed', sent);
   }
 
   abandon(): void {

@@ -64,7 +64,7 @@ export class RpcWatches {
           if (first !== undefined && bytesOf(first) > rpcLimits.readBytesMax)
             return this.#fail(call.id, tooLarge(first));
           this.#end(call.id);
-          const events = changes.map((change) => eventOf(change, this.#service));
+          const events = changes.map((change) => eventOf(change, this.#service, this.#host));
           this.#answer(call, request, { next, events, scope: watch.scope.number });
         },
         fail: (error) => this.#fail(call.id, error),
@@ -148,12 +148,16 @@ export class RpcWatches {
   }
 }
 
-const eventOf = ({ version, type, key, record, previous }: ChangeEvent, service: KvService): RpcEvent => ({
+const eventOf = (
+  { version, type, key, record, previous }: ChangeEvent,
+  service: KvService,
+  host: RpcExecutionHost,
+): RpcEvent => ({
   version,
   type,
   key,
-  record: record === null ? null : recordOf(record, service.logTimeMs, service.store),
-  ...(previous !== undefined && type !== 'flush' && { previous: previous && oldRecordOf(previous) }),
+  record: record === null ? null : recordOf(record, host, service.logTimeMs, service.store),
+  ...(previous !== undefined && type !== 'flush' && { previous: previous && oldRecordOf(previous, host) }),
 });
 
 const tooLarge = ({ version, key }: ChangeEvent): KvraftError =>

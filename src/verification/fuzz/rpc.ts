@@ -11,6 +11,7 @@ import { decodeReply } from '../../protocols/rpc/wire/rpc-replies.ts';
 import { encodeRequest, type Op, type RpcRequest } from '../../protocols/rpc/wire/rpc-requests.ts';
 import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
 
 const serverBytesMax = 20_000;
 /** The most memory that a connection may hold, far above what it can send before backpressure starts. */
@@ -45,13 +46,22 @@ function makeTransaction(prng: Prng): Transaction {
   return { conditions: [condition], ifHeld: [remove], otherwise: [put] };
 }
 
+function makeRedis(prng: Prng): RedisRequest {
+  const names = ['HSET', 'HGETALL', 'GET', 'BLPOP', 'CLIENT'];
+  const commands = repeat(prng.below(3), () => [
+    pick(prng, names),
+    ...repeat(prng.below(4), () => makeKey(prng)),
+  ]);
+  return { database: 0, resp: 2, commands, watched: [] };
+}
+
 const makeOp = (prng: Prng): Op =>
   drawOp(prng, pick(prng, sentOps), {
     key: () => makeKey(prng),
     value: () => Buffer.alloc(prng.below(100), 'v'),
     change: () => makeChange(prng),
     transaction: () => makeTransaction(prng),
-    redis: () => null,
+    redis: () => makeRedis(prng),
     flags: () => prng.uint32(),
     ttl: () => prng.below(50),
     duration: () => 1 + prng.below(50),
@@ -100,6 +110,7 @@ function makeRequest(prng: Prng): RpcRequest {
     [3, { type: 'range-next', range: prng.below(30), entriesMax }],
     [1, { type: 'range-close', range: prng.below(30) }],
     [3, { type: 'watch', prefix: pick(prng, ['', 'a']), from: prng.below(5) }],
+    [1, { type: 'redis', request: makeRedis(prng) }],
     [1, { type: 'status' }],
     [1, { type: 'ping' }],
     [2, { type: 'cancel' }],

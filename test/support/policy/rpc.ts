@@ -47,12 +47,12 @@ export class RpcConnection {
   #id = 0;
   #number = 0;
 
-  constructor(port: number) {
+  constructor(port: number, features = allClientFeatures) {
     const frames = new FrameDecoder(rpcLimits.frameBytesMax);
     let isWelcomed = false;
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => undefined);
     this.#socket.write(RPC_PREAMBLE);
-    this.#socket.write(encodeHello({ version: RPC_VERSION, features: allClientFeatures, clusterId: '' }));
+    this.#socket.write(encodeHello({ version: RPC_VERSION, features, clusterId: '' }));
     this.#socket.on('data', (chunk) => {
       frames.push(chunk);
       for (let payload = frames.next(); payload !== null; payload = frames.next()) {
@@ -210,7 +210,10 @@ export const operations: Readonly<Partial<Record<`batch, ${Op['op']}`, Row>>> = 
   })),
 };
 
-const entries: Readonly<Record<RpcRequestType, Row> & Record<`${RpcRequestType}, ${string}`, Row>> = {
+/** `redis-blocks.ts` has the entries for Redis commands. */
+const entries: Readonly<
+  Record<Exclude<RpcRequestType, 'redis'>, Row> & Record<`${RpcRequestType}, ${string}`, Row>
+> = {
   ...operations,
   batch: op('write', STORES, (f) => setOp(f.key, f.value), { atomic: true }),
   'batch, fence': entry('read', ['lease'], (rpc, { key: lock, version: token }) =>

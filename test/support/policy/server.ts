@@ -10,6 +10,7 @@ import { binary, memcached, text } from './commands.ts';
 import type { Credentials, Ports, Protocol } from './entry.ts';
 import { etcdJson, grpc } from './etcd.ts';
 import { http } from './http.ts';
+import { httpRedis, rpcRedis } from './redis-blocks.ts';
 import { redisChannels, redisKeys } from './redis.ts';
 import { rpc, RpcConnection } from './rpc.ts';
 
@@ -24,6 +25,8 @@ export const protocols = [
   binary,
   redisKeys,
   redisChannels,
+  httpRedis,
+  rpcRedis,
 ] as unknown as readonly Protocol[];
 
 export interface AuditLine {

@@ -37,6 +37,8 @@ export const clientFeature = {
   refusalDetails: 2,
   /** The `quota-exceeded` status. */
   quotas: 4,
+  /** The `wrong-type` status, and the type of a Redis collection in its record. */
+  collections: 8,
 } as const;
 
 const allOf = (bits: Readonly<Record<string, number>>): number =>

@@ -2,6 +2,7 @@
  * Encodes and decodes replies. A reply is an array: 0 (success) or 1 (error), the request id, and the fields
  * of the request's type or of the error. Id 0 marks a notification. Bytes in a decoded reply alias its frame.
  */
+import { collectionTypes, type CollectionType } from '../../../base/collections/commands.ts';
 import { protocolError, type Outcome } from '../../../base/errors.ts';
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
@@ -13,6 +14,7 @@ import { parseServers, serverFields, type RpcServerAddress } from './rpc-handsha
 import { rpcLimits } from './rpc-limits.ts';
 
 export type { AccessPage } from '../../../wire/access-page.ts';
+export { typeOfMarks } from '../../../kv/records.ts';
 export type { OpResult } from '../../../kv/replies.ts';
 
 const OK = 0;
@@ -39,6 +41,8 @@ export interface RpcRecord {
   readonly ttlMs: number;
   readonly flags: number;
   readonly value: Uint8Array;
+  /** Sent only to clients with `clientFeature.collections`. */
+  readonly collection?: CollectionType;
 }
 
 /** Keys are bytes, one per character. */
@@ -122,12 +126,8 @@ export interface RpcStatus {
 
 const ok = (id: number, ...fields: unknown[]): Buffer => packFrame([OK, id, ...fields]);
 
-const recordFields = ({ version, ttlMs, flags, value }: RpcRecord): unknown[] => [
-  version,
-  ttlMs,
-  flags,
-  value,
-];
+const recordFields = ({ version, ttlMs, flags, value, collection }: RpcRecord): unknown[] =>
+  collection === undefined ? [version, ttlMs, flags, value] : [version, ttlMs, flags, value, collection];
 
 /** The encoders of replies, by request type. */
 export const encodeReply = {
@@ -182,6 +182,8 @@ export const encodeReply = {
         ...[record, previous].map((one) => (one === null ? null : recordFields(one))),
       ]),
     ),
+  /** `reply` is null if the commands are not all read-only, and were not executed. */
+  redis: (id: number, reply: Uint8Array | null): Buffer => ok(id, reply),
   done: (id: number): Buffer => ok(id),
   error: (id: number, { code, message, outcome, retryable, leaderId, index }: RpcError): Buffer => {
     const text = message.slice(0, rpcLimits.messageCharsMax);
@@ -300,6 +302,7 @@ export const parseReply = {
     whole(fields, () => fields.optional(() => fields.bytes())),
   restore: (fields: Fields): RpcRestore =>
     whole(fields, () => ({ next: fields.uint(), isOver: fields.bool() })),
+  redis: (fields: Fields): Uint8Array | null => whole(fields, () => fields.optional(() => fields.bytes())),
   done: (fields: Fields): void => fields.end(),
 };
 
@@ -319,12 +322,19 @@ function parseAccessPage(text: string): AccessPage {
 
 const keyOf = (fields: Fields): string => Buffer.from(fields.bytes()).toString('latin1');
 
-const parseRecord = (fields: Fields): RpcRecord => ({
-  version: fields.uint(),
-  ttlMs: fields.uint(),
-  flags: fields.uint(),
-  value: fields.bytes(),
-});
+function parseRecord(fields: Fields): RpcRecord {
+  const record = {
+    version: fields.uint(),
+    ttlMs: fields.uint(),
+    flags: fields.uint(),
+    value: fields.bytes(),
+  };
+  if (!fields.isAtText) return record;
+  const name = fields.text(16);
+  const collection = collectionTypes.find((type) => type === name);
+  if (collection === undefined) throw protocolError('unknown type of collection');
+  return { ...record, collection };
+}
 
 function recordIn(list: readonly unknown[]): RpcRecord {
   const fields = new Fields(list, 'record');

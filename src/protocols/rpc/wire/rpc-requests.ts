@@ -9,6 +9,8 @@ import { decoded, protocolError } from '../../../base/errors.ts';
 import { encodeKey } from '../../../kv/fields.ts';
 import { decodeSentOp, encodeOp } from '../../../kv/op-codec.ts';
 import type { Fence, Op } from '../../../kv/ops.ts';
+import * as redis from '../../../kv/redis/request.ts';
+import type { RedisRequest } from '../../../kv/redis/request.ts';
 import type { Credentials } from '../../../wire/credentials.ts';
 import { allFeatures, feature } from './rpc-handshake.ts';
 
@@ -25,6 +27,7 @@ export { countOp } from '../../../kv/counting.ts';
 export { isUrgent, readsBack, tooNew } from '../../../kv/operations.ts';
 export type { Op } from '../../../kv/ops.ts';
 export { prefixEnd } from '../../../kv/range.ts';
+export { requestBytes } from '../../../kv/redis/request.ts';
 
 export interface BatchRequest {
   readonly type: 'batch';
@@ -133,6 +136,8 @@ export type RpcRequest =
   | GetRequest
   | RangeRequest
   | HistoryRequest
+  /** Runs a block of read-only Redis commands. */
+  | { readonly type: 'redis'; readonly request: RedisRequest | null }
   | { readonly type: 'range-next'; readonly range: number; readonly entriesMax: number }
   | { readonly type: 'range-close'; readonly range: number }
   | WatchRequest
@@ -339,6 +344,11 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
     decode: (fields) => ({ type: 'restore-end', backup: fields.hex(32), blocks: fields.uint() }),
   },
   'restore-drop': { code: 24, encode: () => [], decode: () => ({ type: 'restore-drop' }) },
+  redis: {
+    code: 27,
+    encode: ({ request }) => [request === null ? new Uint8Array() : redis.encodeRequest(request)],
+    decode: (fields) => ({ type: 'redis', request: redis.decodeRequest(fields.bytes()) }),
+  },
   history: {
     code: 25,
     encode: ({ key, before, changesMax }) => [encodeKey(key), before, changesMax],

@@ -1,0 +1,196 @@
+/**
+ * Reads a collection with ordinary Redis commands, so the source can be kvraft, a backup or Redis. A collection is a sequence of rows:
+ *
+ *     hash      field, value
+ *     list      value
+ *     set       member
+ *     zset      member, score
+ *     stream    "entry", id, fields and values
+ *               "group", name, last delivered id, entries read or -1
+ *               "consumer", group, name
+ *               "pending", group, consumer, id, idle time in ms, deliveries
+ *               "deleted", id
+ *               "trim", length
+ *               "stream", last id, entries added, highest deleted id
+ *
+ * An entry can stay pending after its deletion, but only an existing entry can be made pending. Such an entry therefore appears
+ * without fields, and a later "deleted" or "trim" row removes it.
+ */
+import { call, ReplyError, type Answer, type CollectionType, type RedisKey, type Send } from './commands.ts';
+
+export type Row = readonly string[];
+
+export interface Page {
+  /** For a stream: the id of each entry, and its fields and values. */
+  readonly rows: readonly Row[];
+  /** The cursor of the next page, or null after the last. */
+  readonly next: string | null;
+}
+
+export interface Source extends RedisKey {
+  readonly type: CollectionType;
+  readonly send: Send;
+}
+
+/** The cursor of the first page of any type. */
+export const START = '0';
+
+/** The number of rows that a read requests first, and at most. In between, it aims for `PAGE_BYTES`. */
+const PAGE_ROWS = { first: 64, max: 1_000 } as const;
+const PAGE_BYTES = 512 * 1_024;
+
+/** A part fits in one write of any protocol. It has at least one row. */
+const PART = { rows: 500, bytes: 128 * 1_024 } as const;
+
+export const rowBytes = (row: Row): number => row.reduce((bytes, { length }) => bytes + length + 4, 0);
+
+const ask = async <T extends Answer>({ send, database }: Source, ...args: readonly string[]): Promise<T> =>
+  (await call(send, database, args))[0] as T;
+
+export const pairsOf = <T>(items: readonly T[]): [T, T][] =>
+  Array.from({ length: items.length >> 1 }, (_, at) => [items[2 * at] as T, items[2 * at + 1] as T]);
+
+const idOf = (id: string): bigint => id.split('-').reduce((high, part) => (high << 64n) | BigInt(part), 0n);
+
+/** The cursor after a page of stream ids. Exclusive ranges would require Redis 6.2. */
+function cursorAfter(rows: readonly Row[], count: number): string | null {
+  const next = rows.length < count ? 0n : BigInt.asUintN(128, idOf(rows.at(-1)?.[0] as string) + 1n);
+  return next === 0n ? null : `${next >> 64n}-${BigInt.asUintN(64, next)}`;
+}
+
+/** Reads about `count` elements. For a list or a sorted set, the cursor is an index. */
+export async function readPage(source: Source, cursor: string, count: number): Promise<Page> {
+  const { type, name } = source;
+  if (type === 'hash' || type === 'set') {
+    const scan = type === 'hash' ? 'HSCAN' : 'SSCAN';
+    const [next, items] = await ask<[string, string[]]>(source, scan, name, cursor, 'COUNT', String(count));
+    const rows = type === 'hash' ? pairsOf(items) : items.map((item) => [item]);
+    return { rows, next: next === START ? null : next };
+  }
+  if (type === 'stream') {
+    const entries = await ask<[string, string[]][]>(
+      source,
+      'XRANGE',
+      name,
+      cursor,
+      '+',
+      'COUNT',
+      String(count),
+    );
+    const rows = entries.map(([id, fields]) => [id].concat(fields));
+    return { rows, next: cursorAfter(rows, count) };
+  }
+  const end = Number(cursor) + count;
+  const range = [name, cursor, String(end - 1)];
+  const rows =
+    type === 'list'
+      ? (await ask<string[]>(source, 'LRANGE', ...range)).map((item) => [item])
+      : pairsOf(await ask<string[]>(source, 'ZRANGE', ...range, 'WITHSCORES'));
+  return { rows, next: rows.length < count ? null : String(end) };
+}
+
+/** Reads all elements. The pages are not a snapshot: the caller must check that the key has not changed. */
+export async function* readPages(source: Source): AsyncGenerator<readonly Row[], undefined> {
+  let count: number = PAGE_ROWS.first;
+  for (let cursor: string | null = START; cursor !== null;) {
+    let page: Page;
+    try {
+      page = await readPage(source, cursor, count);
+    } catch (error) {
+      if (count === 1 || !(error instanceof ReplyError && /exceeds the (work )?limit/.test(error.message)))
+        throw error;
+      count = Math.ceil(count / 8);
+      continue;
+    }
+    yield page.rows;
+    cursor = page.next;
+    const bytes = page.rows.reduce((sum, row) => sum + rowBytes(row), 1);
+    count = Math.min(Math.ceil((count * PAGE_BYTES) / bytes), 4 * count, PAGE_ROWS.max);
+  }
+}
+
+/** Converts a reply of XINFO. Redis before 7.0 lacks the counters. */
+const infoOf = (reply: readonly Answer[]): Readonly<Record<string, string | number | null | undefined>> =>
+  Object.fromEntries(pairsOf(reply as readonly string[]));
+
+async function readGroups(source: Source): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (const info of (await ask<Answer[][]>(source, 'XINFO', 'GROUPS', source.name)).map(infoOf)) {
+    const group = String(info['name']);
+    rows.push(['group', group, String(info['last-delivered-id']), String(info['entries-read'] ?? -1)]);
+    for (const consumer of await ask<Answer[][]>(source, 'XINFO', 'CONSUMERS', source.name, group))
+      rows.push(['consumer', group, String(infoOf(consumer)['name'])]);
+    for (let cursor: string | null = START; cursor !== null;) {
+      const range: string[] = [cursor, '+', String(PAGE_ROWS.max)];
+      const page = await ask<string[][]>(source, 'XPENDING', source.name, group, ...range);
+      for (const [id, consumer, idleMs, deliveries] of page)
+        rows.push(['pending', group, consumer, id, idleMs, deliveries].map(String));
+      cursor = cursorAfter(page, PAGE_ROWS.max);
+    }
+  }
+  return rows;
+}
+
+async function* readStream(source: Source): AsyncGenerator<readonly Row[], undefined> {
+  const groups = await readGroups(source);
+  // In descending order, so that the next one is the last.
+  const pending = [...new Set(groups.flatMap(([kind, , , id]) => (kind === 'pending' ? [id as string] : [])))]
+    .map((text) => ({ text, id: idOf(text) }))
+    .sort((a, b) => Number(b.id - a.id));
+  const deleted: Row[] = [];
+  let length = 0;
+  let isTrimmed = false;
+  const addMissing = (rows: Row[], before: bigint): void => {
+    for (let next = pending.at(-1); next !== undefined && next.id <= before; next = pending.at(-1)) {
+      pending.pop();
+      if (next.id === before) return;
+      rows.push(['entry', next.text]);
+      // Unlike a deletion, trimming leaves the highest deleted id alone.
+      if (length === 0) isTrimmed = true;
+      else deleted.push(['deleted', next.text]);
+    }
+  };
+  for await (const entries of readPages(source)) {
+    const rows: Row[] = [];
+    for (const entry of entries) {
+      if (pending.length > 0) addMissing(rows, idOf(entry[0] as string));
+      rows.push(['entry'].concat(entry));
+      length++;
+    }
+    yield rows;
+  }
+  const rest: Row[] = [];
+  addMissing(rest, 1n << 128n);
+  const info = infoOf(await ask<Answer[]>(source, 'XINFO', 'STREAM', source.name));
+  const added = Math.max(length, Number(info['entries-added'] ?? 0));
+  const lastDeleted = info['max-deleted-entry-id'] ?? deleted.at(-1)?.[1] ?? '0-0';
+  yield rest.concat(groups, deleted, isTrimmed ? [['trim', String(length)]] : []);
+  yield [['stream', info['last-generated-id'], added, lastDeleted].map(String)];
+}
+
+export interface Part {
+  readonly rows: readonly Row[];
+  readonly hasMore: boolean;
+}
+
+/** Reads all rows. There is no part if the key does not exist. */
+export async function* readParts(source: Source): AsyncGenerator<Part, undefined> {
+  let rows: Row[] = [];
+  let bytes = 0;
+  for await (const page of source.type === 'stream' ? readStream(source) : readPages(source)) {
+    for (const row of page) {
+      const size = rowBytes(row);
+      if (rows.length === PART.rows || (rows.length > 0 && bytes + size > PART.bytes)) {
+        yield { rows, hasMore: true };
+        [rows, bytes] = [[], 0];
+      }
+      rows.push(row);
+      bytes += size;
+    }
+  }
+  if (rows.length > 0) yield { rows, hasMore: false };
+}
+
+/** Whether a read failed because the key or a consumer group was deleted or replaced in the meantime. */
+export const isOvertaken = (error: unknown): boolean =>
+  error instanceof ReplyError && /^(WRONGTYPE|NOGROUP|ERR no such key)/.test(error.message);

@@ -1,0 +1,102 @@
+/** Writes a collection from its rows (`read.ts`). */
+import { KvraftError } from '../errors.ts';
+import { limits } from '../limits.ts';
+import { call, type CollectionType, type Commands, type RedisKey, type Send } from './commands.ts';
+import type { Row } from './read.ts';
+
+/** The temporary key of an interrupted write expires after this time. */
+const PARTIAL_TTL_MS = 600_000;
+
+/** For each kind of row of a stream: the number of its arguments, and its command. */
+const streamRows: Readonly<Record<string, readonly [number, (key: string, args: Row) => unknown[]]>> = {
+  entry: [1, (key, args) => ['XADD', key].concat(args, args.length === 1 ? ['', ''] : [])],
+  group: [3, (key, [name, id, read]) => ['XGROUP', 'CREATE', key, name, id, 'ENTRIESREAD', read]],
+  consumer: [2, (key, args) => ['XGROUP', 'CREATECONSUMER', key, ...args]],
+  pending: [
+    5,
+    (key, [group, consumer, id, idleMs, deliveries]) => [
+      ...['XCLAIM', key, group, consumer, '0', id],
+      ...['IDLE', idleMs, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID'],
+    ],
+  ],
+  deleted: [1, (key, [id]) => ['XDEL', key, id]],
+  trim: [1, (key, [length]) => ['XTRIM', key, 'MAXLEN', length]],
+  stream: [
+    3,
+    (key, [id, added, deleted]) => ['XSETID', key, id, 'ENTRIESADDED', added, 'MAXDELETEDID', deleted],
+  ],
+};
+
+export function isRowOf(type: CollectionType, [kind = '', ...args]: Row): boolean {
+  if (type !== 'stream') return args.length === (type === 'hash' || type === 'zset' ? 1 : 0);
+  if (kind === 'entry') return args.length % 2 === 1;
+  return Object.hasOwn(streamRows, kind) && args.length === streamRows[kind]?.[0];
+}
+
+const ADD = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
+
+/** The commands that add rows to a key. */
+export function commandsFor(type: CollectionType, key: string, rows: readonly Row[]): Commands {
+  if (type === 'stream')
+    return rows.map(([kind = '', ...args]) => streamRows[kind]?.[1](key, args) as string[]);
+  return [[ADD[type], key].concat(rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row)))];
+}
+
+/** Builds the collection under a temporary key and then renames it, so that clients see all of it or nothing. */
+export class CollectionWriter {
+  readonly #send: Send;
+  readonly #key: RedisKey;
+  readonly #type: CollectionType;
+  readonly #partial: string;
+  #isStarted = false;
+
+  constructor(send: Send, key: RedisKey, type: CollectionType) {
+    this.#send = send;
+    this.#key = key;
+    this.#type = type;
+    // With the key as its prefix, the temporary key is subject to the same permissions and quotas.
+    const unique = Array.from(crypto.getRandomValues(new Uint32Array(2)), (number) => number.toString(36));
+    this.#partial = `${key.name.slice(0, limits.keyBytesCeiling - 64)}:kvraft-partial:${unique.join('')}`;
+  }
+
+  async add(rows: readonly Row[]): Promise<void> {
+    const partial = this.#partial;
+    const isFirst = !this.#isStarted;
+    this.#isStarted = true;
+    const emptyStream = [
+      ['XGROUP', 'CREATE', partial, '', '0', 'MKSTREAM'],
+      ['XGROUP', 'DESTROY', partial, ''],
+    ];
+    const [existed] = await this.#call(
+      ['EXISTS', partial],
+      ...(isFirst && this.#type === 'stream' ? emptyStream : []),
+      ...commandsFor(this.#type, partial, rows),
+      ['PEXPIRE', partial, String(PARTIAL_TTL_MS)],
+    );
+    if (existed === 0 && !isFirst)
+      throw new KvraftError('NOT_FOUND', 'the temporary key of a collection has expired or was deleted');
+  }
+
+  /** Resolves with false if the key exists and is not to be replaced. */
+  async finish(ttlMs: number | null, replaces: boolean): Promise<boolean> {
+    const partial = this.#partial;
+    const [, renamed] = await this.#call(
+      ttlMs === null ? ['PERSIST', partial] : ['PEXPIRE', partial, String(Math.max(1, Math.round(ttlMs)))],
+      [replaces ? 'RENAME' : 'RENAMENX', partial, this.#key.name],
+      ['DEL', partial],
+    );
+    return renamed !== 0;
+  }
+
+  async #call(...commands: Commands): ReturnType<typeof call> {
+    const { database } = this.#key;
+    try {
+      return await call(this.#send, database, ...commands);
+    } catch (error) {
+      // The cluster has answered, so the temporary key can stop counting against quotas now.
+      if (error instanceof KvraftError && error.outcome === 'not-applied' && !error.retryable)
+        await this.#send(database, [['DEL', this.#partial]]).catch(() => undefined);
+      throw error;
+    }
+  }
+}

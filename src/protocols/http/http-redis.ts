@@ -1,0 +1,82 @@
+/** The route for Redis data commands, which needs no RedisPort. */
+import { answerJson, DATABASES, fromJson, parseAnswer, ReplyError } from '../../base/collections/commands.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { textOf } from '../../kv/redis/encoding.ts';
+import { encodeReply } from '../../kv/redis/reply.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
+import { namedKeys } from '../../kv/redis/table.ts';
+import { failureOf } from '../../wire/op-failures.ts';
+import { blockFault, isReadOnly } from '../../wire/redis-block.ts';
+import type { HttpExchange } from './http-exchange.ts';
+import { version } from './http-json-fields.ts';
+import { invalid } from './http-key-requests.ts';
+import { route, type HttpRoute } from './http-route.ts';
+import { list, optional, record, text, whole, type Shape } from './http-shapes.ts';
+import { read, write, type HttpStore } from './http-store.ts';
+import { base64 } from './http-values.ts';
+
+const binary = record({ base64 });
+
+const argument: Shape<string> = {
+  schema: { anyOf: [text.schema, binary.schema] },
+  read: (value, path) =>
+    typeof value === 'object' && value !== null
+      ? textOf(binary.read(value, path).base64)
+      : fromJson(text.read(value, path)),
+};
+
+export const redisRoute = (store: HttpStore): HttpRoute =>
+  route({
+    name: 'runRedis',
+    method: 'POST',
+    path: '/v1/redis',
+    about: 'Runs Redis data commands in one step, like MULTI and EXEC',
+    needs: 'read',
+    needsCapacity: true,
+    body: {
+      shape: record({
+        db: optional(whole(0, DATABASES - 1)),
+        commands: list(list(argument, Infinity), limits.httpBatchOpsMax),
+        ifVersion: optional(version),
+      }),
+      example: { commands: [['HGETALL', 'user:1']] },
+      bytesMax: 2 * store.valueBytesMax + 1_024 * 1_024,
+    },
+    answers: {
+      200: {
+        about:
+          'one reply for each command: null, a number, a string, {base64}, {error}, or an array of these',
+        json: { type: 'object', properties: { replies: { type: 'array' } }, required: ['replies'] },
+      },
+    },
+    answer(exchange, { body: { db = 0, commands, ifVersion } }) {
+      const request: RedisRequest = { database: db, resp: 2, commands, watched: [] };
+      const fault = blockFault(request, store.valueBytesMax);
+      if (fault !== null) throw fault;
+      if (ifVersion === undefined && isReadOnly(request))
+        return read(store, exchange, false, (view) =>
+          answer(encodeReply(view.redis(request).reply, 2), exchange),
+        );
+      const op = { op: 'redis', request: guarded(request, ifVersion) } as const;
+      write(store, exchange, [op], ([result]) => {
+        if (result.value !== undefined) answer(textOf(result.value), exchange);
+        else exchange.fail(failureOf(op, result) as KvraftError);
+      });
+    },
+  });
+
+/** The condition applies to a key that the commands name, so the policy checks that the user can read it. */
+function guarded(request: RedisRequest, version: number | undefined): RedisRequest {
+  if (version === undefined) return request;
+  const [first] = namedKeys(request);
+  if (first === undefined) throw invalid('ifVersion requires a command with a key');
+  return { ...request, watched: [{ key: first.key, version, existed: true }] };
+}
+
+function answer(encoded: string, exchange: HttpExchange): void {
+  const replies = parseAnswer(encoded);
+  if (replies === null) exchange.fail(new KvraftError('VERSION_MISMATCH', 'the key has changed'));
+  else if (replies instanceof ReplyError) exchange.fail(new KvraftError('TOO_LARGE', replies.message));
+  else exchange.answerJson({ replies: answerJson(replies) });
+}

@@ -1,0 +1,41 @@
+/** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
+import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
+import type { Command } from '../kv/redis/command.ts';
+import { RedisError } from '../kv/redis/reply.ts';
+import { requestBytes, type RedisRequest } from '../kv/redis/request.ts';
+import { findCommand, namedKeys } from '../kv/redis/table.ts';
+
+/** Returns an error unless the request is a block of data commands. This also keeps out the commands that only servers send. */
+export function blockFault(request: RedisRequest | null, valueBytesMax = Infinity): KvraftError | null {
+  if (request?.watched?.length !== 0 || request.resp !== 2)
+    return new KvraftError('INVALID_ARGUMENT', 'expected a block of Redis commands without watched keys');
+  if (requestBytes(request) > limits.redisCommandBytesMax)
+    return new KvraftError('TOO_LARGE', `the commands exceed ${limits.redisCommandBytesMax} bytes`);
+  for (const args of request.commands) {
+    const bytes = args.find(({ length }) => length > valueBytesMax)?.length;
+    if (bytes !== undefined)
+      return new KvraftError(
+        'TOO_LARGE',
+        `an argument of ${bytes} bytes exceeds the limit of ${valueBytesMax}`,
+      );
+    const found = findCommand(args);
+    if (found instanceof RedisError)
+      return new KvraftError('INVALID_ARGUMENT', found.message.replace(/^ERR /, ''));
+    if (found !== null) continue;
+    const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
+    const message = `${name} is not a data command: connection and server commands require a RedisPort`;
+    return new KvraftError('INVALID_ARGUMENT', message);
+  }
+  for (const { key } of namedKeys(request))
+    if (key.length > limits.keyBytesCeiling)
+      return new KvraftError(
+        'TOO_LARGE',
+        `a key exceeds ${limits.keyBytesCeiling} bytes with its database's prefix`,
+      );
+  return null;
+}
+
+/** The block must have no fault. */
+export const isReadOnly = ({ commands }: RedisRequest): boolean =>
+  commands.every((args) => (findCommand(args) as Command).access === 'read');
