@@ -47,9 +47,16 @@ export class ConsoleFixture implements AsyncDisposable {
     this.#browser = browser;
   }
 
-  static async open(size: number, extra: object = {}): Promise<ConsoleFixture> {
+  static async open(
+    size: number,
+    extra: object = {},
+    extraOf: (id: number) => object = () => ({}),
+  ): Promise<ConsoleFixture> {
     const ports = await freePorts(size);
-    const cluster = await ProcessCluster.create(size, extra, (id) => ({ HttpPort: ports[id] }));
+    const cluster = await ProcessCluster.create(size, extra, (id) => ({
+      HttpPort: ports[id],
+      ...extraOf(id),
+    }));
     cluster.startAll();
     await cluster.leader();
     // A majority is enough to elect a leader, so other servers may still be starting.

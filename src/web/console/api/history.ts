@@ -4,6 +4,7 @@ import { callJson } from './request.ts';
 interface Written {
   readonly value?: string;
   readonly base64?: string;
+  readonly collection?: string;
 }
 
 interface ChangeJson extends Written {
@@ -28,6 +29,8 @@ export interface Revision {
   readonly since: number | null;
   /** Null if the key was deleted or had expired. */
   readonly bytes: Uint8Array<ArrayBuffer> | null;
+  /** If present, `bytes` only describes a Redis collection of this type. */
+  readonly collection: string | undefined;
 }
 
 export interface RevisionPage {
@@ -58,12 +61,18 @@ export async function readRevisions(
   const now = Date.now();
   const revisions = changes.map((change): Revision => {
     const { version, type: kind, ago } = change;
-    return { version, kind, since: now - ago, bytes: bytesOf(change) };
+    return { version, kind, since: now - ago, bytes: bytesOf(change), collection: change.collection };
   });
   const first = next === null ? changes.at(-1)?.previous : null;
   if (first != null) {
     const { version } = first;
-    revisions.push({ version, kind: 'put', since: null, bytes: bytesOf(first) });
+    revisions.push({
+      version,
+      kind: 'put',
+      since: null,
+      bytes: bytesOf(first),
+      collection: first.collection,
+    });
   }
   return { revisions, next };
 }

@@ -1,4 +1,5 @@
 import { effect } from '@preact/signals';
+import type { CollectionType } from '../../../base/collections/commands.ts';
 import { toBase64 } from '../keys/key-text.ts';
 import { callApi, callJson, ApiError, versionOf } from './request.ts';
 import { isLeaderless } from './cluster.ts';
@@ -10,6 +11,8 @@ export interface Entry {
   /** The size of the complete value in bytes. */
   readonly size: number;
   readonly version: number;
+  /** If not null, the value only describes a Redis collection of this type. */
+  readonly collection: CollectionType | null;
   /** The expiry time by the local clock, or null if the key does not expire. */
   readonly expiresAt: number | null;
   /** True if the value was read from the server's local state because there is no leader. */
@@ -65,6 +68,7 @@ export async function readEntry(key: string, mostBytes: number, signal: AbortSig
       bytes,
       size,
       version: versionOf(response) ?? 0,
+      collection: response.headers.get('kvraft-collection') as CollectionType | null,
       expiresAt: ttl === null ? null : Date.now() + Number(ttl) * 1_000,
       isStale,
     };

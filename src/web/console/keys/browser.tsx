@@ -234,7 +234,7 @@ function RowLink({
       </a>
     );
   }
-  const { key, bytes, ttl } = row;
+  const { key, bytes, ttl, collection } = row;
   return (
     <a
       {...link}
@@ -249,7 +249,7 @@ function RowLink({
           <Icon name="clock" size={12} /> {spanText(ttl * 1_000)}
         </span>
       )}
-      <span class="row-more">{bytesText(bytes)}</span>
+      <span class="row-more">{collection ?? bytesText(bytes)}</span>
     </a>
   );
 }

@@ -1,11 +1,14 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { CollectionType } from '../../../base/collections/commands.ts';
+import { collectionLines } from '../../../base/collections/lines.ts';
 import { Button, Dialog, Notice } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
 import { textOfError } from '../api/request.ts';
-import { read } from '../api/keys.ts';
+import { read, readEntry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
+import { sendRedis } from '../api/redis.ts';
 import { lineOf, type Exported } from './json-lines.ts';
-import { textOfKey } from './key-text.ts';
+import { rawOf, textOfKey } from './key-text.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
 
 interface Page {
@@ -31,11 +34,32 @@ async function collect(
     );
     const page = (await response.json()) as Page;
     // Browsers can spill large blobs to disk.
-    parts.push(new Blob(page.keys.map(lineOf)));
+    const lines: BlobPart[] = [];
+    for (const entry of page.keys)
+      lines.push(
+        entry.collection === undefined
+          ? lineOf(entry)
+          : await collectionBlob(entry, entry.collection, signal),
+      );
+    parts.push(new Blob(lines));
     next = page.next;
     onProgress((count += page.keys.length));
   }
   return new Blob(parts, { type: 'application/jsonl' });
+}
+
+async function collectionBlob(
+  { key, version, ttl }: Exported,
+  type: CollectionType,
+  signal: AbortSignal,
+): Promise<Blob> {
+  const parts: Blob[] = [];
+  const last = { version, ttl: ttl && ttl * 1_000 };
+  for await (const line of collectionLines(sendRedis({ signal }), rawOf(key), type, last))
+    parts.push(new Blob([line]));
+  if (parts.length > 0 && (await readEntry(key, 0, signal))?.version !== version)
+    throw new Error(`${textOfKey(key)} changed during the export. Stop its writers, or use kvraft backup.`);
+  return new Blob(parts);
 }
 
 function save(file: Blob, name: string): void {

@@ -1,6 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { CollectionLoader, PartOrder } from '../../../base/collections/lines.ts';
 import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
+import { sendRedis } from '../api/redis.ts';
 import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { ownChanges } from './own-changes.ts';
 import { operationsOf, type Operation } from './json-lines.ts';
@@ -11,7 +13,13 @@ const BATCH = { operations: 500, bytes: 256 * 1_024 };
 
 /** Returns the number of lines applied. Reads the file twice, so that nothing is loaded if any line is invalid. */
 async function load(file: File, signal: AbortSignal, onProgress: (lines: number) => void): Promise<number> {
-  for await (const _ of operationsOf(file)) signal.throwIfAborted();
+  const order = new PartOrder(file.name);
+  for await (const { line, operation } of operationsOf(file)) {
+    signal.throwIfAborted();
+    order.next(operation.op === 'collection' ? operation : null, line.number);
+  }
+  order.end();
+  const collections = new CollectionLoader(sendRedis({ signal }));
   let batch: Operation[] = [];
   let lines: number[] = [];
   let bytes = 0;
@@ -31,6 +39,12 @@ async function load(file: File, signal: AbortSignal, onProgress: (lines: number)
     bytes = 0;
   };
   for await (const { line, operation } of operationsOf(file)) {
+    if (operation.op === 'collection') {
+      await send();
+      await collections.apply(operation);
+      if (!operation.hasMore) onProgress((done += operation.part));
+      continue;
+    }
     batch.push(operation);
     lines.push(line.number);
     bytes += line.text.length;

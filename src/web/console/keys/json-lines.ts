@@ -1,4 +1,6 @@
 /** The JSON Lines format that `kvraft export` writes and `kvraft load` reads (see docs/command-line.md). */
+import type { CollectionType } from '../../../base/collections/commands.ts';
+import type { CollectionLine } from '../../../base/collections/lines.ts';
 import { parseLine } from '../../../base/load-line.ts';
 import { decodeLines, HEAD_BYTES, lineError, type Line } from '../../../base/text-lines.ts';
 import { bytesOfKey, escapedOfBytes, toBase64 } from './key-text.ts';
@@ -12,6 +14,7 @@ interface ValueFields {
 export interface Exported extends ValueFields {
   readonly key: string;
   readonly version: number;
+  readonly collection?: CollectionType;
   /** The TTL in seconds, or null if the key does not expire. */
   readonly ttl: number | null;
 }
@@ -49,7 +52,7 @@ export const lineOf = ({ key, version, ttl, value, base64 }: Exported): string =
 /** The operations of a file, which may be larger than memory. Throws for an invalid line. */
 export async function* operationsOf(
   file: File,
-): AsyncGenerator<{ readonly line: Line; readonly operation: Operation }> {
+): AsyncGenerator<{ readonly line: Line; readonly operation: Operation | CollectionLine }> {
   const head = new Uint8Array(await file.slice(0, HEAD_BYTES).arrayBuffer());
   for await (const line of decodeLines({
     name: file.name,
@@ -68,9 +71,9 @@ async function* chunksOf(file: Blob): AsyncGenerator<Uint8Array> {
   for (let step = await reader.read(); !step.done; step = await reader.read()) yield step.value;
 }
 
-function operationOf(line: Line, file: string): Operation | null {
+function operationOf(line: Line, file: string): Operation | CollectionLine | null {
   const parsed = parseLine(line, file);
-  if (parsed === null) return null;
+  if (parsed === null || parsed.op === 'collection') return parsed;
   const { op } = parsed;
   const key = escapedOfBytes(
     typeof parsed.key === 'string' ? new TextEncoder().encode(parsed.key) : fromBase64(parsed.key.base64),

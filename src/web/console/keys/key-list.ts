@@ -8,6 +8,8 @@ export interface KeyRow {
   readonly version: number;
   /** The size of the value. */
   readonly bytes: number;
+  /** The type of a Redis collection. `bytes` is then only the size of its description. */
+  readonly collection?: string;
   /** The remaining TTL in seconds, or null if the key does not expire. */
   readonly ttl: number | null;
 }

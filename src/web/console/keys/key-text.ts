@@ -11,7 +11,7 @@ export const rawOf = (escaped: string): string =>
   escaped.replaceAll(/%(..)/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
 
 /** The inverse of `rawOf`. */
-const escapedOf = (raw: string): string =>
+export const escapedOf = (raw: string): string =>
   raw.replaceAll(/[^\w.!~*'()-]/g, (byte) => `%${hexOf(byte).toUpperCase()}`);
 
 export const bytesOfKey = (escaped: string): Uint8Array =>

@@ -68,7 +68,7 @@ const ends = { put: '', delete: 'Deleted', expire: 'Expired' } as const;
 
 function RevisionRow({
   open,
-  revision: { version, kind, since, bytes },
+  revision: { version, kind, since, bytes, collection },
   isNow,
 }: {
   readonly open: OpenKey;
@@ -80,6 +80,8 @@ function RevisionRow({
     toast(`Restored the value from version ${countText(version)}.`);
     ownChanges.value++;
   };
+  // Restoring a value over a collection would remove its elements for good.
+  const isRestorable = collection === undefined && open.entry.value?.collection == null;
   const text = bytes === null ? null : textOf(bytes, true);
   return (
     <li>
@@ -88,7 +90,7 @@ function RevisionRow({
         <span class="quiet">version {countText(version)}</span>
         {isNow && <Badge tone="good">Current</Badge>}
         {bytes === null && <Badge tone="warn">{ends[kind]}</Badge>}
-        {bytes !== null && !isNow && can('write', open.key) && (
+        {bytes !== null && !isNow && isRestorable && can('write', open.key) && (
           <Button
             disabled={isLeaderless.value}
             isBusy={open.isBusy.value}
@@ -98,7 +100,10 @@ function RevisionRow({
           </Button>
         )}
       </div>
-      {bytes !== null && !isNow && (
+      {collection !== undefined && !isNow && (
+        <p class="quiet">A Redis {collection}. The history does not keep its elements.</p>
+      )}
+      {bytes !== null && collection === undefined && !isNow && (
         <pre class="value-text">
           {text === null ? `Binary data (${bytesText(bytes.length)})` : text.slice(0, SHOWN_CHARACTERS)}
           {text !== null && text.length > SHOWN_CHARACTERS && (

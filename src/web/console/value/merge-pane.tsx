@@ -33,7 +33,10 @@ export function MergePane({ open, conflict }: { readonly open: OpenKey; readonly
   const { draft, theirs } = conflict;
   useUnsaved(true);
   const before = draft.seen === null ? '' : (textOf(draft.seen.bytes, true) ?? '');
-  const after = theirs === null ? null : textOf(theirs.bytes, theirs.bytes.length >= theirs.size);
+  const after =
+    theirs === null || theirs.collection !== null
+      ? null
+      : textOf(theirs.bytes, theirs.bytes.length >= theirs.size);
   if (theirs === null || after === null) {
     return (
       <div class="merge">
@@ -41,7 +44,9 @@ export function MergePane({ open, conflict }: { readonly open: OpenKey; readonly
           <strong>Edit conflict.</strong>{' '}
           {theirs === null
             ? 'The key was deleted while you were editing it.'
-            : 'The key now has a binary value.'}
+            : theirs.collection === null
+              ? 'The key now has a binary value.'
+              : `The key is now a Redis ${theirs.collection}.`}
         </Notice>
         <div class="merge-actions">
           <Button onClick={() => open.settle(null)}>Discard my changes</Button>

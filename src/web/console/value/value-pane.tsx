@@ -10,8 +10,10 @@ import { textOfKey } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { linkTo } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
+import { CollectionPane } from './collection-pane.tsx';
 import { copyText } from './copy-text.ts';
 import { Editor } from './editor.tsx';
+import { kinds } from './elements.ts';
 import { History } from './history.tsx';
 import { textOf, hexLines, isJson, layOut, pictureType } from './kinds.ts';
 import { MergePane } from './merge-pane.tsx';
@@ -73,7 +75,16 @@ export function ValuePane({ name, back }: ValuePaneProps) {
         entry != null && (
           <>
             <Actions open={open} entry={entry} />
-            <ValueTabs open={open} entry={entry} />
+            {entry.collection === null ? (
+              <ValueTabs open={open} entry={entry} />
+            ) : (
+              <CollectionPane
+                key={`${entry.collection} ${name}`}
+                open={open}
+                entry={entry}
+                type={entry.collection}
+              />
+            )}
           </>
         )
       )}
@@ -90,7 +101,7 @@ interface FactListProps {
   readonly facts: Facts | null;
 }
 
-function FactList({ entry: { version, size, expiresAt, isStale }, facts }: FactListProps) {
+function FactList({ entry: { version, size, bytes, collection, expiresAt, isStale }, facts }: FactListProps) {
   return (
     <dl class="facts">
       <div>
@@ -98,8 +109,8 @@ function FactList({ entry: { version, size, expiresAt, isStale }, facts }: FactL
         <dd>{countText(version)}</dd>
       </div>
       <div>
-        <dt>Size</dt>
-        <dd>{bytesText(size)}</dd>
+        <dt>{collection === null ? 'Size' : kinds[collection].title}</dt>
+        <dd>{collection === null ? bytesText(size) : counted(lengthOf(bytes), 'element')}</dd>
       </div>
       <div>
         <dt>Expires</dt>
@@ -124,6 +135,9 @@ function FactList({ entry: { version, size, expiresAt, isStale }, facts }: FactL
   );
 }
 
+const lengthOf = (description: Uint8Array): number =>
+  (JSON.parse(new TextDecoder().decode(description)) as { readonly length: number }).length;
+
 const Missing = ({ open }: { readonly open: OpenKey }) => (
   <div class="value-missing">
     <p>This key does not exist. It may have been deleted or expired.</p>
@@ -135,7 +149,8 @@ const Missing = ({ open }: { readonly open: OpenKey }) => (
 
 function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entry }) {
   const [isDeleting, setDeleting] = useState(false);
-  const isText = open.isWhole && textOf(entry.bytes, true) !== null;
+  const isValue = entry.collection === null;
+  const isText = isValue && open.isWhole && textOf(entry.bytes, true) !== null;
   const isAllowed = can('write', open.key);
   const isOff = isLeaderless.value || !isAllowed;
   const remove = async (): Promise<void> => {
@@ -150,26 +165,35 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
           Edit
         </Button>
       )}
-      <label class={`button ${isOff ? 'is-off' : ''}`}>
-        Replace with file
-        <input
-          class="unseen"
-          type="file"
-          disabled={isOff}
-          onChange={({ currentTarget: { files } }) => {
-            const file = files?.[0];
-            if (file !== undefined)
-              void open
-                .replace(file)
-                .then((isWritten) => isWritten && toast(`Replaced the value with ${file.name}.`));
-          }}
-        />
-      </label>
-      <a class="button" href={urlOfKey(open.key)} download={textOfKey(open.key).replaceAll(/[^\w.-]+/g, '-')}>
-        Download
-      </a>
+      {isValue && (
+        <>
+          {' '}
+          <label class={`button ${isOff ? 'is-off' : ''}`}>
+            Replace with file
+            <input
+              class="unseen"
+              type="file"
+              disabled={isOff}
+              onChange={({ currentTarget: { files } }) => {
+                const file = files?.[0];
+                if (file !== undefined)
+                  void open
+                    .replace(file)
+                    .then((isWritten) => isWritten && toast(`Replaced the value with ${file.name}.`));
+              }}
+            />
+          </label>
+          <a
+            class="button"
+            href={urlOfKey(open.key)}
+            download={textOfKey(open.key).replaceAll(/[^\w.-]+/g, '-')}
+          >
+            Download
+          </a>
+        </>
+      )}
       <Button disabled={isOff} onClick={() => setDeleting(true)}>
-        Delete
+        {isValue ? 'Delete' : 'Delete key'}
       </Button>
       {!isAllowed && <span class="quiet">You have read-only access to this key.</span>}
       {isDeleting && (
@@ -187,7 +211,11 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
           }
         >
           <p class="mono">{textOfKey(open.key)}</p>
-          <p class="quiet">You can restore the key while it is in the history.</p>
+          <p class="quiet">
+            {isValue
+              ? 'You can restore the key while it is in the history.'
+              : 'The history does not keep elements, so this cannot be undone.'}
+          </p>
         </Dialog>
       )}
     </div>

@@ -1,0 +1,211 @@
+import { useEffect, useState } from 'preact/hooks';
+import {
+  call,
+  fromJson,
+  redisKeyOf,
+  type CollectionType,
+  type Commands,
+  type RedisKey,
+} from '../../../base/collections/commands.ts';
+import { readPage, START, type Page } from '../../../base/collections/read.ts';
+import { countText } from '../../ui/figures.ts';
+import { Button, Dialog, Notice, Table, toast } from '../../ui/index.ts';
+import { isLeaderless } from '../api/cluster.ts';
+import type { Entry } from '../api/keys.ts';
+import { can } from '../api/permissions.ts';
+import { sendRedis } from '../api/redis.ts';
+import { ApiError, textOfError } from '../api/request.ts';
+import { rawOf } from '../keys/key-text.ts';
+import { ownChanges } from '../keys/own-changes.ts';
+import { cellsOf, editableText, kinds, shownText, type Element } from './elements.ts';
+import type { OpenKey } from './open-key.ts';
+
+const PAGE_ROWS = 50;
+
+interface CollectionProps {
+  readonly open: OpenKey;
+  readonly type: CollectionType;
+}
+
+interface Edit {
+  readonly action: 'Add' | 'Change' | 'Remove';
+  readonly element?: Element;
+  /** The version of the key before the element was read. */
+  readonly version?: number;
+}
+
+/** Shows one page of a Redis collection, and follows its changes. */
+export function CollectionPane({
+  open,
+  type,
+  entry: { version },
+}: CollectionProps & { readonly entry: Entry }) {
+  const kind = kinds[type];
+  // The cursors of the pages that led to this one, and its own.
+  const [cursors, setCursors] = useState<readonly string[]>([START]);
+  const [page, setPage] = useState<(Page & { readonly cursor: string; readonly version: number }) | null>(
+    null,
+  );
+  const [fault, setFault] = useState<unknown>(null);
+  const [edit, setEdit] = useState<Edit | null>(null);
+  const cursor = cursors.at(-1) ?? START;
+  useEffect(() => {
+    const end = new AbortController();
+    const source = { ...(redisKeyOf(rawOf(open.key)) as RedisKey), type, send: sendRedis(end) };
+    readPage(source, cursor, PAGE_ROWS).then(
+      (found) => {
+        setPage({ ...found, cursor, version });
+        setFault(null);
+      },
+      (error: unknown) => end.signal.aborted || setFault(error),
+    );
+    return () => end.abort();
+  }, [open, type, cursor, version]);
+  const isOff = isLeaderless.value || !can('write', open.key);
+  const button = (action: Edit['action'], element: Element) => (
+    <Button
+      kind="quiet"
+      disabled={isOff}
+      onClick={() => setEdit({ action, element, version: page?.version ?? version })}
+    >
+      {action}
+    </Button>
+  );
+  const columns = [
+    ...(kind.cursor === 'Index'
+      ? [{ title: 'Index', isNumber: true, cell: ({ index }: Element) => countText(index) }]
+      : []),
+    ...kind.columns.map((title, at) => ({
+      title,
+      cell: ({ row }: Element) => <span class="element mono">{cellsOf(type, row)[at]}</span>,
+    })),
+    {
+      title: 'Actions',
+      isNumber: true,
+      cell: (element: Element) => (
+        <span class="element-actions">
+          {kind.change !== undefined && button('Change', element)}
+          {button('Remove', element)}
+        </span>
+      ),
+    },
+  ];
+  const next = page?.cursor === cursor ? page.next : null;
+  return (
+    <section class="collection">
+      <div class="value-actions">
+        <Button disabled={isOff} onClick={() => setEdit({ action: 'Add' })}>
+          Add element
+        </Button>
+        <Button disabled={cursors.length === 1} onClick={() => setCursors(cursors.slice(0, -1))}>
+          Previous
+        </Button>
+        <Button disabled={next === null} onClick={() => setCursors([...cursors, next ?? START])}>
+          Next
+        </Button>
+        {kind.cursor !== undefined && (
+          <input
+            class="input"
+            aria-label={`Go to ${kind.cursor}`}
+            placeholder={`Go to ${kind.cursor === 'ID' ? 'ID' : 'index'}`}
+            pattern={kind.cursor === 'ID' ? '\\d+(-\\d+)?' : '\\d{1,15}'}
+            onChange={({ currentTarget }) => {
+              if (currentTarget.reportValidity()) setCursors([...cursors, currentTarget.value || START]);
+            }}
+          />
+        )}
+      </div>
+      {fault !== null && <Notice tone="bad">{textOfError(fault)}</Notice>}
+      <Table
+        label="Elements"
+        columns={columns}
+        rows={page?.rows.map((row, at) => ({ row, index: (Number(page.cursor) || 0) + at })) ?? []}
+        keyOf={({ index }) => index}
+        empty={page === null ? 'Loading…' : 'No elements on this page.'}
+      />
+      {edit !== null && <EditDialog open={open} type={type} edit={edit} onClose={() => setEdit(null)} />}
+    </section>
+  );
+}
+
+function EditDialog({
+  open,
+  type,
+  edit,
+  onClose,
+}: CollectionProps & { readonly edit: Edit; readonly onClose: () => void }) {
+  const { action, element, version } = edit;
+  const kind = kinds[type];
+  const labels = kind.inputs ?? kind.columns;
+  const [row, setRow] = useState(element?.row ?? labels.map(() => ''));
+  const [fault, setFault] = useState<string | null>(null);
+  const [isBusy, setBusy] = useState(false);
+  const { database, name } = redisKeyOf(rawOf(open.key)) as RedisKey;
+  const commands = (): Commands => {
+    if (element === undefined) return kind.add(name, row);
+    return action === 'Remove' ? kind.remove(name, element) : (kind.change?.(name, element, row) ?? []);
+  };
+  const submit = async (): Promise<void> => {
+    if (action === 'Change' && row.every((item, at) => item === element?.row[at])) return onClose();
+    setBusy(true);
+    try {
+      // An index can refer to another element after any change of the list.
+      const ifVersion = action === 'Change' || type === 'list' ? version : undefined;
+      const [reply] = await call(sendRedis({ ifVersion }), database, ...commands());
+      if (action === 'Add' && reply === 0) throw new Error('This element already exists.');
+      toast(action === 'Remove' ? 'Removed.' : 'Saved.');
+      ownChanges.value++;
+      onClose();
+    } catch (error) {
+      const isConflict = error instanceof ApiError && error.status === 412;
+      setFault(
+        isConflict
+          ? 'Another client has changed this key, so nothing was written. Cancel and try again.'
+          : textOfError(error),
+      );
+    }
+    setBusy(false);
+    void open.load();
+  };
+  return (
+    <Dialog
+      title={`${action} element`}
+      onClose={onClose}
+      onSubmit={() => void submit()}
+      actions={
+        <>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button kind={action === 'Remove' ? 'danger' : 'primary'} type="submit" isBusy={isBusy}>
+            {action === 'Remove' ? action : 'Save'}
+          </Button>
+        </>
+      }
+    >
+      {action === 'Remove' ? (
+        <>
+          <p class="element mono">{shownText(row[0] ?? '')}</p>
+          <p class="quiet">The history does not keep elements, so this cannot be undone.</p>
+        </>
+      ) : (
+        labels.map((label, at) => {
+          const item = row[at] ?? '';
+          const text = editableText(item);
+          return (
+            <label key={label} class="field">
+              <span class="field-label">{text === null ? `${label} (binary, not editable)` : label}</span>
+              <textarea
+                class="input mono element-input"
+                rows={label === 'Value' ? 6 : 1}
+                spellcheck={false}
+                disabled={text === null || (at === 0 && action === 'Change' && kind.isNamed === true)}
+                value={text ?? shownText(item)}
+                onInput={({ currentTarget }) => setRow(row.with(at, fromJson(currentTarget.value)))}
+              />
+            </label>
+          );
+        })
+      )}
+      {fault !== null && <Notice tone="bad">{fault}</Notice>}
+    </Dialog>
+  );
+}

@@ -1,0 +1,104 @@
+/** How the console shows and changes the elements of each type of Redis collection. */
+import { toJson, type CollectionType, type Commands } from '../../../base/collections/commands.ts';
+import { pairsOf, type Row } from '../../../base/collections/read.ts';
+import { escapedOf, textOfKey } from '../keys/key-text.ts';
+
+/** An element on a page. `index` is meaningful only in a list or a sorted set. */
+export interface Element {
+  readonly row: Row;
+  readonly index: number;
+}
+
+export interface Kind {
+  readonly title: string;
+  /** The titles of the items of a row. */
+  readonly columns: readonly string[];
+  /** The labels of the inputs for a new element. Default: the columns. */
+  readonly inputs?: readonly string[];
+  /** What a cursor is, if a user can enter one. */
+  readonly cursor?: 'Index' | 'ID';
+  /** True if the first item names the element, so that a change keeps it. */
+  readonly isNamed?: true;
+  readonly add: (key: string, row: Row) => Commands;
+  /** Absent if elements are immutable. */
+  readonly change?: (key: string, old: Element, row: Row) => Commands;
+  readonly remove: (key: string, old: Element) => Commands;
+}
+
+const removeBy =
+  (command: string): Kind['remove'] =>
+  (key, { row: [name = ''] }) => [[command, key, name]];
+
+export const kinds: Readonly<Record<CollectionType, Kind>> = {
+  hash: {
+    title: 'Hash',
+    columns: ['Field', 'Value'],
+    isNamed: true,
+    add: (key, row) => [['HSETNX', key, ...row]],
+    change: (key, _old, row) => [['HSET', key, ...row]],
+    remove: removeBy('HDEL'),
+  },
+  list: {
+    title: 'List',
+    columns: ['Value'],
+    cursor: 'Index',
+    add: (key, row) => [['RPUSH', key, ...row]],
+    change: (key, { index }, row) => [['LSET', key, String(index), ...row]],
+    remove(key, { index }) {
+      // Redis removes list elements only by value.
+      const unique = crypto.getRandomValues(new Uint32Array(4)).join();
+      return [
+        ['LSET', key, String(index), unique],
+        ['LREM', key, '1', unique],
+      ];
+    },
+  },
+  set: {
+    title: 'Set',
+    columns: ['Member'],
+    add: (key, row) => [['SADD', key, ...row]],
+    // Adding first keeps the key and its TTL if this is the only member.
+    change: (key, old, row) => [
+      ['SADD', key, ...row],
+      ['SREM', key, ...old.row],
+    ],
+    remove: removeBy('SREM'),
+  },
+  zset: {
+    title: 'Sorted set',
+    columns: ['Member', 'Score'],
+    cursor: 'Index',
+    isNamed: true,
+    add: (key, row) => [['ZADD', key, 'NX', ...row.toReversed()]],
+    change: (key, _old, row) => [['ZADD', key, ...row.toReversed()]],
+    remove: removeBy('ZREM'),
+  },
+  stream: {
+    title: 'Stream',
+    columns: ['ID', 'Fields'],
+    inputs: ['Field', 'Value'],
+    cursor: 'ID',
+    add: (key, row) => [['XADD', key, '*', ...row]],
+    remove: removeBy('XDEL'),
+  },
+};
+
+/** Null for binary data, and for carriage returns, which a text area would drop. */
+export function editableText(item: string): string | null {
+  const text = toJson(item);
+  return typeof text === 'string' && !text.includes('\r') ? text : null;
+}
+
+const SHOWN_CHARACTERS = 300;
+
+export function shownText(item: string): string {
+  const text = editableText(item) ?? textOfKey(escapedOf(item.slice(0, SHOWN_CHARACTERS + 1)));
+  return text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text;
+}
+
+export function cellsOf(type: CollectionType, row: Row): readonly string[] {
+  const texts = row.map(shownText);
+  if (type !== 'stream') return texts;
+  const fields = pairsOf(texts.slice(1)).map(([field, value]) => `${field}: ${value}`);
+  return [texts[0] as string, fields.join('\n')];
+}

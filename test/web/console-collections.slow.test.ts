@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
+import { freePorts } from '../support/ports.ts';
+import { assertSameContents, contentsOf, redisClient } from '../support/redis-data.ts';
+
+test('the console shows, edits, exports and imports Redis collections', { skip: noBrowser }, async (t) => {
+  const [RedisPort = 0] = await freePorts(1);
+  await using fixture = await ConsoleFixture.open(1, {}, () => ({ RedisPort }));
+  const redis = redisClient(t, RedisPort);
+  await redis.hset('hash', 'name', '<b>Ada</b>', 'photo', Buffer.from([0xff, 0]));
+  await redis.rpush('list', ...Array.from({ length: 1_200 }, (_, at) => `job ${at % 1_000}`));
+  await redis.multi().sadd('set', 'only').expire('set', 3_600).zadd('zset', 2, 'b', 1, 'a').exec();
+  await redis.xadd('stream', '1-1', 'event', 'paid');
+  await redis.xgroup('CREATE', 'stream', 'workers', 0);
+  await redis.set('lookalike', '{"redis":"hash","length":2}');
+
+  const page = await fixture.page(0);
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const row = (text: string) => page.getByRole('row').filter({ has: page.getByText(text, { exact: true }) });
+  const show = async (name: string): Promise<void> => {
+    await page.goto(`${fixture.address(0)}#/keys?key=${encodeURIComponent(`redis/0/${name}`)}`);
+    await page.getByRole('heading', { name: `redis/0/${name}` }).waitFor();
+  };
+  const dialog = page.getByRole('dialog');
+  const begin = (text: string, action: string) => row(text).getByRole('button', { name: action }).click();
+  const submit = async (fields: Record<string, string> = {}, refusal?: string): Promise<void> => {
+    for (const [name, text] of Object.entries(fields)) await dialog.getByRole('textbox', { name }).fill(text);
+    await dialog.getByRole('button', { name: /Save|Remove/ }).click();
+    if (refusal !== undefined) {
+      await seen(page, refusal);
+      await button('Cancel').click();
+    }
+    await dialog.waitFor({ state: 'detached' });
+  };
+
+  await show('lookalike');
+  await button('Edit').waitFor();
+
+  await show('hash');
+  await row('\\xff\\x00').waitFor();
+  assert.equal(await page.getByText(/^(Edit|Download|Replace with file)$/).count(), 0);
+  await begin('<b>Ada</b>', 'Change');
+  await submit({ Value: 'Zoë\\n' });
+  await button('Add element').click();
+  await submit({ Field: 'name', Value: 'other' }, 'This element already exists.');
+  await button('Add element').click();
+  await submit({ Field: 'city', Value: 'London' });
+  await row('London').waitFor();
+  assert.deepEqual(await redis.hmget('hash', 'name', 'city'), ['Zoë\\n', 'London']);
+  await page.getByText('History', { exact: true }).click();
+  await seen(page, 'The history does not keep its elements.');
+  assert.equal(await button('Restore').count(), 0);
+
+  await show('list');
+  await seen(page, '1,200 elements');
+  await button('Next').click();
+  await row('job 50').waitFor();
+  await page.getByLabel('Go to Index').fill('1190');
+  await page.keyboard.press('Enter');
+  await begin('job 195', 'Remove');
+  await redis.lpush('list', 'first');
+  await submit({}, 'Another client has changed this key');
+  await row('job 189').waitFor();
+  await begin('job 195', 'Remove');
+  await submit();
+  assert.deepEqual(await redis.lpos('list', 'job 195', 'COUNT', 0), [196]);
+
+  await show('set');
+  await begin('only', 'Change');
+  await submit({ Member: 'new' });
+  assert.deepEqual([await redis.smembers('set'), (await redis.ttl('set')) > 0], [['new'], true]);
+
+  await show('zset');
+  await begin('a', 'Change');
+  await submit({ Score: 'high' }, 'not a valid float');
+  await begin('a', 'Change');
+  await submit({ Score: '3.5' });
+  assert.deepEqual(await redis.zrange('zset', 0, -1, 'WITHSCORES'), ['b', '2', 'a', '3.5']);
+
+  await show('stream');
+  await button('Add element').click();
+  await submit({ Field: 'event', Value: 'sent' });
+  await begin('event: paid', 'Remove');
+  await submit();
+  assert.deepEqual(
+    (await redis.xrange('stream', '-', '+')).map(([, fields]) => fields),
+    [['event', 'sent']],
+  );
+
+  const contents = await contentsOf(redis);
+  const file = join(fixture.cluster.folder, 'export.jsonl');
+  await button('Export').click();
+  const download = page.waitForEvent('download');
+  await dialog.getByRole('button', { name: 'Export' }).click();
+  await (await download).saveAs(file);
+  await redis.flushall();
+  await button('Import').click();
+  await dialog.getByLabel('File').setInputFiles(file);
+  await dialog.getByRole('button', { name: 'Import' }).click();
+  await seen(page, '8 lines of export.jsonl loaded.');
+  assertSameContents(await contentsOf(redis), contents);
+});
