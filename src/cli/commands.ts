@@ -10,7 +10,7 @@ import { commandsOf, type LoadCommands } from './load-commands.ts';
 
 /** All commands of the full package. */
 export const loadCommands: LoadCommands = commandsOf({
-  'Keys:': keyCommands,
+  'Keys:': { ...keyCommands, ...clientTools },
   'Backup and migration:': backupCommands,
   'Cluster:': {
     dev: async (program) => (await import('./dev-command.ts')).registerDev(program),
@@ -27,11 +27,10 @@ export const loadCommands: LoadCommands = commandsOf({
     remove: async (program) => (await import('./member-command.ts')).registerRemove(program),
     transfer: async (program) => (await import('./member-command.ts')).registerTransfer(program),
     monitor: async (program) => (await import('./monitor-command.ts')).registerMonitor(program),
+    'check-store': async (program) => (await import('./check-store-command.ts')).registerCheckStore(program),
   },
   'Access control:': accessCommands,
   'Tools:': {
-    ...clientTools,
-    'check-store': async (program) => (await import('./check-store-command.ts')).registerCheckStore(program),
     wal: async (program) => (await import('./wal-command.ts')).registerWal(program),
     check: async (program) => (await import('./check-command.ts')).registerCheck(program),
     'put-hash': ofClient(dataCommands['put-hash']),

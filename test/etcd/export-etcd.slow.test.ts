@@ -119,6 +119,7 @@ test('an export reports what etcd cannot hold, and grants no more than kvraft di
   await db.access.setUser('guest', { roles: ['root', 'owner'] });
   await db.access.setUser('ada', { roles: ['admin'] });
   await db.access.createToken('guest');
+  assert.equal((await run('redis', 'HSET', 'user:1', 'name', 'Ada', ...config)).stdout, '1\n');
   await db.put('timed', 'x', { ttl: 100_000 });
   // An idle cluster writes no log entries, but its TTLs run.
   await until('the TTL has decreased', async () => ((await db.get('timed'))?.ttl ?? 0) < 97_000);
@@ -130,6 +131,7 @@ test('an export reports what etcd cannot hold, and grants no more than kvraft di
     /^etcd has no TTLs on keys, so 1 key got a lease .*: timed$/m,
     /^not copied: the flags of 1 key: flagged$/m,
     /^not copied: the tokens of 1 user: guest$/m,
+    /^not copied: 1 Redis collection: redis\/0\/user:1$/m,
     /^not copied: 1 quota: tenant\/$/m,
     /^not copied: 2 keys too large .*: (large, larger|larger, large)$/m,
     /^etcd has no manage permission: 1 role .*: owner$/m,

@@ -1,9 +1,15 @@
+import { redisKeyOf, type RedisKey, type Send } from '../../base/collections/commands.ts';
+import { isOvertaken, type Source } from '../../base/collections/read.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import type { BackupEntry } from '../../kv/backup-block.ts';
-import { decodeRecord } from '../../kv/records.ts';
+import { namespaces } from '../../kv/namespaces.ts';
+import { collectionId, decodeRecord } from '../../kv/records.ts';
+import { REDIS_PREFIX } from '../../kv/redis/request.ts';
+import { copyCollection, digestOf, redisOf } from '../client/collections.ts';
 import type { BackupFile } from './reader.ts';
+import { SavedCollections } from './saved-collections.ts';
 
 /** The ways to handle an existing key whose value differs from the backup. */
 export const existingChoices = ['keep', 'replace'] as const;
@@ -28,6 +34,8 @@ interface SavedKey {
   readonly flags: number;
   /** The remaining TTL when the backup was taken, or null if the key does not expire. */
   readonly ttl: number | null;
+  /** If present, `value` is only a description. */
+  readonly collection: Source | undefined;
 }
 
 /** The maximum number of keys per read, and of writes in flight. */
@@ -42,8 +50,7 @@ export async function compare(
 ): Promise<Comparison> {
   const found: Comparison = { missing: 0, same: 0, changed: 0, firstChanged: null };
   for await (const saved of selected(file, prefix)) {
-    for (const [key, entry] of await inCluster(client, saved, signal)) {
-      const how = entry === null ? 'missing' : isSame(key, entry) ? 'same' : 'changed';
+    for (const [key, how] of await inCluster(client, saved, signal)) {
       found[how]++;
       if (how === 'changed') found.firstChanged ??= key.key.toString();
     }
@@ -63,7 +70,7 @@ export async function restorePrefix(
   const writer = KvClient.bringingBack(client);
   for await (const saved of selected(file, prefix)) {
     const toWrite = (await inCluster(client, saved, signal)).filter(
-      ([key, entry]) => entry === null || (existing === 'replace' && !isSame(key, entry)),
+      ([, how]) => how === 'missing' || (existing === 'replace' && how === 'changed'),
     );
     // The client sends calls from the same event-loop iteration together.
     const results = await Promise.all(toWrite.map(([key]) => write(writer, key, existing, signal)));
@@ -73,44 +80,84 @@ export async function restorePrefix(
   return written;
 }
 
+/** The collections of a chunk can be read only until the next chunk is requested. */
 async function* selected(file: BackupFile, prefix: string): AsyncGenerator<SavedKey[], undefined> {
-  const begin = `k${Buffer.from(prefix).toString('latin1')}`;
+  const begin = namespaces.record + Buffer.from(prefix).toString('latin1');
+  const needsPages = prefix.startsWith(REDIS_PREFIX) || REDIS_PREFIX.startsWith(prefix);
+  using collections = new SavedCollections(file.head);
   for await (const { entries } of file.blocks()) {
-    const keys = entries.filter(([key]) => key.startsWith(begin));
-    for (let at = 0; at < keys.length; at += KEYS_MAX)
-      yield keys.slice(at, at + KEYS_MAX).map((entry) => savedKey(entry, file.head.logTimeMs));
+    let keys: SavedKey[] = [];
+    for (const entry of entries) {
+      const [key, record] = entry;
+      if (needsPages && key.startsWith(namespaces.page)) collections.addPage(entry);
+      if (!key.startsWith(namespaces.record)) continue;
+      if (key.startsWith(begin)) keys.push(savedKey(entry, file.head.logTimeMs, collections));
+      // The pages of a collection precede its record.
+      const hasPages = collectionId(record) !== 0;
+      if (keys.length === KEYS_MAX || (hasPages && keys.length > 0)) {
+        yield keys;
+        keys = [];
+      }
+      if (hasPages) collections.dropPages();
+    }
+    if (keys.length > 0) yield keys;
   }
   return undefined;
 }
 
-function savedKey([key, record]: BackupEntry, logTimeMs: number): SavedKey {
-  const { value, flags, expiresAtMs } = decodeRecord(record);
+function savedKey([key, record]: BackupEntry, logTimeMs: number, collections: SavedCollections): SavedKey {
+  const { value, flags, expiresAtMs, collection: type } = decodeRecord(record);
   const ttl = expiresAtMs === 0 ? null : expiresAtMs - logTimeMs;
-  return { key: Buffer.from(key.slice(1), 'latin1'), value, flags, ttl };
+  const collection = type && {
+    ...(redisKeyOf(key.slice(1)) as RedisKey),
+    type,
+    send: collections.sendTo(record),
+  };
+  return { key: Buffer.from(key.slice(1), 'latin1'), value, flags, ttl, collection };
 }
 
 async function inCluster(
   client: Client,
   saved: readonly SavedKey[],
   signal: AbortSignal,
-): Promise<(readonly [SavedKey, Entry | null])[]> {
+): Promise<(readonly [SavedKey, 'missing' | 'same' | 'changed'])[]> {
   const entries = await client.getMany(
     saved.map(({ key }) => key),
     { signal },
   );
-  return saved.map((key, i) => [key, entries[i] ?? null]);
+  const { send } = redisOf(client, signal);
+  const compared = saved.map(async (key, i) => {
+    const entry = entries[i] ?? null;
+    return [key, entry === null ? 'missing' : (await isSame(key, entry, send)) ? 'same' : 'changed'] as const;
+  });
+  return Promise.all(compared);
 }
 
-const isSame = (saved: SavedKey, entry: Entry): boolean =>
-  saved.flags === entry.flags && Buffer.compare(saved.value, entry.value) === 0;
+async function isSame({ flags, value, collection }: SavedKey, entry: Entry, send: Send): Promise<boolean> {
+  if (
+    flags !== entry.flags ||
+    collection?.type !== entry.collection ||
+    Buffer.compare(value, entry.value) !== 0
+  )
+    return false;
+  if (collection === undefined) return true;
+  const current = await digestOf({ ...collection, send }).catch((error: unknown) => {
+    if (!isOvertaken(error)) throw error;
+  });
+  return current === (await digestOf(collection));
+}
 
 /** Returns false if the key was not written because another client created it first. */
 async function write(
   client: Client,
-  { key, value, flags, ttl }: SavedKey,
+  { key, value, flags, ttl, collection }: SavedKey,
   existing: Existing,
   signal: AbortSignal,
 ): Promise<boolean> {
+  if (collection !== undefined) {
+    const to = { ...collection, write: redisOf(client, signal).write, ttlMs: () => ttl };
+    return copyCollection(collection, { ...to, replaces: existing === 'replace' });
+  }
   const options = { signal, flags, ...(ttl !== null && { ttl }) };
   try {
     await client.put(key, value, existing === 'replace' ? options : { ...options, ifAbsent: true });

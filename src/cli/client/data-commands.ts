@@ -20,5 +20,6 @@ export const dataCommands = {
   touch: async () => (await import('./touch-command.ts')).registerTouch,
   history: async () => (await import('./history-command.ts')).registerHistory,
   undo: async () => (await import('./undo-command.ts')).registerUndo,
+  redis: async () => (await import('./redis-command.ts')).registerRedis,
   'put-hash': async () => (await import('./put-hash-command.ts')).registerPutHash,
 } satisfies Readonly<Record<string, LoadDataCommand>>;

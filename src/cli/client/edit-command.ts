@@ -10,6 +10,7 @@ import { exitCodes } from '../exit-codes.ts';
 import { foreignEnvironment } from '../node-flags.ts';
 import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
+import { wrongType } from './collections.ts';
 
 const NOTHING = new Uint8Array();
 
@@ -57,6 +58,8 @@ type Seen = (Pick<Entry, 'value' | 'version' | 'flags' | 'ttl'> & { readonly rea
 async function readText(client: Client, key: string, signal: AbortSignal): Promise<Seen> {
   const entry = await client.get(key, { signal });
   if (entry === null) return null;
+  if (entry.collection !== undefined)
+    throw wrongType(key, entry.collection, 'use "kvraft redis" to change it');
   if (textOf(entry.value) === null) {
     const advice = 'use "kvraft get" and "kvraft put <key> -" instead';
     throw new KvraftError(

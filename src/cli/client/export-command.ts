@@ -1,16 +1,24 @@
 import type { Command, Option } from 'commander';
+import type { Send } from '../../base/collections/commands.ts';
+import { collectionLines } from '../../base/collections/lines.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { Client } from '../../client/index.ts';
+import type { Client, Entry } from '../../client/index.ts';
 import { prefixEnd } from '../../kv/range.ts';
+import { textOf } from '../../kv/redis/encoding.ts';
 import { counted } from '../counted.ts';
+import { exitCodes } from '../exit-codes.ts';
 import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';
 import { etcdExportOptions } from '../import/etcd/options.ts';
+import { KeyNames } from '../import/key-names.ts';
 import { consistency, staleOption } from './arguments.ts';
+import { redisOf } from './collections.ts';
 import { ExportFile, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
 import { isHidden } from '../../wire/own-keys.ts';
 import { createProgress, noProgress, type Progress } from './progress.ts';
 import type { ClientSession } from './session.ts';
+
+const WAITING_MAX = 100;
 
 interface ExportOptions {
   readonly prefix?: string;
@@ -61,10 +69,16 @@ export function registerExport(program: Command, session: ClientSession): void {
             file === undefined ? stream(session) : await ExportFile.open(file, options.resume === true);
           const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
           try {
-            const count = await exportAll(client, target, options, signal, progress);
+            const { count, changed } = await exportAll(client, target, options, signal, progress);
             await target.finish();
             progress.end();
             if (!options.quiet) console.error(`exported ${counted(count, 'key')}${destination(file)}`);
+            if (changed.count === 0) return exitCodes.done;
+            console.error(
+              `kvraft: ${counted(changed.count, 'collection')} changed during the export and may be inconsistent: ${changed.text}; ` +
+                'stop the writers, or use kvraft backup',
+            );
+            return exitCodes.failed;
           } catch (error) {
             await target.leave();
             throw target.partial === null ? error : resumable(error, target.partial);
@@ -107,21 +121,54 @@ async function exportAll(
   { prefix, stale }: ExportOptions,
   signal: AbortSignal,
   progress: Progress,
-): Promise<number> {
+): Promise<{ readonly count: number; readonly changed: KeyNames }> {
   const total = prefix === undefined && !stale ? (await client.status({ signal })).keys : null;
   let count = 0;
   const query = { ...selection(prefix, target.lastKey), ...consistency(stale), signal };
   const range = client.range(query);
+  const { send } = redisOf(client, signal);
+  const changed = new KeyNames();
+  // From the first collection on, entries wait here, so that many small collections are read concurrently.
+  const waiting: Entry[] = [];
+  const writeWaiting = async (): Promise<void> => {
+    const entries = waiting.splice(0);
+    await writeEntries(entries, send, target);
+    const collections = entries.filter(({ collection }) => collection !== undefined);
+    const now = await client.getMany(
+      collections.map(({ keyBytes }) => keyBytes),
+      { signal },
+    );
+    for (const [at, { keyBytes, version }] of collections.entries())
+      if (now[at]?.version !== version) changed.add(keyBytes);
+  };
   for await (const entry of range) {
     // The progress markers of loads are meaningless in another cluster.
     if (isHidden(entry.key)) continue;
-    await target.write(`${JSON.stringify(entryJson(entry))}\n`);
+    if (entry.collection === undefined && waiting.length === 0) await target.write(lineOf(entry));
+    else if (waiting.push(entry) === WAITING_MAX) await writeWaiting();
     count++;
     if (total !== null) progress.update(Math.min(count, total), total);
   }
+  await writeWaiting();
   if (range.isPartial)
     console.error('kvraft: the export may be incomplete: you do not have permission to read the whole range');
-  return count;
+  return { count, changed };
+}
+
+const lineOf = (entry: Entry): string => `${JSON.stringify(entryJson(entry))}\n`;
+
+/** The elements of a collection are not part of the range's snapshot, so they are read from the current state. */
+async function writeEntries(entries: readonly Entry[], send: Send, target: ExportTarget): Promise<void> {
+  const started = entries.map(async (entry) => {
+    const { keyBytes, collection } = entry;
+    const lines =
+      collection === undefined
+        ? [lineOf(entry)].values()
+        : collectionLines(send, textOf(keyBytes), collection, entry);
+    return { first: await lines.next(), lines };
+  });
+  for (const { first, lines } of await Promise.all(started))
+    for (let line = first; line.done !== true; line = await lines.next()) await target.write(line.value);
 }
 
 /** Returns the range that remains to be exported after `lastKey`. */

@@ -1,8 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { open, rename, rm, truncate, type FileHandle } from 'node:fs/promises';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import type { BatchOperation } from '../../client/index.ts';
-import { operationOf, readLines } from './line-reader.ts';
+import { keyOf, operationOf, readLines } from './line-reader.ts';
 
 const BUFFER_BYTES = 256 * 1024;
 
@@ -52,13 +51,15 @@ export class ExportFile implements ExportTarget {
       return new ExportFile(file, partial, await open(partial, 'wx', PRIVATE_FILE));
     }
     let offset = 0;
-    let last: BatchOperation | null = null;
+    let lastKey: Buffer | null = null;
     for await (const line of readLines({ path: partial, name: partial }, 0, 1, { skipsPartialLine: true })) {
-      last = operationOf(line, partial) ?? last;
+      const operation = operationOf(line, partial);
+      // An incomplete collection is exported again.
+      if (operation?.op === 'collection' && operation.hasMore) continue;
+      if (operation !== null) lastKey = Buffer.from(keyOf(operation), 'latin1');
       offset = line.endOffset;
     }
     await truncate(partial, offset);
-    const lastKey = last === null ? null : Buffer.from(last.key);
     return new ExportFile(file, partial, await open(partial, 'a'), lastKey);
   }
 

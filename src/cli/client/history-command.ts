@@ -68,6 +68,7 @@ const jsonOf = ({ version, type, ago, value, previous }: KeyChange): object => (
   ...{ version, type, ago },
   ...(value === null ? {} : jsonBytes('value', value.value)),
   ...(previous === null ? {} : jsonBytes('previous', previous.value)),
+  ...{ collection: value?.collection, previousCollection: previous?.collection },
 });
 
 function shown({ value }: StoredValue): string {

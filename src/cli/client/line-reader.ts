@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
+import type { CollectionLine } from '../../base/collections/lines.ts';
 import { parseLine, type LineBytes } from '../../base/load-line.ts';
 import { decodeLines, HEAD_BYTES, type Line } from '../../base/text-lines.ts';
 import type { BatchOperation } from '../../client/index.ts';
@@ -27,13 +28,20 @@ export async function* readLines(
   return yield* decodeLines({ name, head, chunks: read(), offset, number, skipsPartialLine });
 }
 
-/** Converts a line to a batch operation. Returns null for a blank line. */
-export function operationOf(line: Pick<Line, 'text' | 'number'>, file: string): BatchOperation | null {
+/** Converts a line to a batch operation or a part of a collection. Returns null for a blank line. */
+export function operationOf(
+  line: Pick<Line, 'text' | 'number'>,
+  file: string,
+): BatchOperation | CollectionLine | null {
   const parsed = parseLine(line, file);
-  if (parsed === null) return null;
+  if (parsed === null || parsed.op === 'collection') return parsed;
   const key = bytesOf(parsed.key);
   return parsed.op === 'delete' ? { op: 'delete', key } : { ...parsed, key, value: bytesOf(parsed.value) };
 }
+
+/** The key of a line, with one byte per character. */
+export const keyOf = ({ op, key }: BatchOperation | CollectionLine): string =>
+  op === 'collection' ? key : Buffer.from(key).toString('latin1');
 
 const bytesOf = (bytes: LineBytes): string | Buffer =>
   typeof bytes === 'string' ? bytes : Buffer.from(bytes.base64, 'base64');

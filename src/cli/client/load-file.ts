@@ -1,9 +1,12 @@
 import { createHash } from 'node:crypto';
+import { CollectionLoader, PartOrder, type CollectionLine } from '../../base/collections/lines.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Line } from '../../base/text-lines.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { operationOf, readLines } from './line-reader.ts';
+import { REDIS_PREFIX } from '../../kv/redis/request.ts';
+import { redisOf } from './collections.ts';
+import { keyOf, operationOf, readLines } from './line-reader.ts';
 import { LOAD_PREFIX } from '../../wire/own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
@@ -34,7 +37,7 @@ export interface LoadResult {
 /** A line and its operation, which is null for a blank line. */
 interface Step {
   readonly line: Line;
-  readonly operation: BatchOperation | null;
+  readonly operation: BatchOperation | CollectionLine | null;
 }
 
 /** The progress marker of a load. It is stored in the cluster and updated atomically with each batch. */
@@ -57,6 +60,8 @@ interface CheckedFile {
  * Applies the lines of a file in atomic batches. Each batch also updates the progress marker, so a load that
  * is interrupted at any point resumes after the last applied batch. The marker is deleted once all batches
  * are acknowledged.
+ *
+ * The collections of a batch are written before it. Each replaces its key, so writing one again is harmless.
  */
 export async function loadFile(client: Client, file: SourceFile, options: LoadOptions): Promise<LoadResult> {
   const { markKey, bytes } = await checkFile(file, options.signal);
@@ -88,7 +93,13 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
   };
   options.onProgress(from.offset, bytes);
   try {
-    for await (const steps of batches(file, from)) await execute(steps);
+    const collections = new CollectionLoader(redisOf(client, options.signal).write);
+    for await (const steps of batches(file, from)) {
+      await loadCollections(collections, steps, file.name);
+      // The marker never points into a collection.
+      const complete = steps.filter(({ operation }) => operation?.op !== 'collection' || !operation.hasMore);
+      if (complete.length > 0) await execute(complete);
+    }
   } catch (error) {
     if (!(error instanceof KvraftError) || last.lines === 0) throw error;
     const { code, outcome, message } = error;
@@ -102,6 +113,21 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
     firstLine: from.lines + 1,
     isClosed: version === null || (await isRemoved(client, markKey, version)),
   };
+}
+
+async function loadCollections(
+  loader: CollectionLoader,
+  steps: readonly Step[],
+  file: string,
+): Promise<void> {
+  const writes = steps.flatMap(({ line, operation }) =>
+    operation?.op === 'collection'
+      ? loader.apply(operation).catch((error: unknown) => {
+          throw explained(error, -1, `${file}:${line.number}`, file);
+        })
+      : [],
+  );
+  await Promise.all(writes);
 }
 
 /** Tries to delete the progress marker. A failure does not affect the loaded data. */
@@ -123,11 +149,14 @@ async function checkFile(file: SourceFile, signal: AbortSignal): Promise<Checked
     hash.update(chunk);
     bytes += chunk.length;
   };
+  const order = new PartOrder(file.name);
   try {
     for await (const line of readLines(file, 0, 1, { onChunk })) {
       if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while validating ${file.name}`);
-      operationOf(line, file.name);
+      const operation = operationOf(line, file.name);
+      order.next(operation?.op === 'collection' ? operation : null, line.number);
     }
+    order.end();
   } catch (error) {
     if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
     throw new KvraftError(error.code, `${error.message}; nothing was loaded`, { cause: error });
@@ -138,14 +167,20 @@ async function checkFile(file: SourceFile, signal: AbortSignal): Promise<Checked
 async function* batches(file: SourceFile, from: Mark): AsyncGenerator<Step[], undefined> {
   let steps: Step[] = [];
   let bytes = 0;
+  // Collections are written concurrently and first, so a key that can hold one appears only once in a batch.
+  const redisKeys = new Set<string>();
   for await (const line of readLines(file, from.offset, from.lines + 1)) {
+    const operation = operationOf(line, file.name);
+    const key = operation === null ? '' : keyOf(operation);
     const isFull = steps.length >= BATCH_OPERATIONS_MAX || bytes + line.text.length > BATCH_BYTES_MAX;
-    if (steps.length > 0 && isFull) {
+    if (steps.length > 0 && (isFull || redisKeys.has(key))) {
       yield steps;
       steps = [];
       bytes = 0;
+      redisKeys.clear();
     }
-    steps.push({ line, operation: operationOf(line, file.name) });
+    if (key.startsWith(REDIS_PREFIX)) redisKeys.add(key);
+    steps.push({ line, operation });
     bytes += line.text.length;
   }
   if (steps.length > 0) yield steps;
@@ -170,7 +205,9 @@ async function executeBatch(
   const condition = version === null ? { ifAbsent: true as const } : { ifVersion: version };
   const value = JSON.stringify(mark);
   const marking: BatchOperation = { op: 'put', key: markKey, value, ttl: MARK_TTL_MS, ...condition };
-  const operations = steps.flatMap(({ operation }) => operation ?? []);
+  const operations = steps.flatMap(({ operation }) =>
+    operation === null || operation.op === 'collection' ? [] : operation,
+  );
   try {
     const { versions } = await client.batch([...operations, marking], { signal });
     return versions.at(-1) ?? 0;

@@ -21,12 +21,13 @@ export function jsonBytes(name: string, bytes: Uint8Array): Record<string, strin
 
 /**
  * The JSON form of an entry. `ttl` is in milliseconds and is omitted if the key does not expire. `flags` is
- * omitted if it is 0.
+ * omitted if it is 0. With `collection`, the value only describes a Redis collection.
  */
-export function entryJson({ keyBytes, value, version, ttl, flags }: Entry): object {
+export function entryJson({ keyBytes, value, version, ttl, flags, collection }: Entry): object {
   return {
     ...jsonBytes('key', keyBytes),
     ...jsonBytes('value', value),
+    ...(collection && { collection }),
     version,
     ...(ttl === null ? {} : { ttl }),
     ...(flags === 0 ? {} : { flags }),

@@ -2,7 +2,9 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment, StoredValue, Entry, Range, KeyEntry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
+import { REDIS_PREFIX } from '../../kv/redis/request.ts';
 import { atOption, jsonOption } from './arguments.ts';
+import { wrongType } from './collections.ts';
 import { isHidden } from '../../wire/own-keys.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
@@ -56,9 +58,24 @@ async function undoKey(
   const now = await client.get(key, { signal });
   const before =
     to === undefined ? await previous(client, key, signal) : await client.get(key, { signal, at: to });
+  checkRevertible(key, before, now);
   const written = await revertKey(client, key, before, now, signal);
   if (written === null) return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
   return writeVersion(session, written, json);
+}
+
+/** The history has no elements, so an undo can neither bring a collection back nor be undone after removing one. */
+function checkRevertible(key: string, before: StoredValue | null, now: KeyEntry | null): void {
+  if (before?.collection !== undefined) {
+    const message = `${JSON.stringify(key)} was a Redis ${before.collection}, and the history does not keep its elements: nothing was changed; use kvraft restore --prefix`;
+    throw new KvraftError('WRONG_TYPE', message);
+  }
+  if (now?.collection !== undefined)
+    throw wrongType(
+      key,
+      now.collection,
+      'its elements could not be brought back, so nothing was changed; delete it first',
+    );
 }
 
 /** Returns the key's value before its last change, or null if the key did not exist. */
@@ -80,6 +97,11 @@ interface Undone {
  * then. Keys that change concurrently are skipped, and cause a `VERSION_MISMATCH` at the end.
  */
 async function undoPrefix(client: Client, prefix: string, at: Moment, signal: AbortSignal): Promise<Undone> {
+  if (prefix.startsWith(REDIS_PREFIX) || REDIS_PREFIX.startsWith(prefix)) {
+    const range = { prefix: prefix.length > REDIS_PREFIX.length ? prefix : REDIS_PREFIX, signal };
+    for await (const [before, now] of pairs(client.range({ ...range, at }), client.range(range)))
+      if (before?.version !== now?.version) checkRevertible(((before ?? now) as Entry).key, before, now);
+  }
   const present = client.range({ prefix, signal });
   const version = await present.version;
   const counts = { restored: 0, deleted: 0 };
@@ -88,6 +110,11 @@ async function undoPrefix(client: Client, prefix: string, at: Moment, signal: Ab
   for await (const [before, now] of pairs(client.range({ prefix, at, signal }), present)) {
     const key = (before ?? now) as Entry;
     if (before?.version === now?.version || isHidden(key.key, prefix)) continue;
+    // The check above has passed, so another client has changed this key since.
+    if ((before?.collection ?? now?.collection) !== undefined) {
+      conflicts.push(JSON.stringify(key.key));
+      continue;
+    }
     const noted = revertKey(client, key.keyBytes, before, now, signal).then(
       (written) => counts[written === null ? 'deleted' : 'restored']++,
       (error: unknown) => {

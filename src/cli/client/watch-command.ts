@@ -88,7 +88,12 @@ function eventJson(event: WatchEvent): object {
   const { type, version } = event;
   if (type === 'flush') return { type, version };
   const entry = type === 'put' ? entryJson(event) : { ...jsonBytes('key', event.keyBytes), version };
-  return { type, ...entry, ...(event.previous ? jsonBytes('previous', event.previous.value) : {}) };
+  const { previous } = event;
+  const before = previous && {
+    ...jsonBytes('previous', previous.value),
+    previousCollection: previous.collection,
+  };
+  return { type, ...entry, ...before };
 }
 
 function eventLine(event: WatchEvent): string {
@@ -114,6 +119,7 @@ function runFor(command: string, event: WatchEvent): Promise<number> {
       KVRAFT_EVENT: event.type,
       KVRAFT_EVENT_VERSION: String(event.version),
       ...(event.type !== 'flush' && variable('KVRAFT_EVENT_KEY', event.keyBytes)),
+      KVRAFT_EVENT_COLLECTION: event.type === 'put' ? event.collection : undefined,
       ...(value !== null && variable('KVRAFT_EVENT_VALUE', value)),
       ...(event.type !== 'flush' &&
         event.previous &&

@@ -1,0 +1,103 @@
+/** Reads the collections of a backup with the commands of the state machine, as if they were in a cluster. */
+import { randomUUID } from 'node:crypto';
+import { closeSync, openSync, readSync, unlinkSync, writeFileSync, ftruncateSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseAnswer, ReplyError, type Send } from '../../base/collections/commands.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { BackupEntry } from '../../kv/backup-block.ts';
+import type { Args } from '../../kv/redis/arguments.ts';
+import type { Command } from '../../kv/redis/command.ts';
+import { hashCommands } from '../../kv/redis/commands/hashes.ts';
+import { listCommands } from '../../kv/redis/commands/lists.ts';
+import { setCommands } from '../../kv/redis/commands/sets.ts';
+import { sortedSetCommands } from '../../kv/redis/commands/sorted-sets.ts';
+import { streamInfoCommands } from '../../kv/redis/commands/stream-info.ts';
+import { streamCommands } from '../../kv/redis/commands/streams.ts';
+import { Database, type Context } from '../../kv/redis/database.ts';
+import { Malformed } from '../../kv/redis/encoding.ts';
+import { encodeReply } from '../../kv/redis/reply.ts';
+import { RedisState } from '../../kv/redis/state.ts';
+import { Aborted, Work } from '../../kv/redis/work.ts';
+import { StateHash } from '../../kv/state-hash.ts';
+import type { StateKey, StateStorage } from '../../store/store.ts';
+import type { BackupHead } from '../../wire/backup/format.ts';
+
+/** The whole table would bring Lua into the client package. */
+const rows = [
+  hashCommands,
+  listCommands,
+  setCommands,
+  sortedSetCommands,
+  streamCommands,
+  streamInfoCommands,
+].flat();
+const byName = new Map(rows.map((row) => [row.name.toUpperCase(), row]));
+
+const dispatch: Context['dispatch'] = (db, args) =>
+  ((byName.get(args[0] ?? '') ?? byName.get(`${args[0]}|${args[1]}`)) as Command).run(db, args as Args);
+
+/** The pages of one collection at a time. They are in a temporary file, because a collection can be larger than memory. */
+export class SavedCollections implements Disposable {
+  readonly #head: BackupHead;
+  readonly #pages = new Map<StateKey, readonly [offset: number, length: number]>();
+  readonly #state: RedisState;
+  #file: number | null = null;
+  #bytes = 0;
+
+  constructor(head: BackupHead) {
+    this.#head = head;
+    // Read-only commands only look up pages.
+    const storage: Pick<StateStorage, 'get'> = { get: (key) => this.#read(key) };
+    this.#state = new RedisState(storage as StateStorage, new StateHash());
+  }
+
+  addPage([key, bytes]: BackupEntry): void {
+    if (this.#file === null) {
+      const path = join(tmpdir(), `kvraft-restore-${randomUUID()}`);
+      this.#file = openSync(path, 'ax+', 0o600);
+      unlinkSync(path);
+    }
+    writeFileSync(this.#file, bytes);
+    this.#pages.set(key, [this.#bytes, bytes.length]);
+    this.#bytes += bytes.length;
+  }
+
+  dropPages(): void {
+    if (this.#file !== null) ftruncateSync(this.#file);
+    this.#pages.clear();
+    this.#bytes = 0;
+  }
+
+  /** Runs commands on a record, whatever key they name. Its pages must not have been dropped. */
+  sendTo(record: Uint8Array): Send {
+    const { logTimeMs: stampMs, takenAt } = this.#head;
+    const context = {
+      ...{ state: this.#state, stampMs, epochMs: Date.parse(takenAt) - stampMs, valueBytesMax: Infinity },
+      ...{ permissions: null, user: '', seed: 0, record: () => record, scan: () => [], dispatch },
+    };
+    return async (database, commands) => {
+      const db = new Database({ ...context, work: new Work(() => undefined) }, database, 2);
+      try {
+        return commands.map((args) => parseAnswer(encodeReply(db.call(args), 2)));
+      } catch (error) {
+        if (error instanceof Aborted) throw new ReplyError(error.message);
+        throw error instanceof Malformed
+          ? new KvraftError('STORE_DAMAGED', 'a collection in the backup is damaged')
+          : error;
+      }
+    };
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#file !== null) closeSync(this.#file);
+  }
+
+  #read(key: StateKey): Uint8Array | undefined {
+    const [offset, length] = this.#pages.get(key) ?? [];
+    if (this.#file === null || offset === undefined || length === undefined) return undefined;
+    const bytes = Buffer.allocUnsafe(length);
+    readSync(this.#file, bytes, 0, length, offset);
+    return bytes;
+  }
+}

@@ -1,0 +1,103 @@
+/** Sends Redis commands through the typed client's connection, and compares and copies collections. */
+import { createHash } from 'node:crypto';
+import {
+  parseAnswer,
+  ReplyError,
+  type Answer,
+  type Commands,
+  type RedisKey,
+  type Send,
+} from '../../base/collections/commands.ts';
+import { readParts, type Row, type Source } from '../../base/collections/read.ts';
+import { CollectionWriter } from '../../base/collections/write.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { Client } from '../../client/index.ts';
+import { KvClient } from '../../client/kv-client.ts';
+import { Sender } from '../../client/sender.ts';
+import { textOf } from '../../kv/redis/encoding.ts';
+import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
+
+export interface RedisAccess {
+  /** Runs any data commands as one block, exactly once. Read-only ones do not go through the log. */
+  readonly send: Send;
+  /** For copying data, whose values can exceed the configured limit. */
+  readonly write: Send;
+}
+
+export function redisOf(client: Client, signal: AbortSignal): RedisAccess {
+  const sender = new Sender(KvClient.partsOf(client));
+  const requestOf = (database: number, commands: Commands) =>
+    ({ database, resp: 2, commands, watched: [] }) as const;
+  const writeWith =
+    (sender: Sender): Send =>
+    async (database, commands) => {
+      const { value } = await sender.write(
+        { op: 'redis', request: requestOf(database, commands) },
+        { signal },
+      );
+      return answersOf(value as Uint8Array);
+    };
+  const send: Send = async (database, commands) => {
+    const request = { type: 'redis', request: requestOf(database, commands) } as const;
+    const reply = await sender.ask(request, parseReply.redis, { signal }).catch(explained);
+    return reply === null ? writeWith(sender)(database, commands) : answersOf(reply);
+  };
+  return { send, write: writeWith(new Sender(KvClient.partsOf(KvClient.bringingBack(client)))) };
+}
+
+function explained(error: unknown): never {
+  if (!(error instanceof KvraftError && error.message.includes('unknown request type'))) throw error;
+  throw new KvraftError('UNSUPPORTED_VERSION', 'Redis commands require servers of release 3', {
+    cause: error,
+  });
+}
+
+function answersOf(reply: Uint8Array): readonly Answer[] {
+  const answers = parseAnswer(textOf(reply));
+  if (answers instanceof ReplyError) throw answers;
+  return answers as readonly Answer[];
+}
+
+/** Equal for equal collections, whatever server holds them. It leaves out the idle times of pending entries. */
+export async function digestOf(source: Source): Promise<string> {
+  const { type } = source;
+  const hash = createHash('sha256').update(type);
+  // Each server scans a hash or a set in its own order.
+  let sum = 0n;
+  for await (const { rows } of readParts(source)) {
+    for (const row of rows) {
+      const text = JSON.stringify(comparable(type, row));
+      if (type === 'hash' || type === 'set')
+        sum += BigInt(`0x${createHash('sha1').update(text).digest('hex')}`);
+      else hash.update(text);
+    }
+  }
+  return hash.update(sum.toString(16)).digest('hex');
+}
+
+function comparable(type: Source['type'], row: Row): Row {
+  // Versions of Redis print the same score with different digits.
+  if (type === 'zset') return row.with(1, String(Number(row[1]?.replace('inf', 'Infinity'))));
+  return type === 'stream' && row[0] === 'pending' ? row.with(4, '') : row;
+}
+
+interface Destination extends RedisKey {
+  readonly write: Send;
+  readonly replaces: boolean;
+  /** Called once all elements have been written. */
+  readonly ttlMs: () => number | null;
+}
+
+/** Resolves with false if the source no longer exists, or the destination exists and is not to be replaced. */
+export async function copyCollection(source: Source, to: Destination): Promise<boolean> {
+  const writer = new CollectionWriter(to.write, to, source.type);
+  for await (const { rows, hasMore } of readParts(source)) {
+    await writer.add(rows);
+    if (!hasMore) return writer.finish(to.ttlMs(), to.replaces);
+  }
+  return false;
+}
+
+/** The error for a command that needs the value of a key. */
+export const wrongType = (key: string, type: string, consequence: string): KvraftError =>
+  new KvraftError('WRONG_TYPE', `${JSON.stringify(key)} is a Redis ${type}: ${consequence}`);
