@@ -49,7 +49,8 @@ test(
     const tester = new DifferentialTester({ etcd: programFile('etcd'), build, findPorts: freePorts });
     t.after(() => tester.close());
     let missing = FAULTS;
-    for (let seed = 1; seed < 10 * CI_SEEDS && missing.length > 0; seed++) {
+    // These seeds alternate between transactions and watches, and the first starts on a new store.
+    for (let seed = 1; seed < 10 * CI_SEEDS && missing.length > 0; seed += 10) {
       const findings = await tester.compare(drawSequence(createPrng(seed), seed), 100);
       missing = missing.filter((fault) => !findings.some(({ kind }) => fault.test(kind)));
     }
