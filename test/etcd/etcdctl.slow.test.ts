@@ -216,6 +216,7 @@ const common = ({ code, stdout, stderr }: Ran): string =>
     // etcd omits the revision from member lists.
     .replaceAll('"revision":<n>,', '')
     .replace(/(compacted revision|AuthRevision:) \d+/g, '$1 <n>')
+    .replace(/"3\.5\.\d+"/g, '"3.5.<n>"')
     .replace(/server-0|default/g, '<name>')
     .replace(/127\.0\.0\.1:\d+/g, '<address>')
     .replace(/^(?:[0-9a-f]{13,16}|\d+), started/gm, '<id>, started')
