@@ -3,6 +3,10 @@ export class InFlight {
   #count = 0;
   readonly #waiting: (() => void)[] = [];
 
+  get isIdle(): boolean {
+    return this.#count === 0;
+  }
+
   start(): void {
     this.#count++;
   }

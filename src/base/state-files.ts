@@ -6,14 +6,17 @@ export interface StateFile {
   readonly bytes: number;
   /** Appends bytes. The caller must not modify them until `written` is called. */
   append(bytes: Uint8Array, written?: () => void): void;
-  /** Reads `length` bytes at `offset`, or fewer at the end of the file. The caller must not modify the result. */
+  /** Reads `length` bytes at `offset`, or fewer at the end of the file. The caller may keep the result, but must not modify it. */
   read(offset: number, length: number): Uint8Array;
 }
 
 export interface StateFiles {
   names(): string[];
-  /** Opens a file truncated to `bytes`; 0 creates an empty file. Returns null if the file is missing or shorter. */
-  open(name: string, bytes: number): StateFile | null;
+  /**
+   * Opens a file truncated to `bytes`; 0 creates an empty file. Returns null if the file is missing or shorter.
+   * `checksum` returns the CRC-32 that the whole file should have now, so that a snapshot does not spread damage.
+   */
+  open(name: string, bytes: number, checksum?: () => number): StateFile | null;
   remove(name: string): void;
 }
 
@@ -108,18 +111,23 @@ class EntryFile implements StateFile {
   }
 
   read(offset: number, length: number): Uint8Array {
-    const end = Math.min(offset + length, this.bytes);
+    return readChunks(this.#entries, this.#name, offset, Math.min(length, this.bytes - offset));
+  }
+}
+
+/** Reads from a file that is stored as entries. The result is shorter if they end early. */
+export function readChunks(entries: Pick<Entries, 'get'>, name: string, offset: number, length: number): Uint8Array {
+    const end = offset + length;
     const parts: Uint8Array[] = [];
     for (let at = offset; at < end;) {
       const start = at % FILE_CHUNK_BYTES;
-      const chunk = this.#entries.get(chunkKey(this.#name, Math.floor(at / FILE_CHUNK_BYTES))) ?? NOTHING;
+      const chunk = entries.get(chunkKey(name, Math.floor(at / FILE_CHUNK_BYTES))) ?? NOTHING;
       const part = chunk.subarray(start, start + end - at);
       parts.push(part);
       at += part.length;
       if (part.length === 0) break;
     }
     return parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
-  }
 }
 
 const NOTHING = new Uint8Array(0);

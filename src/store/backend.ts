@@ -77,6 +77,8 @@ export interface StoreBackend {
   range(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined>;
   /** Only one write may be in progress at a time. An abandoned write has no effect. */
   beginWrite(): BackendWrite;
+  /** See `Store.shrink`. */
+  shrink(done: Done): void;
   openSnapshot(): BackendSnapshot;
   beginInstall(position: Position): BackendInstall;
   /** Requires that no snapshot is open and no install is in progress. Calls back once all resources are released. */

@@ -1,12 +1,13 @@
 import { assert } from '../base/assert.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
-import { POSITION_KEY } from './keys.ts';
-import type { Env } from './lmdb-env.ts';
+import { LAST_KEY, POSITION_KEY } from './keys.ts';
+import { EnvReader, type Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
 import { writeJournal } from './lmdb-journal.ts';
-import { decodePosition, encodePosition, type PositionRecord } from './position-record.ts';
+import { decodePosition, encodePosition } from './position-record.ts';
 import { sealedBytes, sealValue } from './sealed-value.ts';
+import type { StateKey } from './store.ts';
 
 /** While a full disk has gained no free space, only one in this many attempts reaches LMDB. */
 const TRIES_PER_PROBE = 30;
@@ -64,7 +65,8 @@ export class EnvWriter {
     if (position === null || records.length <= TRANSACTION_KEYS) return this.#transact(records, position);
     this.#assertUsable();
     const record = decodePosition(position, this.#directory);
-    const before = this.#positionRecord();
+    const stored = this.position();
+    const before = stored === null ? null : decodePosition(stored, this.#directory);
     if (before?.hasJournal === true) {
       // An earlier attempt, or one interrupted by a crash, has already journaled the same entries.
       const isSame = before.position.index === record.position.index;
@@ -73,20 +75,30 @@ export class EnvWriter {
       writeJournal(this.#directory, chunks);
       await this.#transact([], encodePosition({ ...record, hasJournal: true }));
     }
-    await this.#transactInParts(records, position);
+    await this.writeInParts(records, position);
   }
 
-  /** Reads the environment's position record. Returns null while the environment is being staged. */
-  #positionRecord(): PositionRecord | null {
-    this.#env.resetReadTxn();
-    const record = this.#env.get(POSITION_KEY);
-    // Reset the read transaction, or it would pin pages for as long as this thread is idle.
-    this.#env.resetReadTxn();
-    return record === undefined ? null : decodePosition(record, this.#directory);
+  /** Reads the environment's encoded position record. Returns null while the environment is being staged. */
+  position(): Uint8Array | null {
+    return this.#readLatest(() => this.#env.get(POSITION_KEY) ?? null);
   }
 
-  /** Writes the records in several transactions. The last one includes the position. */
-  async #transactInParts(records: readonly StoredRecord[], position: Uint8Array): Promise<void> {
+  /** Reads about `bytesMax` of entries, starting at a key. Throws `STORE_DAMAGED`. */
+  read(start: StateKey, bytesMax: number): StoredRecord[] {
+    return this.#readLatest(() => {
+      const records: StoredRecord[] = [];
+      let bytes = 0;
+      for (const [key, value] of new EnvReader(this.#env, () => undefined).range({ start, end: LAST_KEY })) {
+        records.push({ key, value });
+        bytes += key.length + value.length;
+        if (bytes >= bytesMax) break;
+      }
+      return records;
+    });
+  }
+
+  /** Writes sorted records in several transactions, which is not atomic. The last one includes the position. */
+  async writeInParts(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
     let size = TRANSACTION_KEYS;
     for (let from = 0; from < records.length;) {
       const to = Math.min(from + size, records.length);
@@ -95,6 +107,16 @@ export class EnvWriter {
       const tookMs = nodeClock.monotonicMs() - startMs;
       size = Math.max(TRANSACTION_KEYS, Math.round(size * Math.min(2, TRANSACTION_MS / tookMs)));
       from = to;
+    }
+  }
+
+  #readLatest<T>(read: () => T): T {
+    this.#env.resetReadTxn();
+    try {
+      return read();
+    } finally {
+      // Reset the read transaction, or it would pin pages for as long as this thread is idle.
+      this.#env.resetReadTxn();
     }
   }
 

@@ -90,6 +90,10 @@ export class FakeBackend implements StoreBackend {
     };
   }
 
+  shrink(done: Done): void {
+    done(null);
+  }
+
   openSnapshot(): BackendSnapshot {
     const entries = new Map(this.range({ start: '', end: LAST_KEY }));
     return {

@@ -5,6 +5,7 @@ import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { FILES, nameOfChunk, type StateFile } from '../base/state-files.ts';
 import {
   diskError,
+  stateClosed,
   type BackendInstall,
   type BackendSnapshot,
   type BackendWrite,
@@ -14,16 +15,28 @@ import {
 import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import type { Generation } from './generation.ts';
 import { POSITION_KEY } from './keys.ts';
+import { removeCopy } from './lmdb-copy.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
 import { EnvReader, openEnv, usedBytes, type Env, type ReadTransaction } from './lmdb-env.ts';
-import { errorOf, failureOf } from './lmdb-failures.ts';
-import { dataFileBytes } from './lmdb-file.ts';
+import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
+import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
 import { OverlayStore } from './overlay-store.ts';
 import { encodePosition, nextRecord, ZERO_POSITION, type PositionRecord } from './position-record.ts';
 import type { Position, RangeOptions, StateKey, Store, StoreOptions } from './store.ts';
 import { filesIn, withFiles, type VfsFiles } from './vfs-files.ts';
+
+const MIB = 1024 * 1024;
+/** A requested shrink does nothing unless at least this many bytes, and this share of the file, are free. */
+const SHRINK_BYTES_MIN = MIB;
+const SHRINK_SHARE_MIN = 1 / 8;
+/** The file is shrunk automatically when at least this many bytes, and half of it, are free. */
+const AUTOMATIC_SHRINK_BYTES_MIN = 64 * MIB;
+/** The number of checkpoints between automatic attempts, after one has failed. */
+const SHRINK_RETRY_CHECKPOINTS = 100;
+/** Windows cannot replace a file that is mapped into memory. */
+const CAN_SHRINK = process.platform !== 'win32';
 
 /** Opens or creates the state in a directory. Throws `STORE_DAMAGED`. Only one process may have it open at a time. */
 export function openLmdbStore(
@@ -51,6 +64,12 @@ class LmdbBackend implements StoreBackend {
   #writeId: number | null = null;
   /** Replaced and aborted states that are being closed and removed. */
   readonly #cleanups = new InFlight();
+  /** The open snapshots of `#env`. */
+  #snapshots = new InFlight();
+  /** The callers that wait for the shrink in progress. Empty if there is none. */
+  #shrinking: Done[] = [];
+  #checkpointsUntilShrink = 0;
+  #isClosed = false;
 
   constructor(directory: string, startThread: () => WriterThread) {
     this.#directory = new LmdbDirectory(directory);
@@ -62,6 +81,7 @@ class LmdbBackend implements StoreBackend {
     if (current === null) this.#initialize();
     this.#record = this.#reader.positionRecord(this.#path);
     this.#directory.removeLeftovers(this.#name);
+    removeCopy(this.#path);
     this.#writer = new LmdbWriter(startThread, (error) => this.onFatal(error));
   }
 
@@ -119,22 +139,39 @@ class LmdbBackend implements StoreBackend {
     };
   }
 
+  shrink(done: Done): void {
+    if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
+    if (this.#shrinking.length > 0) return void this.#shrinking.push(done);
+    try {
+      if (!this.#hasFree(SHRINK_BYTES_MIN, SHRINK_SHARE_MIN)) return queueMicrotask(() => done(null));
+      this.#beginShrink();
+      this.#shrinking.push(done);
+    } catch (error) {
+      queueMicrotask(() => done(diskError(error, 'cannot shrink the state')));
+    }
+  }
+
   openSnapshot(): BackendSnapshot {
     const transaction = this.#env.useReadTransaction();
     const reader = this.#readerOf(this.#env, transaction);
-    const files = this.files.hold();
+    const files = this.files.hold((error) => this.onFatal(error));
     let open = true;
     // The transaction may be newer than the last write reported to this thread, so read the position from it.
     const { position, hasJournal } = reader.positionRecord(this.#path);
+    const snapshots = this.#snapshots;
+    snapshots.start();
     return {
       position,
       isWhole: !hasJournal,
       get: (key) => reader.get(key),
       range: (options) => withFiles(options, (part) => reader.range(part), files),
+      readFile: (name, offset, length) => files.read(name, offset, length),
       close: () => {
-        files.release();
-        if (open) transaction.done();
+        if (!open) return;
         open = false;
+        files.release();
+        transaction.done();
+        snapshots.finish();
       },
     };
   }
@@ -148,6 +185,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   close(done: Done): void {
+    this.#isClosed = true;
     this.#closeFiles();
     this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#env, done)));
   }
@@ -162,9 +200,55 @@ class LmdbBackend implements StoreBackend {
         // write.
         this.#env.resetReadTxn();
         this.#record = record;
+        this.#shrinkIfSparse();
       }
       done(error);
     });
+  }
+
+  /** Whether the file can be shrunk, and its free pages take at least this many bytes and this share of it. */
+  #hasFree(bytesMin: number, shareMin: number): boolean {
+    const bytes = dataFileBytes(this.#path);
+    return CAN_SHRINK && bytes - usedBytes(this.#env) >= Math.max(bytesMin, shareMin * bytes);
+  }
+
+  #shrinkIfSparse(): void {
+    // An open snapshot would keep the old file, so shrinking would only take more space.
+    if (--this.#checkpointsUntilShrink > 0 || this.#shrinking.length > 0 || !this.#snapshots.isIdle) return;
+    if (!this.#hasFree(AUTOMATIC_SHRINK_BYTES_MIN, 1 / 2)) return;
+    this.shrink((error) => (this.#checkpointsUntilShrink = error === null ? 0 : SHRINK_RETRY_CHECKPOINTS));
+  }
+
+  #beginShrink(): void {
+    const directory = this.#path;
+    // Leave as much space again for the log and for checkpoints.
+    const needed = 2 * usedBytes(this.#env);
+    if (freeIn(directory) < needed)
+      throw Object.assign(new Error(`it needs ${needed} bytes of free disk space`), { code: 'ENOSPC' });
+    // The last close frees the old file, which is slow. This descriptor moves that work to the thread pool.
+    const oldFile = fs.openSync(`${directory}/${DATA_FILE}`, 'r');
+    this.#writer.request({ type: 'shrink', directory }, 'cannot shrink the state', (error) => {
+      const isCurrent = directory === this.#path && !this.#isClosed;
+      if (error === null && isCurrent) this.#reopen(oldFile);
+      else fs.closeSync(oldFile);
+      for (const done of this.#shrinking.splice(0)) done(isCurrent ? error : stateClosed());
+    });
+  }
+
+  /** Switches to the file that has replaced `oldFile`. Open snapshots continue to read the old one. */
+  #reopen(oldFile: number): void {
+    const env = this.#env;
+    const snapshots = this.#snapshots;
+    try {
+      this.#env = openEnv(this.#path, false);
+    } catch (error) {
+      fs.closeSync(oldFile);
+      return this.onFatal(error as Error);
+    }
+    this.#reader = this.#readerOf(this.#env);
+    this.#snapshots = new InFlight();
+    this.#cleanups.start();
+    snapshots.whenIdle(() => closeEnv(env, () => fs.close(oldFile, this.#cleanups.finish)));
   }
 
   get #path(): string {

@@ -8,7 +8,7 @@ import { PRIVATE_FILE } from '../base/private-files.ts';
  */
 
 export const DATA_FILE = 'data.mdb';
-const LOCK_FILE = 'lock.mdb';
+export const LOCK_FILE = 'lock.mdb';
 
 /** Field offsets in a meta page (LMDB's `MDB_meta`, after the page header). */
 const MAGIC_AT = 24;

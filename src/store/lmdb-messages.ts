@@ -29,6 +29,15 @@ export type WriterRequest =
       readonly directory: string;
     }
   | {
+      /**
+       * Replaces the environment's files with a copy that has no free pages (lmdb-copy.ts). Later requests run while it is
+       * copied. After a successful reply, the main thread must open the environment again to see further writes.
+       */
+      readonly type: 'shrink';
+      readonly id: number;
+      readonly directory: string;
+    }
+  | {
       /** Closes the writer's handle on the environment, so that the main thread closes it last. */
       readonly type: 'release';
       readonly id: number;

@@ -30,6 +30,7 @@ export function openReadOnly(directory: string): ReadOnlyState {
   const refuse = (): never => {
     throw new KvraftError('INVALID_ARGUMENT', `the state in ${directory} is open read-only`);
   };
+  const files = readOnlyFiles(states.path(name), refuse);
   return {
     position,
     storage: {
@@ -40,9 +41,12 @@ export function openReadOnly(directory: string): ReadOnlyState {
       range: (options) => take(range(options), options.limit ?? Infinity),
       put: refuse,
       delete: refuse,
-      files: readOnlyFiles(states.path(name), refuse),
+      files,
     },
-    close: () => void env.close(),
+    close() {
+      files.close();
+      void env.close();
+    },
   };
 }
 

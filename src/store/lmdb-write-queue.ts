@@ -1,8 +1,10 @@
 import fs from 'node:fs';
 import { beginCollection } from '../base/begin-collection.ts';
 import type { Timer } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { EnvWriter } from './env-writer.ts';
+import { EnvCopy, removeCopy } from './lmdb-copy.ts';
 import type { Env } from './lmdb-env.ts';
 import { failureOf } from './lmdb-failures.ts';
 import type { WriterAnswer, WriterNotice, WriterRequest, WriterIdle } from './lmdb-messages.ts';
@@ -20,6 +22,13 @@ export interface WriterPort {
   close(): void;
 }
 
+/** A `shrink` request in progress. */
+interface Shrink {
+  readonly id: number;
+  readonly directory: string;
+  copy: EnvCopy | null;
+}
+
 /** Executes the requests of the main thread in the writer thread, one at a time. */
 export class LmdbWriteQueue {
   readonly #port: WriterPort;
@@ -28,6 +37,10 @@ export class LmdbWriteQueue {
   readonly #writers = new Map<string, EnvWriter>();
   /** Encoded entries (batch-format.ts) for the next write, keyed by the directory of the environment. */
   readonly #batches = new Map<string, Uint8Array[]>();
+  /** The shrinks in progress, keyed by the directory of the environment. */
+  readonly #shrinks = new Map<string, Shrink>();
+  /** Directories in which a copy has replaced the environment only partly, with the error for all further writes. */
+  readonly #broken = new Map<string, Error>();
   #lastRequest = Promise.resolve();
   #receivedMessages = 0;
   #rest: Timer | null = null;
@@ -41,7 +54,11 @@ export class LmdbWriteQueue {
     this.#receivedMessages++;
     this.#rest?.cancel();
     if (message.type === 'collect') this.#collect(message.directory, message.records);
-    else this.#lastRequest = this.#lastRequest.then(() => this.#perform(message));
+    else this.#enqueue(() => this.#perform(message));
+  }
+
+  #enqueue(task: () => Promise<void>): void {
+    this.#lastRequest = this.#lastRequest.then(task);
   }
 
   async #perform(request: WriterRequest): Promise<void> {
@@ -58,6 +75,11 @@ export class LmdbWriteQueue {
       case 'discard':
         this.#batches.delete(request.directory);
         return this.#answer(request, Promise.resolve());
+      case 'shrink': {
+        const shrink = { ...request, copy: null };
+        this.#shrinks.set(request.directory, shrink);
+        return this.#continueShrink(shrink);
+      }
       case 'release':
         return this.#answer(request, this.#release(request.directory));
       case 'remove':
@@ -80,15 +102,28 @@ export class LmdbWriteQueue {
   }
 
   async #stop(): Promise<void> {
+    for (const directory of [...this.#shrinks.keys(), ...this.#writers.keys()]) await this.#release(directory);
     this.#rest?.cancel();
-    for (const directory of this.#writers.keys()) await this.#release(directory);
     this.#port.close();
   }
 
   async #release(directory: string): Promise<void> {
+    this.#batches.delete(directory);
+    await this.#endShrink(directory, new Error('the state was closed'));
+    await this.#closeWriter(directory);
+  }
+
+  #writerOf(directory: string): EnvWriter {
+    const broken = this.#broken.get(directory);
+    if (broken !== undefined) throw broken;
+    const writer = this.#writers.get(directory) ?? new EnvWriter(directory, this.#openEnv(directory));
+    this.#writers.set(directory, writer);
+    return writer;
+  }
+
+  async #closeWriter(directory: string): Promise<void> {
     const writer = this.#writers.get(directory);
     this.#writers.delete(directory);
-    this.#batches.delete(directory);
     await writer?.close();
   }
 
@@ -116,8 +151,56 @@ export class LmdbWriteQueue {
   async #write(directory: string, position: Uint8Array | null): Promise<void> {
     const chunks = this.#batches.get(directory) ?? [];
     this.#batches.delete(directory);
-    const writer = this.#writers.get(directory) ?? new EnvWriter(directory, this.#openEnv(directory));
-    this.#writers.set(directory, writer);
-    await writer.write(chunks, position);
+    try {
+      await this.#writerOf(directory).write(chunks, position);
+    } catch (error) {
+      // The write may have been applied in part, so the copy can no longer follow the original.
+      await this.#endShrink(directory, error);
+      throw error;
+    }
+    const copy = this.#shrinks.get(directory)?.copy;
+    await copy?.repeat(chunks).catch((error: unknown) => this.#endShrink(directory, error));
+  }
+
+  /** Does one step of a shrink, and queues the next one behind the requests that have arrived meanwhile. */
+  async #continueShrink(shrink: Shrink): Promise<void> {
+    const { directory } = shrink;
+    if (this.#shrinks.get(directory) !== shrink) return;
+    try {
+      const original = this.#writerOf(directory);
+      const copy = (shrink.copy ??= new EnvCopy(directory, this.#openEnv));
+      if (!(await copy.step(original))) return this.#enqueue(() => this.#continueShrink(shrink));
+      shrink.copy = null;
+      await copy.close();
+      await this.#closeWriter(directory);
+      this.#replace(directory, copy);
+    } catch (error) {
+      return this.#endShrink(directory, error);
+    }
+    return this.#endShrink(directory, null);
+  }
+
+  #replace(directory: string, copy: EnvCopy): void {
+    try {
+      copy.replace();
+    } catch (error) {
+      // Both files hold the current state, but it is unknown which one a restart will find.
+      this.#broken.set(directory, new Error(`its file could not be replaced: ${messageOf(error)}`));
+      throw error;
+    }
+  }
+
+  /** Answers the directory's shrink request, if there is one, and removes what is left of the copy. */
+  async #endShrink(directory: string, error: unknown): Promise<void> {
+    const shrink = this.#shrinks.get(directory);
+    if (shrink === undefined) return;
+    this.#shrinks.delete(directory);
+    try {
+      await shrink.copy?.close();
+      removeCopy(directory);
+    } catch {
+      // Ignore the error: the next shrink or the next start removes the copy.
+    }
+    await this.#answer(shrink, error === null ? Promise.resolve() : Promise.reject(error as Error));
   }
 }

@@ -110,8 +110,9 @@ export class LmdbWriter {
     return worker;
   }
 
-  /** Stops an idle thread, unless a message is in flight to it or the previous thread has not exited yet. */
+  /** Stops an idle thread, unless it has work or the previous thread has not exited yet. */
   #dismiss(worker: WriterThread, { idleSince }: WriterIdle): void {
+    if (this.#pending.size > 0) return;
     if (idleSince !== this.#messages || this.#stopped !== null || this.#former !== null) return;
     this.#post({ type: 'stop' });
     this.#former = worker;

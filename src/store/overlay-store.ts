@@ -274,6 +274,10 @@ export class OverlayStore implements Store {
     });
   }
 
+  shrink(done: Done): void {
+    this.#backend.shrink(done);
+  }
+
   openSnapshot(): StoreSnapshot {
     return this.#snapshots.open(this.#openInBackend);
   }

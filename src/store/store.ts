@@ -97,6 +97,8 @@ export interface SavedState {
   get(key: StateKey): Uint8Array | undefined;
   /** A lazy scan from `start` (inclusive) to `end` (exclusive). */
   range(options: Pick<RangeOptions, 'start' | 'end'>): IterableIterator<[StateKey, Uint8Array]>;
+  /** Like `StateFile.read`. Absent if files are stored as ordinary entries. */
+  readFile?(name: string, offset: number, length: number): Uint8Array;
 }
 
 /** A saved state that is held open across many event-loop iterations. It prevents old pages from being reused. */
@@ -197,6 +199,11 @@ export interface Store extends StateStorage {
    */
   checkpoint(): void;
   whenDurable(done: (error: Error | null) => void): void;
+  /**
+   * Returns the space that deleted entries left on disk to the file system, while reads and checkpoints continue. The store
+   * also does this by itself when that space exceeds the space in use.
+   */
+  shrink(done: (error: Error | null) => void): void;
   /** Opens a snapshot of the state at `durablePosition`. */
   openSnapshot(): StoreSnapshot;
   /**

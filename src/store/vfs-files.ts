@@ -1,8 +1,10 @@
+import { crc32 } from 'node:zlib';
 import { assert } from '../base/assert.ts';
+import { KvraftError } from '../base/errors.ts';
 import { InFlight } from '../base/in-flight.ts';
 import { FILES, FILE_CHUNK_BYTES, chunkKey, type StateFile, type StateFiles } from '../base/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
-import type { Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
+import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
@@ -14,19 +16,26 @@ const DIRECTORY = 'files';
 /** Returns the files of the state whose environment is in this directory. */
 export const filesIn = (directory: string): VfsFiles => new VfsFiles(nodeVfs, `${directory}/${DIRECTORY}`);
 
-/** Like `filesIn`, but read-only. Each file is read in full when it is opened. */
-export function readOnlyFiles(directory: string, refuse: () => never): StateFiles {
+/** Like `filesIn`, but read-only. */
+export function readOnlyFiles(directory: string, refuse: () => never): StateFiles & { close(): void } {
   const path = `${directory}/${DIRECTORY}`;
+  const readers: FileReader[] = [];
   return {
     names: () => (nodeVfs.exists(path) ? nodeVfs.list(path) : []),
     open(name, bytes) {
       if (!nodeVfs.exists(`${path}/${name}`)) return null;
-      const whole = nodeVfs.readFile(`${path}/${name}`);
-      const read = (offset: number, length: number): Uint8Array =>
-        whole.subarray(offset, Math.min(offset + length, bytes));
-      return whole.length < bytes ? null : { bytes, read, append: refuse };
+      const reader = nodeVfs.openReader(`${path}/${name}`);
+      readers.push(reader);
+      const read = (offset: number, length: number): Uint8Array => {
+        const target = Buffer.allocUnsafe(Math.max(0, Math.min(length, bytes - offset)));
+        return target.subarray(0, reader.read(target, offset));
+      };
+      return reader.size() < bytes ? null : { bytes, read, append: refuse };
     },
     remove: refuse,
+    close() {
+      for (const reader of readers.splice(0)) reader.close();
+    },
   };
 }
 
@@ -47,6 +56,8 @@ export function* withFiles(
 export interface HeldFiles {
   /** All file chunks, in the layout of `EntryFiles`. */
   entries(): Generator<[StateKey, Uint8Array], undefined>;
+  /** Like `StateFile.read`. A missing file reads as empty. */
+  read(name: string, offset: number, length: number): Uint8Array;
   /** Lets removed files be deleted. Idempotent. */
   release(): void;
 }
@@ -89,13 +100,14 @@ export class VfsFiles implements StateFiles {
     return this.#vfs.list(this.#path).filter((name) => !this.#removed.has(name));
   }
 
-  open(name: string, bytes: number): StateFile | null {
+  open(name: string, bytes: number, checksum?: () => number): StateFile | null {
     const path = `${this.#path}/${name}`;
     this.#files.get(name)?.close();
     this.#files.delete(name);
     const file = bytes === 0 ? () => this.#create(path) : this.#openExisting(path, bytes);
     if (file === null) return null;
     const opened = new WrittenFile(this, this.#operations, file, bytes);
+    opened.checksum = checksum;
     this.#files.set(name, opened);
     return opened;
   }
@@ -125,22 +137,32 @@ export class VfsFiles implements StateFiles {
     }
   }
 
-  /** Keeps the current files readable until the hold is released. */
-  hold(): HeldFiles {
+  /** Keeps the current files readable until the hold is released. Damage is reported to `onDamage` before it is thrown. */
+  hold(onDamage: (error: Error) => void): HeldFiles {
     this.#holds++;
     let isHeld = true;
-    const files = [...this.#files].map(([name, file]) => [name, file, file.bytes] as const);
-    files.sort(([a], [b]) => (a < b ? -1 : 1));
+    const files = new Map(this.#files);
+    const sizes = [...files].map(([name, { bytes, checksum }]) => ({ name, bytes, checksum: checksum?.() }));
+    sizes.sort((a, b) => (a.name < b.name ? -1 : 1));
+    const read: HeldFiles['read'] = (name, offset, length) => {
+      assert(isHeld, 'files are read only while they are held');
+      return files.get(name)?.read(offset, length) ?? new Uint8Array(0);
+    };
     return {
+      read,
       *entries() {
-        for (const [name, file, bytes] of files) {
+        for (const { name, bytes, checksum } of sizes) {
+          let found = 0;
           for (let offset = 0; offset < bytes; offset += FILE_CHUNK_BYTES) {
-            assert(isHeld, 'files are read only while they are held');
-            yield [
-              chunkKey(name, offset / FILE_CHUNK_BYTES),
-              file.read(offset, Math.min(FILE_CHUNK_BYTES, bytes - offset)),
-            ];
+            const chunk = read(name, offset, Math.min(FILE_CHUNK_BYTES, bytes - offset));
+            if (checksum !== undefined) found = crc32(chunk, found);
+            yield [chunkKey(name, offset / FILE_CHUNK_BYTES), chunk];
           }
+          if (checksum === undefined || found === checksum) continue;
+          const message = `state file ${name} is damaged: rebuild this server from the others`;
+          const error = new KvraftError('STORE_DAMAGED', message);
+          onDamage(error);
+          throw error;
         }
         return undefined;
       },
@@ -241,6 +263,8 @@ class WrittenFile implements StateFile {
    */
   #file: VfsFile | (() => VfsFile);
   bytes: number;
+  /** See `StateFiles.open`. */
+  checksum: (() => number) | undefined;
   /** Pending writes in order. The first one is in progress. */
   readonly #writes: Write[] = [];
   #isWriting = false;
@@ -279,8 +303,8 @@ class WrittenFile implements StateFile {
         ? []
         : [bytes.subarray(Math.max(0, offset - start), end - start)],
     );
-    if (offset >= first.offset)
-      return waiting.length === 1 ? (waiting[0] as Uint8Array) : Buffer.concat(waiting);
+    // Always copy, because the writer reuses its buffer once it is written.
+    if (offset >= first.offset) return Buffer.concat(waiting);
     return Buffer.concat([this.#readWritten(offset, first.offset - offset), ...waiting]);
   }
 

@@ -85,7 +85,7 @@ export const nodeVfs: Vfs = {
  * would durably extend the file and delay the log's syncs.
  */
 export const openBulkFile = (path: string, create: boolean): VfsFile =>
-  new NodeFile(
+  new BulkFile(
     fs.openSync(
       path,
       create ? fs.constants.O_RDWR | fs.constants.O_CREAT : fs.constants.O_RDWR,
@@ -282,6 +282,22 @@ class NodeFile implements VfsFile {
 
   close(): void {
     fs.closeSync(this.#descriptor);
+  }
+}
+
+/** A file whose owner knows its size, so that a read takes one system call. */
+class BulkFile extends NodeFile {
+  readonly #descriptor: number;
+
+  constructor(descriptor: number) {
+    super(descriptor);
+    this.#descriptor = descriptor;
+  }
+
+  override read(position: number, length: number): Uint8Array {
+    const bytes = Buffer.allocUnsafe(Math.max(0, length));
+    const count = readFully(this.#descriptor, bytes, position);
+    return count === bytes.length ? bytes : bytes.subarray(0, count);
   }
 }
 

@@ -105,6 +105,11 @@ class SimBackend implements StoreBackend {
     };
   }
 
+  /** The file is rewritten often enough. */
+  shrink(done: Done): void {
+    this.#clock.defer(() => done(null));
+  }
+
   openSnapshot(): BackendSnapshot {
     const entries = new Map(this.range({ start: '', end: LAST_KEY }));
     return {

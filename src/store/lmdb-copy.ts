@@ -1,0 +1,71 @@
+import fs from 'node:fs';
+import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { nodeVfs } from '../wal/node-vfs.ts';
+import { sortedRecords } from './batch-format.ts';
+import { EnvWriter } from './env-writer.ts';
+import type { Env } from './lmdb-env.ts';
+import { DATA_FILE, LOCK_FILE } from './lmdb-file.ts';
+import type { StateKey } from './store.ts';
+
+/** The bytes copied per step. A checkpoint waits for at most one step. */
+const STEP_BYTES = 1024 * 1024;
+
+/** The directory in which the environment in `directory` is copied. */
+const copyOf = (directory: string): string => `${directory}/copy`;
+
+/** Removes an unfinished copy. */
+export const removeCopy = (directory: string): void =>
+  fs.rmSync(copyOf(directory), { recursive: true, force: true });
+
+/**
+ * A copy of an environment without its free pages. LMDB never shrinks a file, so the copy replaces it.
+ *
+ * The writer thread copies the entries in key order, between checkpoints, and repeats each checkpoint in the part that
+ * it has copied. That part therefore always equals the original. Until `replace`, a crash leaves the original unchanged.
+ */
+export class EnvCopy {
+  readonly #directory: string;
+  readonly #writer: EnvWriter;
+  /** All keys below this one have been copied. */
+  #next: StateKey = '';
+
+  constructor(directory: string, openEnv: (directory: string) => Env) {
+    this.#directory = directory;
+    removeCopy(directory);
+    fs.mkdirSync(copyOf(directory), PRIVATE_DIRECTORY);
+    this.#writer = new EnvWriter(copyOf(directory), openEnv(copyOf(directory)));
+  }
+
+  /** Copies more entries. Returns true once the copy is complete and durable. */
+  async step(original: EnvWriter): Promise<boolean> {
+    const records = original.read(this.#next, STEP_BYTES);
+    const last = records.at(-1);
+    if (last === undefined) {
+      await this.#writer.write([], original.position());
+      return true;
+    }
+    await this.#writer.writeInParts(records, null);
+    this.#next = `${last.key}\0`;
+    return false;
+  }
+
+  /** Repeats a write that succeeded in the original. */
+  repeat(chunks: readonly Uint8Array[]): Promise<void> {
+    const records = sortedRecords(chunks).filter(({ key }) => key < this.#next);
+    return this.#writer.writeInParts(records, null);
+  }
+
+  close(): Promise<void> {
+    return this.#writer.close();
+  }
+
+  /**
+   * Puts the closed copy in the place of the original, whose readers continue to see the old file. The lock file is replaced too,
+   * because the library identifies an environment by it. If this throws, the directory must not be written to again.
+   */
+  replace(): void {
+    const directory = this.#directory;
+    for (const name of [DATA_FILE, LOCK_FILE]) fs.renameSync(`${copyOf(directory)}/${name}`, `${directory}/${name}`);
+    nodeVfs.syncDirectory(directory);
+  }
+}
