@@ -116,18 +116,23 @@ class EntryFile implements StateFile {
 }
 
 /** Reads from a file that is stored as entries. The result is shorter if they end early. */
-export function readChunks(entries: Pick<Entries, 'get'>, name: string, offset: number, length: number): Uint8Array {
-    const end = offset + length;
-    const parts: Uint8Array[] = [];
-    for (let at = offset; at < end;) {
-      const start = at % FILE_CHUNK_BYTES;
-      const chunk = entries.get(chunkKey(name, Math.floor(at / FILE_CHUNK_BYTES))) ?? NOTHING;
-      const part = chunk.subarray(start, start + end - at);
-      parts.push(part);
-      at += part.length;
-      if (part.length === 0) break;
-    }
-    return parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
+export function readChunks(
+  entries: Pick<Entries, 'get'>,
+  name: string,
+  offset: number,
+  length: number,
+): Uint8Array {
+  const end = offset + length;
+  const parts: Uint8Array[] = [];
+  for (let at = offset; at < end;) {
+    const start = at % FILE_CHUNK_BYTES;
+    const chunk = entries.get(chunkKey(name, Math.floor(at / FILE_CHUNK_BYTES))) ?? NOTHING;
+    const part = chunk.subarray(start, start + end - at);
+    parts.push(part);
+    at += part.length;
+    if (part.length === 0) break;
+  }
+  return parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
 }
 
 const NOTHING = new Uint8Array(0);

@@ -9,6 +9,7 @@ import { changeRecord, collectionId, recordExpiresAtMs, recordLease, recordVersi
 import { pagesOf } from './redis/pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from './state-header.ts';
+import { withValues } from './values/saved-values.ts';
 
 /** The metadata of a backup, which precedes its first block. */
 export interface BackupFacts {
@@ -29,10 +30,11 @@ export class StateBackup {
   /** TTLs count from the log time `stampMs`. Throws `RESTORING` if the state is itself a partly restored backup. */
   constructor(held: HeldState, stampMs = held.position.stampMs) {
     this.#held = held;
-    if (held.read(isHalfRestored)) throw halfRestored();
-    const { version, keyCount } = held.read(loadHeader);
+    const state = held.read(withValues);
+    if (held.read(() => isHalfRestored(state))) throw halfRestored();
+    const { version, keyCount } = held.read(() => loadHeader(state));
     this.facts = { version, keys: keyCount, logTimeMs: stampMs };
-    this.#entries = held.read((state) => takenEntries(state, stampMs));
+    this.#entries = takenEntries(state, stampMs);
   }
 
   /** Returns the next block of about `blockBytes`, or null after the last. Throws `SNAPSHOT_EXPIRED`. */

@@ -8,6 +8,7 @@ import { decodeLease, leaseKey, leaseMemberKey } from './leases.ts';
 import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './state-header.ts';
 import { notes } from './noted.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
+import { defaultKvOptions } from './options.ts';
 import { Quotas } from './quotas.ts';
 import {
   checkRecord,
@@ -21,6 +22,7 @@ import { checkPages } from './redis/pages.ts';
 import { redisRows, RedisState } from './redis/state.ts';
 import { loadSessions } from './session-storage.ts';
 import { StateHash } from './state-hash.ts';
+import { ValueStorage } from './values/value-storage.ts';
 
 /** The result of checking a saved state. */
 export interface StateCheck {
@@ -35,7 +37,8 @@ export interface StateCheck {
  * Reads everything that `save` wrote and recomputes the state hash. Throws `STORE_DAMAGED` at the first
  * inconsistency. Damage that leaves the entries well-formed shows as a difference between the two hashes.
  */
-export function checkState(storage: StateStorage): StateCheck {
+export function checkState(below: StateStorage): StateCheck {
+  const storage = checkValueFiles(below);
   const header = loadHeader(storage);
   const hash = new StateHash();
   const quotas = new Quotas(storage);
@@ -61,6 +64,14 @@ export function checkState(storage: StateStorage): StateCheck {
     stateHash,
     savedStateHash: hash.digest([...hashedCounters(header), ...savedQuotas, ...redis.counters]),
   };
+}
+
+/** Verifies the value files of a saved state, and returns a view of it with the values. Throws `STORE_DAMAGED`. */
+export function checkValueFiles(below: StateStorage): StateStorage {
+  const storage = new ValueStorage(below, defaultKvOptions);
+  storage.open();
+  storage.check();
+  return storage;
 }
 
 function addRecords(

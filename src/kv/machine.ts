@@ -15,6 +15,7 @@ import { changesOfKey, type KeyChange } from './history/changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { Revisions } from './history/revisions.ts';
+import { FileSpace } from './file-space.ts';
 import { Holdings } from './holdings.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Lease } from './leases.ts';
@@ -63,6 +64,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'reportAccesses'>;
   readonly pubsub: PubSubView;
   readonly revisions: Revisions;
+  /** The disk space of the history and the value files. */
+  readonly space: FileSpace;
   /** The number of keys read on this server, for statistics. */
   readCount = 0;
 
@@ -77,7 +80,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.quotas = parts.quotas;
     this.redis = parts.redisExecutor;
     this.revisions = new Revisions(parts.past, this);
-    this.holdings = new Holdings(storage, parts.leases, parts.sessions);
+    this.holdings = new Holdings(parts.storage, parts.leases, parts.sessions);
+    this.space = new FileSpace(parts.storage, parts.history);
     this.pubsub = parts.redis.pubsub;
   }
 
@@ -107,6 +111,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (this.#release < 3 && release >= 3 && this.#parts.history.compactedTo === 1)
       this.#parts.history.compactedTo = 0;
     this.#release = Math.max(this.#release, release);
+    this.#parts.storage.isOn = this.#release >= 3;
   }
 
   /** The cluster version. Commands from newer releases must not be proposed yet. */
@@ -299,11 +304,6 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.changes.bytes;
   }
 
-  /** The bytes in the storage's files that are still needed. */
-  get fileBytesInUse(): number {
-    return this.#parts.history.bytesInUse;
-  }
-
   /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
     return this.#parts.known.safeFrom;
@@ -315,18 +315,22 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   save(bytesMax = Infinity): boolean {
     if (!this.#parts.changes.save(bytesMax)) return false;
+    if (!this.#parts.storage.separate(bytesMax, this.#parts.history.start)) return false;
     this.#parts.sessions.save();
     this.#parts.quotas.save();
     this.#parts.redis.save();
     this.#parts.redisExecutor.spentMs = 0;
     this.#parts.history.save();
     saveHeader(this.#parts.storage, this.#header());
+    this.#parts.storage.save();
     return true;
   }
 
   /** Replaces the in-memory state with the one saved in the storage. Throws `STORE_DAMAGED`. */
   load(): void {
+    this.#parts.storage.load();
     const header = loadHeader(this.#parts.storage);
+    this.#parts.storage.isOn = header.release >= 3;
     this.#stampMs = 0;
     this.#parts.hash.restore(header.sums);
     this.#parts.leases.load(header.lastLease);

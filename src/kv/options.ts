@@ -1,8 +1,8 @@
 import { limits } from '../base/limits.ts';
 
 /**
- * Options that affect replies and state when an entry is applied. They must be the same on all servers of a
- * cluster, or the replicas would diverge.
+ * Options that affect replies and state when an entry is applied. Unless noted, they must be the same on all servers
+ * of a cluster, or the replicas would diverge.
  */
 export interface KvOptions {
   /** The maximum size of a value after a write. */
@@ -43,6 +43,9 @@ export interface KvOptions {
   /** The maximum number of records and bytes that one expire command examines when purging flushed or deleted records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
+  /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
+  readonly separatedBytesMin: number;
+  readonly valueFileBytesMin: number;
 }
 
 export const defaultKvOptions: KvOptions = {
@@ -61,4 +64,6 @@ export const defaultKvOptions: KvOptions = {
   eagerBytesMax: 8 * 1024 * 1024,
   purgedRecordsMax: 1_000,
   purgedBytesMax: 4 * 1024 * 1024,
+  separatedBytesMin: 1024,
+  valueFileBytesMin: 8 * 1024 * 1024,
 };

@@ -18,6 +18,7 @@ import { Sessions } from './sessions.ts';
 import { StateHash } from './state-hash.ts';
 import { Txn } from './txn.ts';
 import { Upkeep } from './upkeep.ts';
+import { ValueStorage } from './values/value-storage.ts';
 
 interface Host {
   /** Returns the cluster version. */
@@ -27,7 +28,8 @@ interface Host {
 
 export type Parts = Readonly<ReturnType<typeof createParts>>;
 
-export function createParts(storage: StateStorage, options: KvOptions, limits: HistoryLimits, host: Host) {
+export function createParts(below: StateStorage, options: KvOptions, limits: HistoryLimits, host: Host) {
+  const storage = new ValueStorage(below, options);
   const hash = new StateHash();
   const changes = new ChangeLog(storage, options.changeLogBytesMax);
   const history = new History(storage, limits, options.changeLogBytesMax);

@@ -6,13 +6,17 @@ import type { Trial } from '../verification/fault-injection.test-support.ts';
  * From now on, copies the store in the trial's subdirectory `name` before each step, as a power failure would leave it:
  * the files of the state lose whatever has not been synced. Returns the growing list of copies, with their steps.
  */
-export function takeCrashImages(trial: Trial, name: string): { readonly step: string; readonly name: string }[] {
+export function takeCrashImages(
+  trial: Trial,
+  name: string,
+): { readonly step: string; readonly name: string }[] {
   const images: { step: string; name: string }[] = [];
   const stateFiles = (store: string): string[] =>
     fs
       .readdirSync(`${trial.folder}/${store}`, { recursive: true, encoding: 'utf8' })
       .filter((file) => file.includes('/files/'));
-  const sizeOf = (file: string): number => fs.statSync(`${trial.folder}/${file}`, { throwIfNoEntry: false })?.size ?? 0;
+  const sizeOf = (file: string): number =>
+    fs.statSync(`${trial.folder}/${file}`, { throwIfNoEntry: false })?.size ?? 0;
   const syncedBytes = new Map(stateFiles(name).map((file) => [`${name}/${file}`, sizeOf(`${name}/${file}`)]));
   let isCopying = false;
   const take = (step: string): void => {

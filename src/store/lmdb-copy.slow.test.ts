@@ -9,7 +9,15 @@ import { exploreFaults } from '../verification/fault-injection.test-support.ts';
 import { takeCrashImages } from './crash-images.test-support.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
 import { StoreUnderTest, type State } from './lmdb-faults.test-support.ts';
-import { at, checkpointAt, contents, everything, realClock, snapshotOf, stage } from './store.test-support.ts';
+import {
+  at,
+  checkpointAt,
+  contents,
+  everything,
+  realClock,
+  snapshotOf,
+  stage,
+} from './store.test-support.ts';
 import type { Store } from './store.ts';
 
 const MIB = 1024 * 1024;
@@ -83,7 +91,8 @@ const snapshot: State = { index: 9, entries: { ks: 'snapshot' }, files: {} };
 const states = [before, during, later, snapshot];
 
 /** The death of the thread, and failures to replace the file or to open the new one. */
-const MAY_BE_FATAL = /^thread |^renameSync |^(open|fsync)Sync store\/state-1 |Sync store\/state-1\/(lock|data)\.mdb/;
+const MAY_BE_FATAL =
+  /^thread |^renameSync |^(open|fsync)Sync store\/state-1 |Sync store\/state-1\/(lock|data)\.mdb/;
 
 test('a shrink survives a fault or a power failure at every step', () => {
   let isFirstTrial = true;
@@ -107,7 +116,9 @@ test('a shrink survives a fault or a power failure at every step', () => {
       for (const state of [during, later]) {
         if (subject.isClosing || trial.interruption !== null) break;
         subject.checkpoint(state);
-        await trial.until(() => subject.isClosing || (results.length > 0 && store.durablePosition.index >= state.index));
+        await trial.until(
+          () => subject.isClosing || (results.length > 0 && store.durablePosition.index >= state.index),
+        );
       }
       if (trial.failedStep === null && trial.interruption === null) {
         assert.deepEqual([results, store.bytesOnDisk < MIB], [[null], true]);
@@ -117,7 +128,10 @@ test('a shrink survives a fault or a power failure at every step', () => {
       trial.end();
 
       assert.equal(results.length, 1, 'the shrink calls back once');
-      assert.ok(MAY_BE_FATAL.test(trial.failedStep ?? '') || subject.fatalErrors.length === 0, 'fatal errors');
+      assert.ok(
+        MAY_BE_FATAL.test(trial.failedStep ?? '') || subject.fatalErrors.length === 0,
+        'fatal errors',
+      );
       await subject.verify(states);
       for (const { name, step } of images.splice(0)) {
         const image = new StoreUnderTest(trial, name);

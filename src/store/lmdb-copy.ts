@@ -65,7 +65,8 @@ export class EnvCopy {
    */
   replace(): void {
     const directory = this.#directory;
-    for (const name of [DATA_FILE, LOCK_FILE]) fs.renameSync(`${copyOf(directory)}/${name}`, `${directory}/${name}`);
+    for (const name of [DATA_FILE, LOCK_FILE])
+      fs.renameSync(`${copyOf(directory)}/${name}`, `${directory}/${name}`);
     nodeVfs.syncDirectory(directory);
   }
 }

@@ -102,7 +102,8 @@ export class LmdbWriteQueue {
   }
 
   async #stop(): Promise<void> {
-    for (const directory of [...this.#shrinks.keys(), ...this.#writers.keys()]) await this.#release(directory);
+    for (const directory of [...this.#shrinks.keys(), ...this.#writers.keys()])
+      await this.#release(directory);
     this.#rest?.cancel();
     this.#port.close();
   }
@@ -201,6 +202,6 @@ export class LmdbWriteQueue {
     } catch {
       // Ignore the error: the next shrink or the next start removes the copy.
     }
-    await this.#answer(shrink, error === null ? Promise.resolve() : Promise.reject(error as Error));
+    await this.#answer(shrink, error === null ? Promise.resolve() : Promise.reject(error));
   }
 }

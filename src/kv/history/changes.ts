@@ -101,9 +101,10 @@ export function changedKeys(history: History, from: number, limit: number): stri
   const keys: string[] = [];
   const moment = { ...history.after(from - 1) };
   const end = limit === Infinity ? Infinity : moment.position + KEY_SCAN_BYTES_MAX;
-  for (const { type, key, value } of history.scan(moment)) {
+  for (const entry of history.scan(moment)) {
+    const { type, key } = entry;
     if (!takesVersion(type)) continue;
-    keys.push(type !== entryType.announcement ? key.slice(1) : value.length === 0 ? NO_KEY : ANY_KEY);
+    keys.push(type !== entryType.announcement ? key.slice(1) : entry.value.length === 0 ? NO_KEY : ANY_KEY);
     if (keys.length >= limit || moment.position >= end) break;
   }
   return keys;

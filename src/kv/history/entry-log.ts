@@ -28,6 +28,12 @@ export const entryType = {
   note: 10,
 } as const;
 
+/**
+ * Added to the type code if the value is in a value file. The entry then holds the value's id in `RetainedValues` (u64)
+ * and its length (u32).
+ */
+export const RETAINED = 0x80;
+
 export type EntryType = keyof typeof entryType;
 
 /** Returns the change type of an entry that takes a version, other than an announcement. */
@@ -69,7 +75,7 @@ export class Buffers {
  * are in bytes from the first entry. No entry spans two buffers.
  */
 export class EntryLog {
-  readonly #file: StateFile;
+  readonly #file: Pick<StateFile, 'append' | 'read'>;
   readonly #buffers: Buffers;
   #buffer: Buffer = NO_BUFFER;
   /** The offset at which the buffer starts. */
@@ -79,7 +85,7 @@ export class EntryLog {
   #filed = 0;
 
   /** `bytes` is the size of the entries already in the file. */
-  constructor(file: StateFile, buffers: Buffers, bytes: number) {
+  constructor(file: Pick<StateFile, 'append' | 'read'>, buffers: Buffers, bytes: number) {
     this.#file = file;
     this.#buffers = buffers;
     this.#start = bytes;

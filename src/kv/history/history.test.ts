@@ -263,10 +263,10 @@ test('compacted history is not in use, even while its file remains', () => {
   machine.upgrade(2, 0);
   const client = new Client(machine);
   for (let i = 0; i <= 10; i++) client.do(1, set('a', 'x'.repeat(10_000)));
-  const tens = (): number => Math.floor(machine.fileBytesInUse / 10_000);
+  const tens = (): number => Math.floor(machine.space.bytesInUse / 10_000);
   assert.equal(tens(), 10);
   run(machine, { command: 'compact', version: 8 }, 2);
   assert.equal(tens(), 3);
   run(machine, { command: 'compact', version: 11 }, 2);
-  assert.equal(machine.fileBytesInUse, 0);
+  assert.equal(machine.space.bytesInUse, 0);
 });

@@ -1,11 +1,19 @@
 import { assert } from '../../base/assert.ts';
 import type { Layer } from '../../base/merge-layers.ts';
-import type { StateKey, StateStorage } from '../../store/store.ts';
+import type { StateKey } from '../../store/store.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
 import { CheckedFile } from './checked-file.ts';
-import { Buffers, entryType, type EntryType } from './entry-log.ts';
+import { Buffers, entryType, type EntryType, isAnnounced } from './entry-log.ts';
 import { encodeMark, type Moment, MOMENT_BYTES, Moments, type MutableMoment, pass } from './moment.ts';
 import { getSaved, nameOf, putSaved } from './saved-history.ts';
-import { bytesOf, type HistoryEntry, type KeyEntry, Segment, type SegmentParts } from './segment.ts';
+import {
+  bytesOf,
+  type HistoryEntry,
+  type KeyEntry,
+  Segment,
+  type SegmentContext,
+  type SegmentParts,
+} from './segment.ts';
 
 /** How much history to keep. The leader's limits apply to all servers. */
 export interface HistoryLimits {
@@ -32,13 +40,13 @@ const INITIAL_MOMENT: Moment = {
  *
  * Every change appends an entry with the record that it replaced or removed, and old entries are dropped from
  * the front. A key's value at some moment is the one saved by its first entry after that moment, or its
- * current value if there is no such entry. A change therefore costs one copy, and entries are never
- * reordered.
+ * current value if there is no such entry. A change therefore costs at most one copy, and entries are
+ * never reordered.
  *
  * Servers at the same log index have the same versions, but each splits the entries into files independently.
  */
 export class History {
-  readonly #storage: StateStorage;
+  readonly #storage: ValueStorage;
   readonly #limits: HistoryLimits;
   readonly #segmentBytes: number;
   readonly #watchedBytes: number;
@@ -48,12 +56,14 @@ export class History {
   #number = 1;
   /** The total size of all segments except the last. */
   #sealedBytes = 0;
-  readonly #buffers = new Buffers();
+  readonly #context: SegmentContext;
   readonly #now: MutableMoment = { ...INITIAL_MOMENT };
   /** Caches the last result of `after`, because a watcher usually asks for the next moment. */
   #found: Moment = INITIAL_MOMENT;
   /** Caches the log time of the change that follows `version`, which determines the next compaction by age. */
   #first = { version: -1, stampMs: 0 };
+  /** The latest run of removals of hidden keys: the version before it, and its last version and end position. */
+  readonly #removals = { after: 0, last: -1, end: 0 };
   /** The history before this version has been compacted. The state hash covers this number. */
   compactedTo = 0;
   /** Incremented whenever the history is replaced, which invalidates all earlier moments. */
@@ -66,8 +76,9 @@ export class History {
   transaction = 0;
 
   /** Up to `watchedBytes` of the most recent changes are kept for watches, even after a compaction. */
-  constructor(storage: StateStorage, limits: HistoryLimits, watchedBytes: number) {
+  constructor(storage: ValueStorage, limits: HistoryLimits, watchedBytes: number) {
     this.#storage = storage;
+    this.#context = { buffers: new Buffers(), values: storage };
     this.#limits = limits;
     this.#segmentBytes = Math.min(SEGMENT_BYTES_MAX, limits.bytesMax / SEGMENTS);
     this.#watchedBytes = Math.min(watchedBytes, WATCHED_SHARE * limits.bytesMax);
@@ -96,25 +107,36 @@ export class History {
 
   /** Changes before this version will soon be unavailable to watches if many more arrive. */
   get safeFrom(): number {
-    const position = this.#now.position - this.#watchedBytes / 2;
-    if (position <= this.#at(0).first.position) return this.firstChange;
+    const position = this.#positionOfLast(this.#watchedBytes / 2);
+    if (position <= this.start) return this.firstChange;
     const at = this.#indexOf(position);
     // Prefer the next segment's start, because a lookup in a sealed segment would load its index.
     const known = this.#segments[at + 1]?.first ?? this.#at(at).momentBefore('position', position);
     return known.version + 1;
   }
 
-  /** The size of the history on disk. */
+  /** The position of the oldest entry. It never decreases. */
+  get start(): number {
+    return this.#segments[0]?.first.position ?? 0;
+  }
+
+  /** The size of the history on disk, including its values in value files. */
   get bytes(): number {
     return this.#sealedBytes + (this.#segments.at(-1)?.bytes ?? 0);
   }
 
-  /** The part of `bytes` that has not been compacted. The rest is freed as new changes arrive. */
-  get bytesInUse(): number {
-    if (!this.isOn || this.compactedTo < this.firstChange) return this.bytes;
-    const { position } = this.after(Math.min(this.compactedTo, this.#now.version));
+  /**
+   * The position at which the uncompacted entries start, and their size without the values in value files. The removals
+   * that follow a large delete count as compacted with it, because no remaining version has these keys.
+   */
+  get uncompacted(): { readonly position: number; readonly bytes: number } {
+    if (!this.isOn) return { position: 0, bytes: 0 };
+    const version = Math.min(this.compactedTo, this.#now.version);
+    const compacted = version < this.firstChange ? this.start : this.after(version).position;
+    const position = Math.max(compacted, this.#removals.after <= version ? this.#removals.end : 0);
     const at = this.#indexOf(position);
-    return sumOf(this.#segments.slice(at)) - (position - this.#at(at).first.position);
+    const bytes = this.#segments.slice(at).reduce((sum, { fileBytes }) => sum + fileBytes, 0);
+    return { position, bytes: bytes - (position - this.#at(at).first.position) };
   }
 
   /** Starts a new, empty history at this state. */
@@ -138,14 +160,30 @@ export class History {
       now.transaction !== this.transaction
     )
       this.#append(entryType.mark, '', encodeMark(this));
-    this.#append(entryType[type], key, before ?? null);
+    const code = entryType[type];
+    this.#append(code, key, before ?? null);
+    if (!isAnnounced(code)) return;
+    const removals = this.#removals;
+    if (removals.last !== now.version - 1) removals.after = now.version - 1;
+    removals.last = now.version;
+    removals.end = now.position;
   }
 
   /** Discards the history before this version. A future version is ignored. */
   compact(version: number): void {
     if (!this.isOn || version <= this.compactedTo || version > this.#now.version) return;
     this.compactedTo = version;
-    this.#dropCompacted();
+    this.dropCompacted();
+  }
+
+  /** Removes the files of compacted segments, except those that hold the last `keptBytes` of changes, for watches. */
+  dropCompacted(keptBytes = this.#watchedBytes): void {
+    const kept = this.#positionOfLast(keptBytes);
+    while (this.#segments.length > 1) {
+      if (this.#firstSegmentEnd >= this.compactedTo || this.#at(1).first.position > kept) return;
+      this.#sealedBytes -= this.#segments.shift()?.bytes ?? 0;
+      this.#storage.files.remove(nameOf(this.#number++));
+    }
   }
 
   /** The log time at which the limits next require a compaction, or null if they do not. */
@@ -258,7 +296,7 @@ export class History {
     putSaved(this.#storage, {
       number: this.#number,
       parts: this.#segments.flatMap(({ parts }) => parts ?? []),
-      last: { ...last.first, bytes: last.bytes, sums: last.sums },
+      last: { ...last.first, bytes: last.fileBytes, sums: last.sums },
     });
   }
 
@@ -271,13 +309,15 @@ export class History {
     this.epoch++;
     this.#found = INITIAL_MOMENT;
     this.#segments.length = 0;
+    Object.assign(this.#removals, { last: -1, end: 0 });
     const saved = getSaved(this.#storage);
     if (saved === null) return this.#restart(state);
     const { number, parts, last } = saved;
     this.#number = number + parts.length;
+    this.#now.position = last.position + last.bytes;
     const file = this.#openFile(this.#number, last.bytes, last.sums);
     if (file === null) return this.#restart(state);
-    const segment = new Segment(file, this.#buffers, last);
+    const segment = new Segment(file, this.#context, last);
     this.#segments.push(segment);
     segment.replay(Object.assign(this.#now, last));
     for (const each of parts.toReversed()) {
@@ -297,7 +337,7 @@ export class History {
     const file = this.#openFile(number, bytes, parts.sums);
     const [first] = file === null ? [] : [new Moments(file.read(bytes - parts.moments, MOMENT_BYTES))];
     const moment = first?.before('version', 0) ?? null;
-    return file === null || moment === null ? null : new Segment(file, this.#buffers, moment, parts);
+    return file === null || moment === null ? null : new Segment(file, this.#context, moment, parts);
   }
 
   #openFile(number: number, bytes: number, sums?: string): CheckedFile | null {
@@ -346,14 +386,20 @@ export class History {
     return Math.max(version, transaction);
   }
 
-  /** Removes the files of compacted segments, except those that hold the recent changes kept for watches. */
-  #dropCompacted(): void {
-    while (this.#segments.length > 1) {
-      const isWatched = this.#now.position - this.#at(1).first.position < this.#watchedBytes;
-      if (this.#firstSegmentEnd >= this.compactedTo || isWatched) return;
-      this.#sealedBytes -= this.#segments.shift()?.bytes ?? 0;
-      this.#storage.files.remove(nameOf(this.#number++));
+  /**
+   * Returns the position at which the last `bytes` of changes start, or -1 if there are fewer. Values in value files
+   * count, and are assumed to be spread evenly over their segment.
+   */
+  #positionOfLast(bytes: number): number {
+    let left = bytes;
+    for (let i = this.#segments.length - 1; i >= 0; i--) {
+      const { first, end, retainedBytes } = this.#at(i);
+      const length = end - first.position;
+      const size = length + retainedBytes;
+      if (left <= size) return end - (retainedBytes === 0 ? left : (left * length) / size);
+      left -= size;
     }
+    return -1;
   }
 
   #append(type: number, key: StateKey, value: Uint8Array | null): void {
@@ -362,7 +408,7 @@ export class History {
       segment.seal();
       this.#sealedBytes += segment.bytes;
       segment = this.#beginSegment();
-      this.#dropCompacted();
+      this.dropCompacted();
     }
     segment.append(type, key, value, this.#now);
     pass(this.#now, type, value ?? NOTHING, segment.end);
@@ -371,7 +417,7 @@ export class History {
   #beginSegment(): Segment {
     const file = this.#openFile(this.#number + this.#segments.length, 0);
     assert(file !== null, 'opening a new file succeeds');
-    const segment = new Segment(file, this.#buffers, { ...this.#now });
+    const segment = new Segment(file, this.#context, { ...this.#now });
     this.#segments.push(segment);
     return segment;
   }

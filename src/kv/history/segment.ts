@@ -1,7 +1,9 @@
 import type { Layer } from '../../base/merge-layers.ts';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
 import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../keyed-entry.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
 import type { CheckedFile } from './checked-file.ts';
-import { type Buffers, EntryLog, removesKey } from './entry-log.ts';
+import { type Buffers, EntryLog, removesKey, RETAINED } from './entry-log.ts';
 import { KeyIndex } from './key-index.ts';
 import { type Moment, Moments, type MutableMoment, pass } from './moment.ts';
 import { RemovedKeys } from './removed-keys.ts';
@@ -12,12 +14,24 @@ const MOMENT_EVERY_BYTES = 32 * 1024;
 const ENTRY_WINDOW_BYTES = 2 * 1024;
 const SCAN_WINDOW_BYTES = 64 * 1024;
 
+/** The layout of the value of an entry with the `RETAINED` flag. */
+const HANDLE = { id: 0, length: 8 } as const;
+const HANDLE_BYTES = 12;
+
+/** What the segments of one history share. */
+export interface SegmentContext {
+  readonly buffers: Buffers;
+  readonly values: Pick<ValueStorage, 'retain' | 'recall'>;
+}
+
 export interface HistoryEntry {
   readonly type: number;
   /** The storage key. */
   readonly key: string;
-  /** The key's previous value, or empty if it was absent. */
+  /** The key's previous value, or empty if it was absent. Accessing it may read a value file. */
   readonly value: Uint8Array;
+  /** The length of the value if it is in a value file. */
+  readonly retainedBytes?: number;
 }
 
 /** An entry, and the moment right after it. */
@@ -44,6 +58,8 @@ export interface SegmentParts {
   readonly moments: number;
   readonly secret: string;
   readonly sums: string;
+  /** The total length of the entries' values that are in value files. Absent if there are none. */
+  readonly retainedBytes?: number;
 }
 
 export const bytesOf = ({
@@ -63,15 +79,25 @@ export class Segment {
   readonly first: Moment;
   readonly #file: CheckedFile;
   readonly #log: EntryLog;
+  readonly #values: SegmentContext['values'];
+  /** See `SegmentParts`. */
+  retainedBytes: number;
   #index: Index | null;
   #parts: SegmentParts | null;
   #nextMomentAt = 0;
 
   /** Without `parts`, the segment is unsealed and new entries follow those in the file. See `replay`. */
-  constructor(file: CheckedFile, buffers: Buffers, first: Moment, parts: SegmentParts | null = null) {
+  constructor(
+    file: CheckedFile,
+    { buffers, values }: SegmentContext,
+    first: Moment,
+    parts: SegmentParts | null = null,
+  ) {
     this.first = first;
     this.#file = file;
     this.#log = new EntryLog(file, buffers, parts?.entries ?? file.bytes);
+    this.#values = values;
+    this.retainedBytes = parts?.retainedBytes ?? 0;
     this.#parts = parts;
     this.#index =
       parts === null ? { keys: new KeyIndex(), removed: new RemovedKeys(), moments: new Moments() } : null;
@@ -80,7 +106,8 @@ export class Segment {
   /** Indexes the entries in the file, and advances `now` from the segment's first moment to its end. */
   replay(now: MutableMoment): void {
     let before = { ...now };
-    for (const { type, key } of this.scan(now)) {
+    for (const { type, key, retainedBytes = 0 } of this.scan(now)) {
+      this.retainedBytes += retainedBytes;
       this.#note(type, key, before);
       before = { ...now };
     }
@@ -91,8 +118,12 @@ export class Segment {
     return this.first.position + this.#log.end;
   }
 
-  /** The size of the segment on disk. */
+  /** The size of the segment on disk, including its values in value files. */
   get bytes(): number {
+    return this.fileBytes + this.retainedBytes;
+  }
+
+  get fileBytes(): number {
     return this.#parts === null ? this.#log.end : this.#file.bytes;
   }
 
@@ -106,10 +137,16 @@ export class Segment {
     return this.#parts;
   }
 
-  /** Appends an entry at the moment `now`. */
+  /** Appends an entry at the moment `now`. The value is copied unless it is in a value file. */
   append(type: number, key: string, value: Uint8Array | null, now: Moment): void {
     this.#note(type, key, now);
-    this.#log.append(type, key, value);
+    const id = value === null || key === '' ? null : this.#values.retain(key, value, now.position);
+    if (id === null || value === null) return this.#log.append(type, key, value);
+    const handle = new Uint8Array(HANDLE_BYTES);
+    writeUint53(handle, HANDLE.id, id);
+    writeUint32(handle, HANDLE.length, value.length);
+    this.retainedBytes += value.length;
+    this.#log.append(type | RETAINED, key, handle);
   }
 
   /** Appends all buffered entries to the file. */
@@ -129,6 +166,7 @@ export class Segment {
       ...{ entries: this.#log.end, keys: bytes.length, removedKeys: removedKeys.length },
       ...{ references: references.length, moments: tail.moments.length },
       ...{ secret, sums: this.#file.sums },
+      ...(this.retainedBytes > 0 && { retainedBytes: this.retainedBytes }),
     };
     this.#index = null;
   }
@@ -147,7 +185,7 @@ export class Segment {
     for (const offset of this.#found.keys.find(key, from)) {
       const bytes = this.#entryAt(offset);
       // Two keys may have the same hash.
-      if (isKey(bytes, key)) return bytes.subarray(keyEnd(bytes, 0), entryEnd(bytes, 0));
+      if (isKey(bytes, key)) return this.#decode(bytes, 0).value;
     }
     return null;
   }
@@ -163,12 +201,12 @@ export class Segment {
       if (last === null) break;
       const moment = { ...this.momentBefore('position', first + last + 1) };
       below = moment.position - first;
-      const block: KeyEntry[] = [];
+      const block: [HistoryEntry, Moment][] = [];
       for (const entry of this.scan(moment)) {
-        if (entry.key === key) block.push({ ...entry, moment: { ...moment } });
+        if (entry.key === key) block.push([entry, { ...moment }]);
         if (moment.position > first + last) break;
       }
-      yield* block.toReversed();
+      for (const [{ type, value }, after] of block.toReversed()) yield { type, key, value, moment: after };
     }
     return undefined;
   }
@@ -186,14 +224,23 @@ export class Segment {
       if (!isWhole(bytes, 0)) bytes = this.#entryAt(offset);
       for (let at = 0; isWhole(bytes, at);) {
         const end = entryEnd(bytes, at);
-        const type = bytes[at] as number;
-        const value = bytes.subarray(keyEnd(bytes, at), end);
-        pass(moment, type, value, moment.position + end - at);
-        yield { type, key: keyAt(bytes, at), value };
+        const entry = this.#decode(bytes, at);
+        const inline = entry.retainedBytes === undefined ? entry.value : NOTHING;
+        pass(moment, entry.type, inline, moment.position + end - at);
+        yield entry;
         at = end;
       }
     }
     return undefined;
+  }
+
+  #decode(bytes: Buffer, at: number): HistoryEntry {
+    const type = bytes[at] as number;
+    const key = keyAt(bytes, at);
+    const value = bytes.subarray(keyEnd(bytes, at), entryEnd(bytes, at));
+    return type < RETAINED
+      ? { type, key, value }
+      : new RetainedEntry(type - RETAINED, key, value, this.#values);
   }
 
   get #found(): Index {
@@ -231,6 +278,29 @@ export class Segment {
     return isWhole(bytes, 0) ? bytes : this.#log.read(offset, entryEnd(bytes, 0));
   }
 }
+
+/** An entry whose value is read only on demand, because most scans need just the types and keys. */
+class RetainedEntry implements HistoryEntry {
+  readonly type: number;
+  readonly key: string;
+  readonly retainedBytes: number;
+  readonly #id: number;
+  readonly #values: SegmentContext['values'];
+
+  constructor(type: number, key: string, handle: Uint8Array, values: SegmentContext['values']) {
+    this.type = type;
+    this.key = key;
+    this.retainedBytes = readUint32(handle, HANDLE.length);
+    this.#id = readUint53(handle, HANDLE.id);
+    this.#values = values;
+  }
+
+  get value(): Uint8Array {
+    return this.#values.recall(this.#id);
+  }
+}
+
+const NOTHING = new Uint8Array(0);
 
 const isWhole = (bytes: Buffer, at: number): boolean =>
   at + HEADER_BYTES <= bytes.length && entryEnd(bytes, at) <= bytes.length;

@@ -2,6 +2,7 @@ import { plainPasswords } from './access/plain-passwords.ts';
 import type { Clock } from '../../base/clock.ts';
 import { limits } from '../../base/limits.ts';
 import { createPrng } from '../../base/prng.ts';
+import { checkValueFiles } from '../../kv/check-state.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
@@ -205,8 +206,10 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       serverId,
       servers: serverIds,
       directory: DIRECTORY,
-      makeMachine: (storage) =>
-        new KvStateMachine(storage, machineOptions(world), world.historyLimits ?? HISTORY_LIMITS),
+      makeMachine(storage) {
+        checkValueFiles(storage);
+        return new KvStateMachine(storage, machineOptions(world), world.historyLimits ?? HISTORY_LIMITS);
+      },
       options: world.replica,
       segmentBytes: world.segmentBytes,
     });

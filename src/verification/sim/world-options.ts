@@ -93,6 +93,8 @@ const SMALL_LIMITS: Partial<KvOptions> = {
   rewrittenBytesMax: 200,
   expiredKeysMax: 1,
   eagerKeysMax: 2,
+  separatedBytesMin: 40,
+  valueFileBytesMin: 2_000,
 };
 
 /** The history limits of all simulations. They are small, so that compaction happens constantly. */

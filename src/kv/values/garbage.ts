@@ -1,0 +1,43 @@
+/** The counters of a value file that decide when it is collected. */
+export interface FileUsage {
+  readonly number: number;
+  readonly valueBytes: number;
+  readonly usedBytes: number;
+}
+
+/** One collection takes this share of all bytes, which limits the space that the moved values need meanwhile. */
+const BATCH_SHARE = 1 / 8;
+/** Defragmentation rewrites a file unless more than this share of it is in use. */
+const DENSE_SHARE = 7 / 8;
+
+/**
+ * Chooses the files to collect next, emptiest first. A file qualifies if:
+ *
+ * - none of its values is in use;
+ * - garbage exceeds the bytes in use by more than `slackBytes` overall, and at most half of the file is in use; or
+ * - its number is below `defragmentedBelow`, and it is not dense.
+ *
+ * Once no file qualifies, the values in all files take at most twice the bytes in use, plus `slackBytes`.
+ */
+export function chooseGarbage<File extends FileUsage>(
+  files: readonly File[],
+  slackBytes: number,
+  defragmentedBelow: number,
+): File[] {
+  const total = files.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
+  const used = files.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+  const shareMax = total > 2 * used + slackBytes ? 1 / 2 : 0;
+  const candidates = files
+    .filter((file) => usedShare(file) <= (file.number < defragmentedBelow ? DENSE_SHARE : shareMax))
+    .sort((a, b) => usedShare(a) - usedShare(b));
+  const chosen: File[] = [];
+  let bytes = 0;
+  for (const file of candidates) {
+    if (bytes >= BATCH_SHARE * total) break;
+    chosen.push(file);
+    bytes += file.valueBytes;
+  }
+  return chosen;
+}
+
+const usedShare = ({ usedBytes, valueBytes }: FileUsage): number => usedBytes / valueBytes;

@@ -1,0 +1,65 @@
+/**
+ * A reference stands in for a value that is stored in a value file. All numbers are little-endian.
+ *
+ *     0   marker      8 bytes of 0xff
+ *     8   file        u32   the number of the value file
+ *    12   offset      u32   of the value in that file
+ *    16   bytes       u32   the length of the value
+ *    20   checksum    u32   CRC-32 of the value
+ */
+import { crc32 } from 'node:zlib';
+import { KvraftError } from '../../base/errors.ts';
+import { readUint32, writeUint32 } from '../binary.ts';
+
+export interface Reference {
+  readonly file: number;
+  readonly offset: number;
+  readonly bytes: number;
+  readonly checksum: number;
+}
+
+export const REFERENCE_BYTES = 24;
+const AT = { file: 8, offset: 12, bytes: 16, checksum: 20 } as const;
+const MARKER = 0xffff_ffff;
+
+export const isReference = (stored: Uint8Array): boolean =>
+  stored.length === REFERENCE_BYTES && readUint32(stored, 0) === MARKER && readUint32(stored, 4) === MARKER;
+
+export function encodeReference({ file, offset, bytes, checksum }: Reference): Uint8Array {
+  const stored = new Uint8Array(REFERENCE_BYTES).fill(0xff);
+  writeUint32(stored, AT.file, file);
+  writeUint32(stored, AT.offset, offset);
+  writeUint32(stored, AT.bytes, bytes);
+  writeUint32(stored, AT.checksum, checksum);
+  return stored;
+}
+
+/** Decodes the reference that starts at `at`, ignoring its marker. */
+export const decodeReference = (stored: Uint8Array, at = 0): Reference => ({
+  file: readUint32(stored, at + AT.file),
+  offset: readUint32(stored, at + AT.offset),
+  bytes: readUint32(stored, at + AT.bytes),
+  checksum: readUint32(stored, at + AT.checksum),
+});
+
+export const refersTo = ({ bytes, checksum }: Reference, value: Uint8Array): boolean =>
+  value.length === bytes && crc32(value) === checksum;
+
+/** Returns `value`, which was read at the reference's location. Throws `STORE_DAMAGED` if it is not the right one. */
+export function verified(reference: Reference, value: Uint8Array): Uint8Array {
+  if (refersTo(reference, value)) return value;
+  const { file, offset, bytes } = reference;
+  throw damagedFile(file, `is damaged from byte ${offset} to ${offset + bytes}`);
+}
+
+const FILE_PREFIX = 'values-';
+
+export const fileName = (number: number): string => FILE_PREFIX + number.toString(16).padStart(8, '0');
+
+export const isValueFile = (name: string): boolean => name.startsWith(FILE_PREFIX);
+
+export const damagedFile = (number: number, problem: string): KvraftError =>
+  new KvraftError(
+    'STORE_DAMAGED',
+    `value file ${fileName(number)} ${problem}: rebuild this server from the others`,
+  );

@@ -1,0 +1,124 @@
+/** Value files on real files, under a real store. */
+import assert from 'node:assert/strict';
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import os from 'node:os';
+import { after, test } from 'node:test';
+import { setImmediate, setTimeout } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { createPrng } from '../../base/prng.ts';
+import { takeCrashImages } from '../../store/crash-images.test-support.ts';
+import { StoreUnderTest } from '../../store/lmdb-faults.test-support.ts';
+import { drain, installed } from '../../store/store.test-support.ts';
+import { exploreFaults } from '../../verification/fault-injection.test-support.ts';
+import { StateBackup } from '../backup.ts';
+import { isValueFile } from './reference.ts';
+import { openWorkload, verifyDirectory, Workload } from './workload.test-support.ts';
+
+const root = fs.mkdtempSync(`${os.tmpdir()}/kvraft-values-`);
+after(() => fs.rmSync(root, { recursive: true }));
+
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await setImmediate();
+}
+
+const valueFiles = ({ store }: Workload): string[] => store.files.names().filter(isValueFile);
+
+test('a checkpoint that writes, moves and removes values survives a fault or a power failure at every step', () => {
+  let isFirstTrial = true;
+  return exploreFaults({
+    interruptions: ['close'],
+    async run(trial) {
+      const subject = new StoreUnderTest(trial, 'store');
+      const workload = new Workload(subject.store);
+      const { store, machine } = workload;
+      for (const entries of [12, 12, 4]) await workload.checkpoint(entries);
+      const [oldest = ''] = valueFiles(workload);
+
+      trial.begin({ close: () => subject.close() });
+      const images = isFirstTrial ? takeCrashImages(trial, 'store') : [];
+      isFirstTrial = false;
+      // A failed read ends a server, so only the writes of the checkpoint are explored.
+      const syncStep = trial.syncStep.bind(trial);
+      trial.syncStep = (label) => label.startsWith('readSync') || syncStep(label);
+      workload.apply(4);
+      machine.space.defragment();
+      store.checkpoint();
+      await trial.until(() => subject.isClosing || store.durablePosition.index === 32);
+      if (!subject.isClosing) {
+        workload.verify();
+        if (!trial.failedStep?.startsWith('unlink')) assert.ok(!valueFiles(workload).includes(oldest));
+      }
+      await subject.closed();
+      trial.end();
+
+      const isFatal = /^thread |^fdatasync .*\/files\//.test(trial.failedStep ?? '');
+      assert.ok(isFatal || subject.fatalErrors.length === 0, subject.fatalErrors[0]?.message);
+      assert.ok((await verifyDirectory(`${trial.folder}/store`)) >= store.durablePosition.index);
+      const indexes = new Set<number>();
+      for (const { name } of images.splice(0)) indexes.add(await verifyDirectory(`${trial.folder}/${name}`));
+      if (indexes.size > 0) assert.deepEqual([...indexes], [28, 32]);
+    },
+  });
+});
+
+test('a process that is killed while it collects garbage and shrinks its files loses nothing', async () => {
+  const prng = createPrng(1);
+  const kills = Number(process.env['KILLS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 20 : 2));
+  for (let kill = 0; kill < kills; kill++) {
+    const directory = `${root}/killed-${kill >> 2}`;
+    const child = fork(fileURLToPath(new URL('workload.test-support.js', import.meta.url)), [
+      'until-killed',
+      directory,
+    ]);
+    const exit = once(child, 'exit');
+    const durable: number[] = [];
+    child.on('message', (index) => durable.push(index as number));
+    while (durable.length < 4)
+      await Promise.race([once(child, 'message'), exit.then(() => assert.fail('it exited'))]);
+    await setTimeout(prng.below(300));
+    child.kill('SIGKILL');
+    assert.deepEqual(await exit, [null, 'SIGKILL']);
+    assert.ok((await verifyDirectory(directory)) >= Math.max(...durable));
+  }
+});
+
+test('a snapshot and a backup keep their values while the files are collected', async () => {
+  const source = openWorkload(`${root}/source`);
+  for (let i = 0; i < 3; i++) await source.checkpoint(10);
+  const before = new StateBackup(source.store.holdState());
+  const expected = before.next(Infinity);
+  before.close();
+  const snapshot = source.store.openSnapshot();
+  const backup = new StateBackup(source.store.holdState());
+  const held = valueFiles(source);
+  while (valueFiles(source).some((name) => held.includes(name))) await source.checkpoint(10);
+  assert.ok(expected !== null && expected.length > 10_000);
+  assert.deepEqual(backup.next(Infinity), expected);
+
+  const target = openWorkload(`${root}/target`);
+  await target.checkpoint(5);
+  await installed({ until }, target.store, snapshot.position, drain(snapshot));
+  target.machine.load();
+  target.store.setLogDurable(Infinity);
+  target.verify();
+  await target.checkpoint(10);
+  await Promise.all([source.close(), target.close()]);
+  assert.equal(await verifyDirectory(`${root}/target`), snapshot.position.index + 10);
+});
+
+test('a damaged value file is not sent to another server', async () => {
+  const workload = openWorkload(`${root}/damaged`);
+  await workload.checkpoint(5);
+  const file = fs.openSync(`${root}/damaged/state-1/files/${valueFiles(workload)[0]}`, 'r+');
+  fs.writeSync(file, '!', 500);
+  fs.closeSync(file);
+  const fatal: Error[] = [];
+  workload.store.onFatal = (error) => fatal.push(error);
+  const damaged = { code: 'STORE_DAMAGED', message: /values-00000001 is damaged/ };
+  assert.throws(() => drain(workload.store.openSnapshot()), damaged);
+  assert.equal(fatal.length, 1);
+  await workload.close();
+  await assert.rejects(verifyDirectory(`${root}/damaged`), damaged);
+});

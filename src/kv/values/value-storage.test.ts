@@ -1,0 +1,228 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as fc from 'fast-check';
+import { chunkKey } from '../../base/state-files.ts';
+import { heldAt } from '../backup.test-support.ts';
+import { StateBackup } from '../backup.ts';
+import { checkState } from '../check-state.ts';
+import {
+  bytes,
+  checkSaved,
+  Client,
+  open,
+  type Opened,
+  remove,
+  run,
+  set,
+  textOf,
+} from '../kv.test-support.ts';
+import { MemoryStorage } from '../memory-storage.ts';
+import { fileName, isValueFile, REFERENCE_BYTES } from './reference.ts';
+import { getSaved } from './saved-values.ts';
+import { ValueStorage } from './value-storage.ts';
+
+const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 10_000;
+
+const options = { separatedBytesMin: 40, valueFileBytesMin: 300 };
+const text = (value: Uint8Array | undefined): string | undefined =>
+  value && Buffer.from(value).toString('latin1');
+
+const key = fc.constantFrom('ka', 'kb', 'kc', 'kd', 'ke', 'ua', 'ub');
+const LOOKS_LIKE_A_REFERENCE = '\xff'.repeat(REFERENCE_BYTES);
+const step = fc.oneof(
+  {
+    weight: 10,
+    arbitrary: fc.record({ key, bytes: fc.constantFrom(0, 39, 40, 100, 400), retains: fc.boolean() }),
+  },
+  { weight: 2, arbitrary: fc.record({ key, bytes: fc.constantFrom(null, -1), retains: fc.boolean() }) },
+  { weight: 4, arbitrary: fc.record({ work: fc.constantFrom(1, 2_000, 5_000) }) },
+  { weight: 1, arbitrary: fc.record({ releases: fc.nat(10) }) },
+  { weight: 3, arbitrary: fc.constantFrom('checkpoint' as const, 'restart' as const, 'defragment' as const) },
+);
+
+test('the storage behaves like a map, wherever collection is interrupted, and its files stay bounded', () => {
+  let recalled = 0;
+  let collected = 0;
+  const property = fc.property(fc.array(step, { maxLength: 150, size: 'max' }), (steps) => {
+    let below = new MemoryStorage();
+    const load = (): ValueStorage => {
+      const loaded = new ValueStorage(below, options);
+      loaded.load();
+      loaded.isOn = true;
+      return loaded;
+    };
+    let storage = load();
+    const model = new Map<string, string>();
+    let retained: { readonly position: number; readonly id: number; readonly value: string }[] = [];
+    let start = 0;
+    const checkpoint = (): void => {
+      assert.ok(storage.separate(Infinity, start));
+      storage.save();
+      storage.check();
+    };
+    for (const [position, action] of steps.entries()) {
+      if (action === 'defragment') storage.defragment();
+      else if (action === 'checkpoint') checkpoint();
+      else if (action === 'restart') {
+        checkpoint();
+        below = below.copy();
+        storage = load();
+      } else if ('work' in action) storage.separate(action.work, start);
+      else if ('releases' in action) {
+        start = Math.min(position, start + action.releases);
+        retained = retained.filter((each) => each.position >= start);
+      } else {
+        const old = model.get(action.key);
+        const id =
+          action.retains && old !== undefined ? storage.retain(action.key, bytes(old), position) : null;
+        if (id !== null) retained.push({ position, id, value: old ?? '' });
+        if (action.bytes === null) {
+          model.delete(action.key);
+          storage.delete(action.key);
+          continue;
+        }
+        const value = action.bytes < 0 ? LOOKS_LIKE_A_REFERENCE : ''.padEnd(action.bytes, `${position} `);
+        model.set(action.key, value);
+        storage.put(action.key, bytes(value));
+        assert.equal(text(storage.get(action.key)), value);
+      }
+    }
+    const verify = (): void => {
+      const entries = [...storage.range({ start: 'k', end: 'v' })].map(([key, value]) => [key, text(value)]);
+      assert.deepEqual(entries, [...model].sort());
+      for (const { id, value } of retained) assert.equal(text(storage.recall(id)), value);
+    };
+    verify();
+    // Each checkpoint has a limited budget.
+    for (let i = 0; i < 300; i++) if (storage.separate(Infinity, start)) storage.save();
+    checkpoint();
+    verify();
+    const { files, nextFile } = getSaved(below);
+    const total = files.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
+    assert.ok(total <= 2 * storage.bytesInUse(start) + options.valueFileBytesMin);
+    assert.deepEqual(
+      below.files.names(),
+      files.map(({ number }) => fileName(number)),
+    );
+    assert.equal(storage.isDefragmenting, false);
+    recalled += retained.length;
+    collected += nextFile - 1 - files.length;
+  });
+  fc.assert(property, { seed: 34, numRuns: runs });
+  assert.ok(
+    recalled > runs && collected > runs,
+    `only ${recalled} values and ${collected} files were covered`,
+  );
+});
+
+const LARGE = 10_000;
+const large = (name: string): string => ''.padEnd(LARGE, name);
+const names = Array.from({ length: 200 }, (_, i) => `key-${i}`);
+
+/** Creates a machine at this release with a large value for each name, and saves it. */
+function filled(release: number, more = {}): Opened & { readonly client: Client } {
+  const opened = open({ valueFileBytesMin: 100_000, ...more }, undefined, {
+    bytesMax: 4_000_000,
+    msMax: Infinity,
+  });
+  opened.machine.upgrade(release, 0);
+  const client = new Client(opened.machine);
+  for (const name of names) client.do(1, set(name, large(name)));
+  checkSaved(opened);
+  return { ...opened, client };
+}
+
+function bytesIn({ storage }: Opened, prefix: string): number {
+  let sum = 0;
+  for (const [, value] of storage.range({ start: prefix, end: `${prefix}\xff` })) sum += value.length;
+  return sum;
+}
+
+function backupOf(opened: Opened): (Buffer | null)[] {
+  const backup = new StateBackup(heldAt(opened, 5));
+  return [backup.next(Infinity), backup.next(Infinity)];
+}
+
+test('value files are used from release 3 on, and earlier values stay readable', () => {
+  const opened = filled(2);
+  const { machine, storage, client } = opened;
+  client.do(1, set('key-0', large('second')));
+  checkSaved(opened);
+  assert.deepEqual(storage.files.names().filter(isValueFile), []);
+  assert.equal(storage.get('vvalues'), undefined);
+  machine.upgrade(3, 2);
+  client.do(2, set('key-0', large('third')));
+  checkSaved(opened);
+  const reopened = open({}, storage.copy()).machine;
+  assert.equal(storage.get('kkey-0')?.length, REFERENCE_BYTES);
+  assert.deepEqual([textOf(reopened, 'key-0'), textOf(reopened, 'key-1')], [large('third'), large('key-1')]);
+  assert.equal(text(reopened.get('key-0', { at: 201 })?.value), large('second'));
+});
+
+test('replacing a value that is in a file copies nothing, and the history still counts its size', () => {
+  const opened = filled(3);
+  const { machine, client } = opened;
+  const before = bytesIn(opened, 'h');
+  for (const name of names) client.do(2, set(name, 'small'));
+  checkSaved(opened);
+  assert.ok(bytesIn(opened, 'h') - before < 2 * LARGE);
+  assert.equal(text(machine.get('key-7', { at: 200 })?.value), large('key-7'));
+  assert.ok(machine.space.bytesInUse > 200 * LARGE);
+  assert.notEqual(machine.nextDeadlineMs(), 0);
+  for (const name of names) client.do(2, set(name, large(name)));
+  machine.save();
+  for (const name of names) client.do(2, remove(name));
+  assert.equal(machine.nextDeadlineMs(), 0, 'the history has reached its size limit');
+});
+
+test('the state hash and backups do not depend on where values are', () => {
+  const [separated, inline] = [filled(3), filled(3, { separatedBytesMin: Infinity })];
+  for (const { client } of [separated, inline])
+    for (const name of names.slice(50)) client.do(2, remove(name));
+  assert.equal(separated.machine.stateHash(), inline.machine.stateHash());
+  assert.deepEqual(backupOf(separated), backupOf(inline));
+});
+
+test('a few old values in the history do not keep the files that a large delete has emptied', () => {
+  const opened = filled(3);
+  const { machine, client } = opened;
+  // The last keys to go are spread over all files.
+  for (let i = 0; i < names.length; i++) client.do(2, remove(`key-${(i * 37) % names.length}`));
+  run(machine, { command: 'compact', version: machine.version - 5 }, 3);
+  assert.ok(machine.space.bytesInUse < 6 * LARGE);
+  machine.space.defragment();
+  while (machine.space.isDefragmenting) checkSaved(opened);
+  assert.ok(bytesIn(opened, 'h') < 30 * LARGE);
+  assert.equal(
+    machine.range({ start: '', end: null, limit: 9, bytesMax: Infinity }, { at: 395 }).entries.length,
+    5,
+  );
+});
+
+test('damage to a value file is reported, and garbage collection drops no value because of it', () => {
+  const { storage } = filled(3);
+  const damaged = (at: number): MemoryStorage => {
+    const copy = storage.copy();
+    const chunk = Buffer.from(copy.get(chunkKey(fileName(1), 0)) ?? []);
+    chunk.writeUInt8(chunk.readUInt8(at) ^ 1, at);
+    copy.put(chunkKey(fileName(1), 0), chunk);
+    assert.throws(() => checkState(copy), { code: 'STORE_DAMAGED', message: /values-00000001 is damaged/ });
+    return copy;
+  };
+  const inValue = open({}, damaged(500));
+  assert.throws(() => inValue.machine.get('key-0'), { code: 'STORE_DAMAGED', message: /from byte 13 to/ });
+  assert.throws(() => backupOf(inValue), { code: 'STORE_DAMAGED' });
+  assert.equal(textOf(inValue.machine, 'key-1'), large('key-1'));
+
+  const inKey = damaged(10);
+  const values = new ValueStorage(inKey, { ...options, valueFileBytesMin: 1_000_000 });
+  values.load();
+  for (const name of names.slice(1)) values.delete(`k${name}`);
+  values.defragment();
+  assert.throws(() => values.separate(Infinity, 0), { code: 'STORE_DAMAGED', message: /does not list all/ });
+  assert.ok(text(values.get('kkey-0'))?.endsWith(large('key-0')));
+
+  const missing = storage.copy();
+  missing.files.remove(fileName(2));
+  assert.throws(() => open({}, missing), { code: 'STORE_DAMAGED', message: /values-00000002 is missing/ });
+});

@@ -1,0 +1,432 @@
+import type { StateFiles } from '../../base/state-files.ts';
+import type { RangeOptions, StateKey, StateStorage } from '../../store/store.ts';
+import { Buffers } from '../history/entry-log.ts';
+import { prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
+import { chooseGarbage } from './garbage.ts';
+import {
+  damagedFile,
+  decodeReference,
+  encodeReference,
+  fileName,
+  isReference,
+  isValueFile,
+  type Reference,
+  refersTo,
+} from './reference.ts';
+import { RetainedValues } from './retained-values.ts';
+import { getSaved, NO_VALUES, putSaved } from './saved-values.ts';
+import { type SavedFile, ValueFile } from './value-file.ts';
+
+/**
+ * Each open file needs a descriptor, so new files get larger once there are more than this many, up to a multiple of the
+ * minimum size. With the default of 8 MiB, 12 GB take about 170 files.
+ */
+const SMALL_FILES_MAX = 32;
+const FILE_GROWTH_MAX = 32;
+
+/** Work is measured in bytes copied. These are the equivalents of a key lookup, a retained reference and a scanned byte. */
+const LOOKUP_COST = 256;
+const SLOT_COST = 32;
+const SCAN_COST = 1 / 4;
+/**
+ * Garbage collection delays a checkpoint, so its work is limited to a few files plus a multiple of what the previous
+ * checkpoint wrote. Collecting files that are half empty costs about twice what was written.
+ */
+const BUDGET_FILES = 4;
+const BUDGET_PER_WRITTEN = 3;
+/** Each step of collection grows with the values that have arrived since the last one, so that it ends under any load. */
+const STEP_PER_WRITTEN = 4;
+
+type ValueOptions = Pick<KvOptions, 'separatedBytesMin' | 'valueFileBytesMin'>;
+
+/**
+ * A storage that keeps large values in append-only files, and only references to them in the storage below. Callers
+ * see the values, so nothing that they compute depends on where a value is (docs/adr/0034-value-files.md).
+ *
+ * A value stays in the storage below until the next checkpoint begins. `separate` then moves it to a file, and collects
+ * garbage. `save` completes the checkpoint's metadata, so references, counters and files become durable together.
+ */
+export class ValueStorage implements StateStorage {
+  /** False while the cluster version does not allow value files. */
+  isOn = false;
+  /** The files of other components. */
+  readonly files: StateFiles;
+  readonly #storage: StateStorage;
+  readonly #options: ValueOptions;
+  readonly #buffers = new Buffers();
+  readonly #files = new Map<number, ValueFile>();
+  /** The file that takes new values. */
+  #active: ValueFile | null = null;
+  #nextFile = NO_VALUES.nextFile;
+  /** 1 at the character code of each namespace that can contain references. The others skip all bookkeeping. */
+  readonly #hasReferences = new Uint8Array(256);
+  #retained: RetainedValues;
+  /** The keys that were given a large value since the last checkpoint. */
+  readonly #pending = new Set<StateKey>();
+  /** Caches the reference of the last key used, so that a read followed by a write takes one lookup. */
+  #lastKey: StateKey | null = null;
+  #lastReference: Reference | null = null;
+  /** The collection in progress, which may span checkpoints. Each step yields its cost. */
+  #collection: Iterator<number> | null = null;
+  /** The collection work that the next checkpoint may still do, and the bytes separated for that checkpoint. */
+  #budget = 0;
+  #separatedBytes = 0;
+  /** Collected files that the last checkpoint still refers to. */
+  #collected: ValueFile[] = [];
+  /** See `chooseGarbage`. */
+  #defragmentedBelow = 0;
+
+  constructor(storage: StateStorage, options: ValueOptions) {
+    this.#storage = storage;
+    this.#options = options;
+    this.#retained = new RetainedValues(storage, NO_VALUES.retained);
+    this.files = {
+      names: () => storage.files.names().filter((name) => !isValueFile(name)),
+      open: (...file) => storage.files.open(...file),
+      remove: (name) => storage.files.remove(name),
+    };
+  }
+
+  get(key: StateKey, forUpdate?: boolean): Uint8Array | undefined {
+    const stored = this.#storage.get(key, forUpdate);
+    if (!this.#mayRefer(key)) return stored;
+    const reference = this.#remember(key, stored);
+    return reference === null ? stored : this.#read(reference);
+  }
+
+  put(key: StateKey, value: Uint8Array): void {
+    // A value that looks like a reference must not stay in the storage below, even briefly.
+    if (this.isOn && isReference(value)) return this.#putInFile(key, value);
+    if (this.#mayRefer(key)) this.#replaceReference(key, null);
+    if (value.length >= this.#options.separatedBytesMin && this.isOn) this.#pending.add(key);
+    this.#storage.put(key, value);
+  }
+
+  delete(key: StateKey): void {
+    if (this.#mayRefer(key)) this.#replaceReference(key, null);
+    this.#storage.delete(key);
+  }
+
+  range(options: RangeOptions): IterableIterator<[StateKey, Uint8Array]> {
+    return this.#files.size === 0 ? this.#storage.range(options) : this.#rangeWithValues(options);
+  }
+
+  prepareScan(namespace: StateKey): void {
+    this.#storage.prepareScan?.(namespace);
+  }
+
+  get isPrepared(): boolean {
+    return this.#storage.isPrepared !== false;
+  }
+
+  /**
+   * Keeps the key's current value readable for the history entry at `position`, and returns an id for `recall`.
+   * Returns null if that value is not in a file or differs from `value`; the history must then copy it.
+   */
+  retain(key: StateKey, value: Uint8Array, position: number): number | null {
+    if (value.length < this.#options.separatedBytesMin || !this.#mayRefer(key)) return null;
+    const reference = this.#referenceOf(key);
+    if (reference === null || !refersTo(reference, value)) return null;
+    this.#fileOf(reference).usedBytes += reference.bytes;
+    return this.#retained.push(position, reference);
+  }
+
+  /** Returns a retained value. Throws `STORE_DAMAGED`. */
+  recall(id: number): Uint8Array {
+    return this.#read(this.#retained.get(id));
+  }
+
+  /** The total length of the values in files that keys, or history entries from this position on, refer to. */
+  bytesInUse(historyStart: number): number {
+    let bytes = 0;
+    for (const { usedBytes } of this.#files.values()) bytes += usedBytes;
+    for (const { position, reference } of this.#retained.all()) {
+      if (position >= historyStart) break;
+      bytes -= reference.bytes;
+    }
+    return bytes;
+  }
+
+  /** Makes the next checkpoints rewrite all existing files that contain much garbage. */
+  defragment(): void {
+    if (this.#files.size > 0) this.#defragmentedBelow = this.#nextFile;
+  }
+
+  get isDefragmenting(): boolean {
+    return this.#defragmentedBelow > 0;
+  }
+
+  /**
+   * Prepares a checkpoint with about `bytesMax` of work, and returns false if more remains. It moves new large values to
+   * files, releases the values that were retained for history entries before `historyStart`, and collects garbage.
+   */
+  separate(bytesMax: number, historyStart: number): boolean {
+    let done = 0;
+    for (const key of this.#pending) {
+      if (done >= bytesMax) return false;
+      done += this.#separateValue(key);
+    }
+    let left = bytesMax + STEP_PER_WRITTEN * done;
+    for (const step of [() => this.#release(historyStart), () => this.#collect()]) {
+      for (let cost = -1; cost !== 0 && this.#budget > 0;) {
+        if (left <= 0) return false;
+        cost = step();
+        left -= cost;
+        this.#budget -= cost;
+      }
+    }
+    return true;
+  }
+
+  /** Writes the metadata. Nothing else may be written between this call and the checkpoint. */
+  save(): void {
+    // These values were saved after `separate`. They change with every checkpoint, so they stay where they are.
+    this.#pending.clear();
+    if (this.#nextFile === NO_VALUES.nextFile) return;
+    const { first, next } = this.#retained;
+    putSaved(this.#storage, {
+      namespaces: this.#namespaces.join(''),
+      nextFile: this.#nextFile,
+      files: [...this.#files.values()].map((file) => file.save()),
+      retained: { first, next },
+    });
+    this.#finishAfterCheckpoint(this.#collected.splice(0), this.#budget <= 0);
+    this.#renewBudget();
+  }
+
+  /** Opens the files that were saved with the storage, without changing anything else. Throws `STORE_DAMAGED`. */
+  open(): void {
+    const saved = getSaved(this.#storage);
+    this.#files.clear();
+    this.#active = null;
+    for (const file of saved.files) this.#active = this.#openFile(file);
+    this.#nextFile = saved.nextFile;
+    this.#hasReferences.fill(0);
+    for (const namespace of saved.namespaces) this.#hasReferences[namespace.charCodeAt(0)] = 1;
+    this.#retained = new RetainedValues(this.#storage, saved.retained);
+    this.#pending.clear();
+    this.#lastKey = null;
+    this.#collection = null;
+    this.#collected = [];
+    this.#defragmentedBelow = 0;
+    this.#renewBudget();
+  }
+
+  /** Like `open`, and removes the files that a crash or a snapshot left behind. */
+  load(): void {
+    this.open();
+    const { files } = this.#storage;
+    const own = new Set([...this.#files.keys()].map(fileName));
+    for (const name of files.names()) if (isValueFile(name) && !own.has(name)) files.remove(name);
+  }
+
+  /** Verifies the files, the retained values and the counters of a saved state. Throws `STORE_DAMAGED`. */
+  check(): void {
+    const used = new Map<ValueFile, number>();
+    const count = (reference: Reference): void => {
+      const file = this.#fileOf(reference);
+      file.read(reference);
+      used.set(file, (used.get(file) ?? 0) + reference.bytes);
+    };
+    for (const namespace of this.#namespaces) {
+      for (const [, stored] of this.#storage.range(prefixRange(namespace)))
+        if (isReference(stored)) count(decodeReference(stored));
+    }
+    for (const { reference } of this.#retained.all()) count(reference);
+    for (const file of this.#files.values()) {
+      file.check();
+      const bytes = used.get(file) ?? 0;
+      if (bytes !== file.usedBytes)
+        throw damagedFile(file.number, `has ${bytes} bytes in use, but ${file.usedBytes} are recorded`);
+    }
+  }
+
+  get #namespaces(): StateKey[] {
+    return [...this.#hasReferences].flatMap((has, code) => (has === 1 ? [String.fromCharCode(code)] : []));
+  }
+
+  #mayRefer(key: StateKey): boolean {
+    return this.#hasReferences[key.charCodeAt(0)] === 1;
+  }
+
+  *#rangeWithValues(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined> {
+    for (const entry of this.#storage.range(options)) {
+      const [key, stored] = entry;
+      if (!isReference(stored) || !this.#mayRefer(key)) yield entry;
+      else yield [key, options.isHidden?.(key) === true ? NOTHING : this.#read(decodeReference(stored))];
+    }
+    return undefined;
+  }
+
+  #read(reference: Reference): Uint8Array {
+    return this.#fileOf(reference).read(reference);
+  }
+
+  #fileOf(reference: Reference): ValueFile {
+    const file = this.#files.get(reference.file);
+    if (file === undefined) throw damagedFile(reference.file, 'is missing');
+    return file;
+  }
+
+  #remember(key: StateKey, stored: Uint8Array | undefined): Reference | null {
+    this.#lastKey = key;
+    this.#lastReference = stored !== undefined && isReference(stored) ? decodeReference(stored) : null;
+    return this.#lastReference;
+  }
+
+  #referenceOf(key: StateKey): Reference | null {
+    return key === this.#lastKey ? this.#lastReference : this.#remember(key, this.#storage.get(key, true));
+  }
+
+  /** Updates the counters for a write to a key that may have a reference. Call this right before the write. */
+  #replaceReference(key: StateKey, next: Reference | null): void {
+    const old = this.#referenceOf(key);
+    if (old !== null) this.#fileOf(old).usedBytes -= old.bytes;
+    this.#lastReference = next;
+  }
+
+  #putInFile(key: StateKey, value: Uint8Array): void {
+    const reference = this.#append(key, value);
+    this.#hasReferences[key.charCodeAt(0)] = 1;
+    this.#replaceReference(key, reference);
+    this.#storage.put(key, encodeReference(reference));
+  }
+
+  /** Writes a value for which the caller stores one reference. */
+  #append(key: StateKey, value: Uint8Array): Reference {
+    const file = this.#active === null || this.#isFull(this.#active) ? this.#beginFile() : this.#active;
+    file.usedBytes += value.length;
+    return file.append(key, value);
+  }
+
+  #isFull({ bytes }: ValueFile): boolean {
+    const growth = Math.min(Math.max(1, this.#files.size / SMALL_FILES_MAX) ** 2, FILE_GROWTH_MAX);
+    return bytes >= growth * this.#options.valueFileBytesMin;
+  }
+
+  #beginFile(): ValueFile {
+    this.#active?.seal();
+    this.#active = this.#openFile({
+      number: this.#nextFile++,
+      bytes: 0,
+      checksum: 0,
+      valueBytes: 0,
+      usedBytes: 0,
+    });
+    return this.#active;
+  }
+
+  #openFile(saved: SavedFile): ValueFile {
+    const file = new ValueFile(this.#storage.files, this.#buffers, saved);
+    this.#files.set(file.number, file);
+    return file;
+  }
+
+  /** Moves a pending key's value to a file if it is still large. Returns the cost. */
+  #separateValue(key: StateKey): number {
+    this.#pending.delete(key);
+    const value = this.#storage.get(key, true);
+    if (value === undefined || value.length < this.#options.separatedBytesMin || isReference(value))
+      return LOOKUP_COST;
+    this.#separatedBytes += value.length;
+    this.#putInFile(key, value);
+    return value.length;
+  }
+
+  /** Releases some of the values that the history no longer needs. Returns the cost, or 0 if there are none. */
+  #release(historyStart: number): number {
+    let cost = 0;
+    for (const { position, reference } of this.#retained.from(this.#retained.first)) {
+      if (position >= historyStart) break;
+      this.#fileOf(reference).usedBytes -= reference.bytes;
+      this.#retained.shift();
+      cost += SLOT_COST;
+    }
+    return cost;
+  }
+
+  /** Does one step of garbage collection. Returns the cost, or 0 if there is nothing to collect. */
+  #collect(): number {
+    if (this.#collection === null) {
+      const { valueFileBytesMin } = this.#options;
+      const files = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentedBelow);
+      if (files.length === 0) {
+        this.#defragmentedBelow = 0;
+        return 0;
+      }
+      this.#collection = this.#evacuate(files);
+    }
+    const step = this.#collection.next();
+    if (step.done !== true) return step.value;
+    this.#collection = null;
+    return LOOKUP_COST;
+  }
+
+  /**
+   * Moves the referenced values out of these files, and drops the files. Commands run between the steps, but they only
+   * pass references from keys to the history. Keys therefore go first.
+   *
+   * A file is dropped only if two independent checks agree: no key in it refers to it, and its counter is 0.
+   */
+  *#evacuate(files: readonly ValueFile[]): Generator<number, undefined> {
+    if (this.#active !== null && files.includes(this.#active)) {
+      this.#active.seal();
+      this.#active = null;
+    }
+    for (const file of files) yield* this.#moveCurrent(file);
+    yield* this.#moveRetained(files);
+    for (const file of files) {
+      if (file.usedBytes !== 0) throw damagedFile(file.number, 'does not list all of its values');
+      this.#files.delete(file.number);
+      this.#collected.push(file);
+    }
+    return undefined;
+  }
+
+  *#moveCurrent(file: ValueFile): Generator<number, undefined> {
+    for (const { key, offset, scannedBytes } of file.scan()) {
+      const reference = this.#mayRefer(key) ? this.#referenceOf(key) : null;
+      const isCurrent = reference?.file === file.number && reference.offset === offset;
+      if (isCurrent) this.#putInFile(key, file.read(reference));
+      yield LOOKUP_COST + SCAN_COST * scannedBytes + (isCurrent ? reference.bytes : 0);
+    }
+    return undefined;
+  }
+
+  *#moveRetained(files: readonly ValueFile[]): Generator<number, undefined> {
+    const retained = this.#retained;
+    const numbers = new Set(files.map(({ number }) => number));
+    for (let id = retained.first; id < retained.next && files.some(({ usedBytes }) => usedBytes > 0);) {
+      const slots = retained.from(id);
+      const slot = slots.find(({ reference }) => numbers.has(reference.file));
+      if (slot !== undefined) {
+        const file = this.#fileOf(slot.reference);
+        retained.set({ ...slot, reference: this.#append('', file.read(slot.reference)) });
+        file.usedBytes -= slot.reference.bytes;
+      }
+      yield SLOT_COST * slots.length + (slot?.reference.bytes ?? 0);
+      id = Math.max(retained.first, slot === undefined ? id + slots.length : slot.id + 1);
+    }
+    return undefined;
+  }
+
+  /** Removes collected files once a crash can no longer bring back a state that refers to them. */
+  #finishAfterCheckpoint(collected: readonly ValueFile[], hasMoreWork: boolean): void {
+    const storage = this.#storage;
+    const finish = (error: Error | null): void => {
+      if (error !== null) return;
+      for (const { number } of collected) storage.files.remove(fileName(number));
+      if (hasMoreWork) storage.whenDurable?.(() => undefined);
+    };
+    if (storage.whenDurable === undefined) finish(null);
+    else if (collected.length > 0 || hasMoreWork) storage.whenDurable(finish);
+  }
+
+  #renewBudget(): void {
+    this.#budget = BUDGET_FILES * this.#options.valueFileBytesMin + BUDGET_PER_WRITTEN * this.#separatedBytes;
+    this.#separatedBytes = 0;
+  }
+}
+
+const NOTHING = new Uint8Array(0);
