@@ -2,19 +2,18 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pairedTable, type Pair } from './report/paired.ts';
 import { plainText } from './report/table.ts';
-import { fill } from './rows/fill.ts';
+import { prepare } from './rows/fill.ts';
 import type { Effort, Row } from './rows/row.ts';
 import { loadMetrics } from './rows/load-rows.ts';
 import { standard } from './rows/standard.ts';
 import { Kvraft } from './systems/kvraft.ts';
+import type { SystemSetup } from './systems/system.ts';
 
 /** Warm-up before the first measurement, so that V8 has optimized the servers' code. */
 const FIRST_WARM_UP_MS = 8_000;
-/** Time to find the leader again after a resume: the timeouts of paused servers have expired. */
-const AWAKE_MS = 250;
 
 export interface BuildsOptions {
-  readonly folder: string;
+  readonly setup: Omit<SystemSetup, 'keysMax'>;
   readonly effort: Effort;
   readonly say: (line: string) => void;
   /** Whether the servers of this checkout require authentication. */
@@ -24,13 +23,13 @@ export interface BuildsOptions {
 const isLoad = ({ metrics, keys }: Row): boolean => metrics === loadMetrics && keys === standard.keys;
 
 /**
- * Measures this checkout and another built one alternately, pausing the servers of the idle build. Many short
- * measurements are less sensitive to changes in machine speed than a few long ones. Returns text tables.
+ * Measures this checkout and another built one alternately, pausing the servers of the idle build.
+ * Returns text tables.
  */
 export async function compareBuilds(
   checkout: string,
   rows: readonly Row[],
-  { folder, effort, say, withUsers }: BuildsOptions,
+  { setup, effort, say, withUsers }: BuildsOptions,
 ): Promise<string> {
   const loads = rows.filter((row) => isLoad(row) && row.systems.includes('kvraft'));
   if (loads.length === 0)
@@ -40,15 +39,20 @@ export async function compareBuilds(
     throw new Error(`${other} holds no build of kvraft: run "npm run build" there`);
   }
   const name = withUsers ? 'kvraft-users' : 'kvraft';
+  const setupIn = (folder: string): SystemSetup => ({
+    ...setup,
+    folder: join(setup.folder, folder),
+    keysMax: standard.keys,
+  });
   const builds = [
-    await Kvraft.create({ folder: join(folder, 'this'), keysMax: standard.keys }, { name }),
-    await Kvraft.create({ folder: join(folder, 'other'), keysMax: standard.keys }, { checkout: other }),
+    await Kvraft.create(setupIn('this'), { name }),
+    await Kvraft.create(setupIn('other'), { checkout: other }),
   ] as const;
   try {
     for (const build of builds) {
       await build.start();
-      await fill(build, standard.keys);
-      build.pause();
+      await prepare(build, standard.keys, effort, say);
+      await build.pause();
     }
     const tables: string[] = [];
     for (const row of loads) {
@@ -68,15 +72,13 @@ async function takeTurns(
   effort: Effort,
   say: BuildsOptions['say'],
 ): Promise<Pair[]> {
-  const turn = async (build: Kvraft, warmUpMs = effort.warmUpMs): Promise<Pair[number]> => {
-    build.resume();
-    await new Promise((done) => setTimeout(done, AWAKE_MS));
-    const { values } = await row.measure(build, { ...effort, warmUpMs });
-    build.pause();
+  const turn = async (build: Kvraft, turnEffort = effort): Promise<Pair[number]> => {
+    await build.resume();
+    const { values } = await row.measure(build, turnEffort);
+    await build.pause();
     return values;
   };
-  await turn(own, FIRST_WARM_UP_MS);
-  await turn(other, FIRST_WARM_UP_MS);
+  for (const build of [own, other]) await turn(build, { ...effort, measureMs: FIRST_WARM_UP_MS });
   const pairs: Pair[] = [];
   while (pairs.length < effort.rounds) {
     if (pairs.length % 2 === 0) {

@@ -53,7 +53,7 @@ async function deleteNamespace(kubernetes) {
 }
 
 async function measure(store) {
-  const system = await createSystem(store, folder, 0);
+  const system = await createSystem(store, { folder, keysMax: 0 });
   await system.start();
   for (const port of system.ports) await isHealthy(port);
   const figures = [];

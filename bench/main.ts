@@ -1,39 +1,33 @@
 // Benchmarks kvraft and other stores alternately on this machine. See docs/performance.md.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { compareBuilds } from './builds.ts';
-import type { SystemName } from './load/job.ts';
+import { systemNames } from './load/job.ts';
 import { describeMachine, machineText } from './machine.ts';
 import { htmlReport } from './report/html.ts';
 import type { Report } from './report/report.ts';
-import { jsonReport, markdownReport, textReport } from './report/report.ts';
+import { failuresOf, jsonReport, markdownReport, textReport } from './report/report.ts';
 import { lostWrites, type RowResult } from './report/results.ts';
 import { allRows, chooseRows } from './rows/rows.ts';
 import { runRows } from './runner.ts';
 import { versionOf } from './systems/installed.ts';
 
-const SYSTEMS: readonly SystemName[] = [
-  'kvraft',
-  'kvraft-etcd',
-  'alone-0',
-  'alone-1',
-  'alone-2',
-  'etcd',
-  'nats',
-  'redis',
-  'memcached',
-  'echo',
-];
+const SYSTEMS = systemNames.filter((name) => name !== 'kvraft-users');
+const MIB = 2 ** 20;
 
 interface Options {
   readonly only: readonly string[];
   readonly systems: readonly string[];
-  readonly rounds: number;
+  readonly rounds?: number;
   readonly seconds: number;
   readonly warmUp: number;
   readonly minutes: number;
+  readonly historyMib?: number;
+  readonly backlogJobs: number;
+  readonly storeKeys: number;
+  readonly baseline?: string;
   readonly curves?: true;
   readonly long?: true;
   readonly list?: true;
@@ -54,15 +48,21 @@ const words = (text: string): string[] => text.split(',').filter((word) => word 
 
 function readOptions(): Options {
   return new Command('npm run bench --')
-    .description('benchmark kvraft against etcd, NATS, Redis and memcached, if they are installed')
+    .description(
+      'benchmark kvraft against a bare replicated log, and against etcd, Valkey, NATS and memcached, if they are installed',
+    )
     .option('--only <rows>', 'comma-separated row IDs or ID prefixes', words, [])
     .option('--systems <names>', 'comma-separated systems to measure', words, [...SYSTEMS])
-    .option('--rounds <n>', 'number of measurements per system', positive, 5)
-    .option('--seconds <n>', 'duration of each measurement', positive, 5)
+    .option('--rounds <n>', 'number of measurements per system (default: 1, or 5 with --against)', positive)
+    .option('--seconds <n>', 'duration of each measurement of writes', positive, 30)
     .option('--warm-up <n>', 'seconds of load before each measurement', positive, 2)
     .option('--minutes <n>', 'duration of the endurance run', positive, 60)
+    .option('--history-mib <n>', "limit kvraft's history, so that it fills sooner", positive)
+    .option('--backlog-jobs <n>', 'number of jobs in the backlog row', positive, 2_000_000)
+    .option('--store-keys <n>', 'number of keys in the large store', positive, 10_000_000)
+    .option('--baseline <checkout>', 'an earlier build to compare the start-up time with')
     .option('--curves', 'also measure the curves for the plots (implied by --html)')
-    .option('--long', 'also run the long rows, such as 10 million keys and the endurance run')
+    .option('--long', 'also run the long rows, such as the large store and the endurance run')
     .option('--against <checkout>', 'compare with the build in another checkout instead of other stores')
     .option('--users', 'with --against: require authentication in this build')
     .option('--folder <path>', 'data directory, on the disk to measure', tmpdir())
@@ -81,7 +81,8 @@ function writeFiles(report: Report, { json, markdown, html }: Options): void {
 }
 
 async function run(options: Options): Promise<number> {
-  const { rounds, seconds, warmUp, minutes } = options;
+  const { seconds, warmUp, minutes, historyMib, backlogJobs, storeKeys, baseline } = options;
+  const rounds = options.rounds ?? (options.against === undefined ? 1 : 5);
   const rows = chooseRows(allRows, {
     only: options.only,
     curves: options.curves ?? options.html !== undefined,
@@ -102,26 +103,35 @@ async function run(options: Options): Promise<number> {
     measureMs: seconds * 1000,
     warmUpMs: warmUp * 1000,
     enduranceMs: minutes * 60_000,
+    backlogJobs,
+    storeKeys,
+  };
+  const setup = {
+    folder,
+    historyBytes: historyMib && historyMib * MIB,
+    baseline: baseline && resolve(baseline),
   };
   const say = (line: string): void => console.error(line);
   if (options.against !== undefined) {
     console.log(
-      await compareBuilds(options.against, rows, { folder, effort, say, withUsers: options.users ?? false }),
+      await compareBuilds(options.against, rows, { setup, effort, say, withUsers: options.users ?? false }),
     );
     return 0;
   }
-  const systems = SYSTEMS.filter((name) => options.systems.includes(name));
+  const systems = SYSTEMS.filter(
+    (name) => options.systems.includes(name) && (name !== 'baseline' || baseline !== undefined),
+  );
   const versions = Object.fromEntries(systems.map((name) => [name, versionOf(name)]));
-  const settings = { rounds, seconds, warmUp };
+  const settings = { rounds, seconds, warmUp, historyMib };
   const reportOf = (results: readonly RowResult[]): Report => ({ machine, versions, settings, results });
   const results = await runRows(rows, {
-    ...{ folder, systems, effort, say },
+    ...{ setup, systems, effort, say },
     onRow: (soFar) => writeFiles(reportOf(soFar), options),
   });
   console.log(textReport(reportOf(results)));
   const lost = lostWrites(results);
   for (const line of lost) console.error(`LOST: ${line}`);
-  return lost.length === 0 ? 0 : 1;
+  return lost.length + failuresOf(results).length === 0 ? 0 : 1;
 }
 
 // Exit normally, so that the exit handlers stop the servers.

@@ -13,7 +13,7 @@ export class ClosedLoop extends Load<ClosedLoopJob> {
 
   protected override refill(connection: LoadConnection): void {
     const nowMs = performance.now();
-    while (connection.freeSlots > 0) this.send(connection, this.drawKey(connection), nowMs);
+    while (connection.freeSlots > 0) this.send(connection, this.drawKey(), nowMs);
     connection.send();
   }
 
@@ -27,5 +27,13 @@ export class ClosedLoop extends Load<ClosedLoopJob> {
       this.meter.stop(performance.now());
       this.end();
     }, this.job.measureMs);
+  }
+}
+
+/** Each client has a read connection and a write connection, and sends its next request on a random one of them. */
+export class MixedLoop extends ClosedLoop {
+  protected override refill(connection: LoadConnection): void {
+    const other = this.connections[connection.index ^ 1] ?? connection;
+    if (connection.inFlight + other.inFlight === 0) super.refill(this.prng.chance(0.5) ? connection : other);
   }
 }

@@ -21,6 +21,7 @@ const readBuffer = Buffer.allocUnsafeSlow(READ_BYTES);
 /** A connection with `depth` slots, each of which tracks one request in flight. */
 export class LoadConnection implements WireHandler {
   readonly index: number;
+  readonly isWrite: boolean;
   /** When the request in the slot was sent, or was due, in milliseconds. */
   readonly sinceMs: Float64Array;
   readonly keys: Int32Array;
@@ -47,6 +48,7 @@ export class LoadConnection implements WireHandler {
     handler: ConnectionHandler,
   ) {
     this.index = index;
+    this.isWrite = shape.work === 'write';
     this.#makeWire = makeWire;
     this.#shape = shape;
     this.#handler = handler;
@@ -109,16 +111,16 @@ export class LoadConnection implements WireHandler {
     this.sinceMs[slot] = sinceMs;
     this.keys[slot] = key;
     this.numbers[slot] = number;
-    // Size the buffer for every free slot, because all of them may be filled before `send`.
-    this.#out ??= Buffer.allocUnsafe((this.#freeCount + 1) * wire.requestBytesMax);
+    this.#out ??= Buffer.allocUnsafeSlow(this.#free.length * wire.requestBytesMax);
     this.#outEnd = wire.encode(this.#out, this.#outEnd, slot, key, number);
   }
 
   /** Sends the added requests in one write. */
   send(): void {
-    if (this.#out === null) return;
-    if (this.#outEnd > 0) this.#socket?.write(this.#out.subarray(0, this.#outEnd));
-    this.#out = null;
+    if (this.#out === null || this.#outEnd === 0) return;
+    this.#socket?.write(this.#out.subarray(0, this.#outEnd));
+    // The buffer can be reused only if the kernel has taken all of it.
+    if (this.#socket?.writableLength !== 0) this.#out = null;
     this.#outEnd = 0;
   }
 

@@ -4,20 +4,29 @@ import type { Violation } from './ledger.ts';
 /** The number of client threads of each single-server kvraft system. */
 export const singleServerThreads = { 'alone-0': 0, 'alone-1': 1, 'alone-2': 2 } as const;
 
-export type SystemName =
-  | 'kvraft'
-  | 'kvraft-users'
-  | 'kvraft-etcd'
-  | keyof typeof singleServerThreads
-  | 'etcd'
-  | 'nats'
-  | 'redis'
-  | 'memcached'
-  | 'echo';
+export const systemNames = [
+  'kvraft',
+  'kvraft-users',
+  'kvraft-etcd',
+  'kvraft-redis',
+  'baseline',
+  'alone-0',
+  'alone-1',
+  'alone-2',
+  'floor',
+  'etcd',
+  'nats',
+  'valkey',
+  'valkey-alone',
+  'memcached',
+] as const;
+
+export type SystemName = (typeof systemNames)[number];
 
 /** The fields common to all jobs. A job is sent to the load generator process. */
 interface JobBase {
-  readonly work: 'write' | 'read';
+  /** In a `mix`, even connections read and odd connections write. */
+  readonly work: 'write' | 'read' | 'mix';
   /** Connections are assigned to these ports round-robin. */
   readonly ports: readonly number[];
   readonly connections: number;
@@ -30,6 +39,8 @@ interface JobBase {
   readonly measureMs: number;
   /** Processes whose CPU time is measured. */
   readonly pids: readonly number[];
+  /** A directory on the device whose writes are counted. */
+  readonly folder?: string;
 }
 
 /** A connection sends its next request when a reply arrives. */
@@ -95,6 +106,8 @@ export interface LoadResult {
   /** CPU seconds of each of `pids`, and of the generator itself. */
   readonly cpuSeconds: readonly number[];
   readonly generatorCpuSeconds: number;
+  /** The bytes written to the device of `folder`, or null if they are unknown. */
+  readonly deviceBytes: number | null;
   /** Thread times of each of `pids`. */
   readonly threads: readonly ThreadTimes[];
   readonly intervals: readonly Interval[];

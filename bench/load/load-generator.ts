@@ -2,27 +2,27 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import type { LoadJob, LoadResult, SystemName } from './job.ts';
-import type { LoadAnswer } from './load-process.ts';
+import type { LoadAnswer, LoadRequest } from './load-process.ts';
 
 /** A child process that generates load on one system and records its writes. */
 export class LoadGenerator {
   readonly #child: ChildProcess;
 
   /** `keys` is the size of the largest key space of any job. */
-  constructor(system: SystemName, keys: number) {
-    this.#child = fork(join(import.meta.dirname, 'load-process.js'), [system, String(keys)], {
+  constructor(keys: number) {
+    this.#child = fork(join(import.meta.dirname, 'load-process.js'), [String(keys)], {
       execArgv: ['--enable-source-maps', '--max-semi-space-size=32'],
     });
   }
 
-  async run(job: LoadJob): Promise<LoadResult> {
+  async run(system: SystemName, job: LoadJob): Promise<LoadResult> {
     const aborter = new AbortController();
     const { signal } = aborter;
     const answered = once(this.#child, 'message', { signal }) as Promise<[LoadAnswer]>;
     const ended = once(this.#child, 'exit', { signal }).then((): [LoadAnswer] => [
       { error: 'the process exited' },
     ]);
-    this.#child.send(job);
+    this.#child.send({ system, job } satisfies LoadRequest);
     const [answer] = await Promise.race([answered, ended]);
     aborter.abort();
     await Promise.allSettled([answered, ended]);

@@ -35,10 +35,12 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
       throw new Error('too few keys for this many requests in flight');
     }
     this.prng = createPrng(seed);
-    this.meter = new Meter(job.pids, job.kind === 'open' ? job.intervalMs : 0);
+    this.meter = new Meter(job.pids, job.kind === 'open' ? job.intervalMs : 0, job.folder);
     this.#ports = Array.from({ length: job.connections }, (_, i) => job.ports[i % job.ports.length] ?? 0);
-    const shape = { work: job.work, valueBytes: job.valueBytes };
-    this.connections = this.#ports.map((_, i) => new LoadConnection(i, job.depth, makeWire, shape, this));
+    this.connections = this.#ports.map((_, i) => {
+      const work = job.work === 'mix' ? (i % 2 === 0 ? 'read' : 'write') : job.work;
+      return new LoadConnection(i, job.depth, makeWire, { work, valueBytes: job.valueBytes }, this);
+    });
   }
 
   /** Opens the connections, makes the requests, waits for the last reply. */
@@ -73,18 +75,16 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
 
   protected send(connection: LoadConnection, key: number, sinceMs: number): void {
     this.#inFlight[key] = 1;
-    connection.add(key, this.job.work === 'write' ? this.#ledger.sent(key) : 0, sinceMs);
+    connection.add(key, connection.isWrite ? this.#ledger.sent(key) : 0, sinceMs);
   }
 
   /**
-   * Picks a key from the connection's partition that has no request in flight. This keeps the writes to a key
+   * Picks a key that has no request in flight. This keeps the writes to a key
    * ordered, even in systems that execute a connection's requests concurrently.
    */
-  protected drawKey(connection: LoadConnection): number {
-    const { keys, connections } = this.job;
-    const share = Math.ceil((keys - connection.index) / connections);
+  protected drawKey(): number {
     for (;;) {
-      const key = connection.index + connections * this.prng.below(share);
+      const key = this.prng.below(this.job.keys);
       if (this.#inFlight[key] === 0) return key;
     }
   }
@@ -146,7 +146,7 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
     const key = connection.keys[slot] ?? 0;
     this.#inFlight[key] = 0;
     this.meter.failed++;
-    if (this.job.work === 'write') this.#ledger.unknown(key, connection.numbers[slot] ?? 0);
+    if (connection.isWrite) this.#ledger.unknown(key, connection.numbers[slot] ?? 0);
   }
 
   #check(key: number, found: number | null): void {

@@ -1,10 +1,12 @@
 import { cpuSeconds, threadSeconds } from './cpu-time.ts';
+import { deviceBytes } from './device-bytes.ts';
 import { Histogram } from './histogram.ts';
 import type { Interval, KillResult, LoadResult, ThreadTimes } from './job.ts';
 
 /** Collects statistics during the measured part of a load. Times come from `performance.now()`. */
 export class Meter {
   readonly #pids: readonly number[];
+  readonly #folder: string | undefined;
   readonly #latency = new Histogram();
   readonly #sendDelay = new Histogram();
   readonly #intervalMs: number;
@@ -14,6 +16,8 @@ export class Meter {
   #cpuSeconds: number[] = [];
   #threadsBefore: ReadonlyMap<number, number>[] = [];
   #threads: ThreadTimes[] = [];
+  #deviceBefore: number | null = null;
+  #deviceBytes: number | null = null;
   #ownBefore = process.cpuUsage();
   #ownSeconds = 0;
   #startMs = 0;
@@ -25,7 +29,8 @@ export class Meter {
   missing = 0;
 
   /** An `intervalMs` of 0 disables the time series. */
-  constructor(pids: readonly number[], intervalMs: number) {
+  constructor(pids: readonly number[], intervalMs: number, folder?: string) {
+    this.#folder = folder;
     this.#pids = pids;
     this.#intervalMs = intervalMs;
   }
@@ -33,6 +38,7 @@ export class Meter {
   start(nowMs: number): void {
     this.#cpuBefore = this.#pids.map(cpuSeconds);
     this.#threadsBefore = this.#pids.map(threadSeconds);
+    this.#deviceBefore = this.#written();
     this.#ownBefore = process.cpuUsage();
     this.#startMs = nowMs;
     this.#running = true;
@@ -43,10 +49,15 @@ export class Meter {
     this.#elapsedMs = nowMs - this.#startMs;
     const { user, system } = process.cpuUsage(this.#ownBefore);
     this.#ownSeconds = (user + system) / 1e6;
+    if (this.#deviceBefore !== null) this.#deviceBytes = (this.#written() ?? 0) - this.#deviceBefore;
     // A killed process reports 0, which would give a negative difference.
     this.#cpuSeconds = this.#pids.map((pid, i) => Math.max(0, cpuSeconds(pid) - (this.#cpuBefore[i] ?? 0)));
     this.#threads = this.#pids.map((pid, i) => this.#threadTimes(pid, this.#threadsBefore[i] ?? new Map()));
     if (this.#intervalMs > 0) this.#closeIntervals(nowMs);
+  }
+
+  #written(): number | null {
+    return this.#folder === undefined ? null : deviceBytes(this.#folder);
   }
 
   #threadTimes(pid: number, before: ReadonlyMap<number, number>): ThreadTimes {
@@ -100,6 +111,7 @@ export class Meter {
       failed: this.failed,
       missing: this.missing,
       cpuSeconds: this.#cpuSeconds,
+      deviceBytes: this.#deviceBytes,
       threads: this.#threads,
       generatorCpuSeconds: this.#ownSeconds,
       intervals: this.#intervals,

@@ -50,7 +50,7 @@ export class OpenLoop extends Load<OpenLoopJob> {
       if (connection === null) break;
       const dueMs = this.#schedule.take();
       this.meter.sent(nowMs - dueMs);
-      this.send(connection, this.drawKey(connection), dueMs);
+      this.send(connection, this.drawKey(), dueMs);
       filled.add(connection);
     }
     for (const connection of filled) connection.send();

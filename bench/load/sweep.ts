@@ -2,7 +2,7 @@ import type { LoadConnection } from './connection.ts';
 import type { SweepJob } from './job.ts';
 import { Load } from './load.ts';
 
-/** Accesses each key once, on the connection that owns it. */
+/** Accesses each key once, dividing the keys among the connections. */
 export class Sweep extends Load<SweepJob> {
   /** The next key of every connection. */
   readonly #next = this.connections.map(({ index }) => index);

@@ -8,7 +8,7 @@ import { figuresTable, goalsTable, type Table } from './table.ts';
 const colors: Partial<Record<SystemName, string>> = {
   kvraft: '#0b6bcb',
   etcd: '#c8501e',
-  redis: '#888',
+  valkey: '#888',
   memcached: '#3a8a3a',
 };
 const CURVE_SYSTEMS: readonly SystemName[] = ['kvraft', 'etcd'];

@@ -13,7 +13,7 @@ import { spreadText } from './table.ts';
 const row: Row = {
   id: 'write-x',
   title: 'write, <x>',
-  systems: ['kvraft', 'etcd', 'redis'],
+  systems: ['kvraft', 'etcd', 'valkey'],
   keys: 1,
   group: 'goals',
   metrics: [
@@ -23,7 +23,7 @@ const row: Row = {
   goals: [
     { text: 'rate ≥ 3 × etcd', sense: '≥', bound: 3, of: ratio('perSecond', 'etcd') },
     { text: 'p99 ≤ 0.5 × etcd', sense: '≤', bound: 0.5, of: ratio('p99Ms', 'etcd') },
-    { text: 'rate ≥ 1 × redis', sense: '≥', bound: 1, of: ratio('perSecond', 'redis') },
+    { text: 'rate ≥ 1 × valkey', sense: '≥', bound: 1, of: ratio('perSecond', 'valkey') },
   ],
   measure: () => Promise.reject(new Error('not measured here')),
 };
@@ -42,7 +42,7 @@ const report: Report = {
     ...{ processor: 'P', cores: 2, memoryGib: 8, kernel: '6', node: 'v20', syncP50Ms: 0.1, syncP99Ms: 1 },
     loadAverage: 0.5,
   },
-  versions: { kvraft: 'abc', etcd: '3.4.23', redis: null },
+  versions: { kvraft: 'abc', etcd: '3.4.23', valkey: null },
   settings: { rounds: 3, seconds: 5, warmUp: 2 },
   results: [result],
 };
@@ -67,7 +67,7 @@ test('the tables name every system and goal', () => {
   const text = textReport(report);
   assert.match(text, /^kvraft +4,000 \(1,000–10,000\) +3\.00$/m);
   assert.match(text, /^etcd +1,000 \(500–2,000\) +2\.00$/m);
-  assert.doesNotMatch(text, /redis/);
+  assert.doesNotMatch(text, /valkey/);
   assert.match(text, /1,234 keys were read back/);
   const markdown = markdownReport(report);
   assert.ok(markdown.includes('| write, <x> | rate ≥ 3 × etcd | 4.00 (2.00–5.00) | yes |'), markdown);
@@ -88,6 +88,12 @@ test('a lost write is reported and fails the run', () => {
   const lost = lostWrites([{ ...result, audits: { kvraft: { checked: 1, violations } } }]);
   assert.equal(lost.length, 1);
   assert.match(lost[0] ?? '', /kvraft holds write null of key 7; 3 was acknowledged/);
+});
+
+test('a failed measurement appears in every report', () => {
+  const failed = { ...report, results: [{ ...result, failures: ['write-x failed on etcd'] }] };
+  for (const format of [textReport, markdownReport, jsonReport, htmlReport])
+    assert.match(format(failed), /write-x failed on etcd/);
 });
 
 test('the HTML page is complete, escaped and self-contained', () => {
@@ -125,9 +131,9 @@ test('rows are selected by group, ID or ID prefix', () => {
   const ids = (only: string[], more: { curves?: boolean; long?: boolean } = {}): string[] =>
     chooseRows(allRows, { only, curves: false, long: false, ...more }).map(({ id }) => id);
   assert.deepEqual(ids(['write-50']), ['write-50']);
-  assert.deepEqual(ids(['echo', 'kill']), ['kill', 'echo-50x1', 'echo-50x16']);
+  assert.deepEqual(ids(['store', 'kill']), ['kill', 'store-tenth', 'store-full']);
   assert.ok(!ids([]).includes('endurance') && !ids([]).includes('keys-10000') && ids([]).includes('kill'));
-  assert.ok(ids([], { long: true }).includes('growth') && ids([], { curves: true }).includes('keys-10000'));
+  assert.ok(ids([], { long: true }).includes('backlog') && ids([], { curves: true }).includes('keys-10000'));
   assert.throws(() => ids(['nothing']), /unknown row: nothing/);
   assert.equal(new Set(allRows.map(({ id }) => id)).size, allRows.length);
 });

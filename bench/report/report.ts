@@ -1,4 +1,3 @@
-import { singleServerThreads } from '../load/job.ts';
 import type { Machine } from '../machine.ts';
 import { machineText } from '../machine.ts';
 import { goalResults, type RowResult } from './results.ts';
@@ -9,7 +8,12 @@ export interface Report {
   readonly machine: Machine;
   /** The version of each system, or null if it is not installed. */
   readonly versions: Readonly<Record<string, string | null>>;
-  readonly settings: { readonly rounds: number; readonly seconds: number; readonly warmUp: number };
+  readonly settings: {
+    readonly rounds: number;
+    readonly seconds: number;
+    readonly warmUp: number;
+    readonly historyMib?: number | undefined;
+  };
   readonly results: readonly RowResult[];
 }
 
@@ -25,11 +29,20 @@ function auditText({ results }: Report): string {
     : `${lost} keys lack acknowledged writes.`;
 }
 
-const versionsText = ({ versions, settings }: Report): string =>
-  `${Object.entries(versions)
-    .filter(([name, version]) => version !== null && name !== 'echo' && !(name in singleServerThreads))
-    .map(([name, version]) => `${name} ${version}`)
-    .join(', ')}; ${settings.rounds} rounds of ${settings.seconds} s after ${settings.warmUp} s of warm-up`;
+/** Variants of a system, which have its version. */
+const VARIANT = /-|^baseline$/;
+
+function versionsText({ versions, settings }: Report): string {
+  const { rounds, seconds, warmUp, historyMib } = settings;
+  const systems = Object.entries(versions)
+    .filter(([name, version]) => version !== null && !VARIANT.test(name))
+    .map(([name, version]) => `${name} ${version}`);
+  const history = historyMib === undefined ? '' : `; history limited to ${historyMib} MiB`;
+  return `${systems.join(', ')}; ${rounds} × ${seconds} s after ${warmUp} s of warm-up${history}`;
+}
+
+export const failuresOf = (results: readonly RowResult[]): string[] =>
+  results.flatMap(({ failures = [] }) => failures);
 
 /** Formats the goals table, or returns nothing if no measured row has a goal. */
 function goalsTexts({ results }: Report, format: (table: Table) => string): string[] {
@@ -39,28 +52,31 @@ function goalsTexts({ results }: Report, format: (table: Table) => string): stri
 
 export function textReport(report: Report): string {
   const figures = report.results.map((result) => plainText(figuresTable(result)));
-  return [...figures, ...goalsTexts(report, plainText), auditText(report)].join('\n\n');
+  return [
+    ...figures,
+    ...goalsTexts(report, plainText),
+    auditText(report),
+    ...failuresOf(report.results),
+  ].join('\n\n');
 }
 
 export function markdownReport(report: Report): string {
   const figures = report.results
     .filter(({ row }) => row.group !== 'curves')
     .map((result) => markdown(figuresTable(result)));
-  const head = [machineText(report.machine), versionsText(report), auditText(report)].map(
-    (text) => `- ${text}`,
-  );
+  const head = headTexts(report).map((text) => `- ${text}`);
   return `${[head.join('\n'), ...goalsTexts(report, markdown), ...figures].join('\n\n')}\n`;
 }
 
 /** Formats all samples as JSON. */
 export function jsonReport(report: Report): string {
   const rows = report.results.map((result) => {
-    const { row, rounds, audits } = result;
+    const { row, rounds, audits, failures } = result;
     const goals = goalResults(result).map(({ goal, spread, met }) => {
       const { text, sense, bound } = goal;
       return { text, sense, bound, ...spread, met };
     });
-    return { id: row.id, title: row.title, goals, rounds, audits };
+    return { id: row.id, title: row.title, goals, rounds, audits, failures };
   });
   const { machine, versions, settings } = report;
   return `${JSON.stringify({ machine, versions, settings, rows }, null, 1)}\n`;
@@ -70,4 +86,5 @@ export const headTexts = (report: Report): string[] => [
   machineText(report.machine),
   versionsText(report),
   auditText(report),
+  ...failuresOf(report.results),
 ];

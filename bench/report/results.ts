@@ -7,6 +7,8 @@ export interface RowResult {
   readonly row: Row;
   readonly rounds: readonly Round[];
   readonly audits: Partial<Record<SystemName, Audit>>;
+  /** The error of each measurement that failed. */
+  readonly failures?: readonly string[];
 }
 
 /** The median and range of several values. */

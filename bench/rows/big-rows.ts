@@ -1,5 +1,6 @@
 import { memoryUse } from '../systems/memory-use.ts';
 import { firstAnswer } from '../systems/first-answer.ts';
+import type { System } from '../systems/system.ts';
 import { wires } from '../wires/wires.ts';
 import type { Row } from './row.ts';
 import { ratio, value } from './sample.ts';
@@ -7,31 +8,34 @@ import { standard } from './standard.ts';
 
 const KEYS = 1_000_000;
 
-/** Kills a follower with SIGKILL and restarts it while the other servers keep running. */
+/** Kills a follower with SIGKILL and restarts it. Returns the milliseconds until it responds to a read of `key`. */
+export async function restartFollower(system: System, key: number): Promise<number> {
+  const follower = ((await system.leader()) + 1) % system.servers.length;
+  const server = system.servers[follower];
+  if (server === undefined) throw new Error('there is no follower');
+  await server.kill('SIGKILL');
+  const startMs = performance.now();
+  server.start();
+  const found = await firstAnswer(system.ports[follower] ?? 0, wires[system.name], key);
+  const firstAnswerMs = performance.now() - startMs;
+  if (!found) throw new Error(`${system.name} lost a key over a restart`);
+  await system.leader();
+  return firstAnswerMs;
+}
+
 export const restartRow: Row = {
   id: 'restart',
   title: 'restart with 1 million keys, time to first response',
   systems: ['kvraft', 'etcd'],
   keys: KEYS,
-  group: 'goals',
+  group: 'long',
+  kills: true,
   metrics: [{ key: 'firstAnswerMs', label: 'first response, ms', digits: 0 }],
   goals: [
     { text: '≤ 1 s', sense: '≤', bound: 1_000, of: value('firstAnswerMs') },
     { text: '≤ 0.5 × etcd', sense: '≤', bound: 0.5, of: ratio('firstAnswerMs', 'etcd') },
   ],
-  async measure(system) {
-    const follower = ((await system.leader()) + 1) % system.servers.length;
-    const server = system.servers[follower];
-    if (server === undefined) throw new Error('there is no follower');
-    await server.kill('SIGKILL');
-    const startMs = performance.now();
-    server.start();
-    const found = await firstAnswer(system.ports[follower] ?? 0, wires[system.name], KEYS - 1);
-    const firstAnswerMs = performance.now() - startMs;
-    if (!found) throw new Error(`${system.name} lost a key over a restart`);
-    await system.leader();
-    return { values: { firstAnswerMs } };
-  },
+  measure: async (system) => ({ values: { firstAnswerMs: await restartFollower(system, KEYS - 1) } }),
 };
 
 /** Time for checkpoints and garbage collection to release the memory that the load used. */
@@ -43,7 +47,7 @@ export const memoryRow: Row = {
   title: `memory of a server with 1 million keys of ${standard.valueBytes} bytes`,
   systems: ['kvraft', 'etcd'],
   keys: KEYS,
-  group: 'goals',
+  group: 'long',
   rounds: 1,
   metrics: [
     { key: 'totalMib', label: 'resident MiB', digits: 0 },

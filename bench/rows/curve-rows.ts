@@ -1,7 +1,6 @@
 import type { SystemName } from '../load/job.ts';
-import { atLeast, loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
+import { loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
 import type { Row } from './row.ts';
-import type { Goal } from './sample.ts';
 import { standard } from './standard.ts';
 
 /** A series of rows that is plotted along one axis. */
@@ -13,9 +12,6 @@ export interface Curve {
 }
 
 const systems: SystemName[] = ['kvraft', 'etcd'];
-
-/** The goals of individual points, by row ID. */
-const goals: Partial<Record<string, readonly Goal[]>> = { 'value-bytes-4096': [atLeast(2.5, 'etcd')] };
 
 function curve(
   id: string,
@@ -34,7 +30,7 @@ function curve(
           title: `${title}: ${x}`,
           systems,
           metrics: loadMetrics,
-          goals: goals[`${id}-${x}`] ?? [],
+          goals: [],
           group: 'curves',
         },
         keys: shape.keys ?? standard.keys,

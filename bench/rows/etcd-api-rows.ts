@@ -1,10 +1,10 @@
-import { h2loadValues } from './h2load.ts';
-import { loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
+import { h2loadValues, type H2loadShape } from './h2load.ts';
+import { loadMetrics, measureLoad } from './load-rows.ts';
 import type { Row } from './row.ts';
 import { ratio } from './sample.ts';
 import { standard } from './standard.ts';
 
-const shapes: readonly LoadShape[] = [
+const shapes: readonly H2loadShape[] = [
   { work: 'write', connections: 50, depth: 1 },
   { work: 'read', connections: 50, depth: 1 },
 ];
@@ -13,7 +13,7 @@ const shapes: readonly LoadShape[] = [
 export const etcdApiRows: readonly Row[] = shapes.map((shape) => ({
   id: `etcd-api-${shape.work}-${shape.connections}`,
   title: `${shape.work === 'write' ? 'writes' : 'linearizable reads'} over the etcd API, ${shape.connections} connections`,
-  ...{ systems: ['kvraft-etcd', 'etcd'], keys: standard.keys, group: 'goals' },
+  ...{ systems: ['kvraft-etcd', 'etcd'], keys: standard.keys, group: 'long' },
   goals: [
     {
       ...{ text: "h2load's rate ≥ 1 × etcd", sense: '≥', bound: 1 },

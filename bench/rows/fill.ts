@@ -1,20 +1,80 @@
+import { connect, KvraftError } from '#dist/client/index.js';
 import type { SweepJob } from '../load/job.ts';
 import type { Violation } from '../load/ledger.ts';
+import { Kvraft } from '../systems/kvraft.ts';
 import type { System } from '../systems/system.ts';
+import type { Effort } from './row.ts';
 import { standard } from './standard.ts';
 
 /** With more keys than this, only a sample is read back. */
 const CHECKED_MAX = 200_000;
+/** The initial warm-up, as a multiple of the usual one. Without it, the first row would measure the JIT compiler. */
+const FIRST_WARM_UP_TIMES = 5;
+const HISTORY_CHECK_MS = 2_000;
+const HISTORY_TIMEOUT_MS = 15 * 60_000;
 
-const sweep = (system: System, leader: number, keys: number): Omit<SweepJob, 'work' | 'stride'> => ({
-  ...{ kind: 'sweep', connections: 50, depth: 16, valueBytes: standard.valueBytes },
-  ...{ keys, ports: [system.ports[leader] ?? 0], pids: system.pids },
+/** Up to 16 requests in flight on each connection, and fewer for large values. */
+const depthFor = (valueBytes: number): number => Math.max(1, Math.min(16, Math.floor(32_768 / valueBytes)));
+
+const bulk = async (
+  system: System,
+  keys: number,
+  valueBytes: number,
+): Promise<Omit<SweepJob, 'kind' | 'work' | 'stride'>> => ({
+  ...{ connections: 50, depth: depthFor(valueBytes), valueBytes, keys },
+  ...{ ports: [system.ports[await system.leader()] ?? 0], pids: system.pids },
 });
 
 /** Writes every key once. */
-export async function fill(system: System, keys: number): Promise<void> {
-  const leader = await system.leader();
-  await system.generator.run({ ...sweep(system, leader, keys), work: 'write', stride: 1 });
+export async function fill(
+  system: System,
+  keys: number,
+  valueBytes: number = standard.valueBytes,
+): Promise<void> {
+  const job = await bulk(system, keys, valueBytes);
+  // WAITAOF would block each pipelined write separately.
+  const protocol = system.name === 'valkey' ? 'valkey-alone' : system.name;
+  await system.run({ ...job, kind: 'sweep', work: 'write', stride: 1 }, protocol);
+}
+
+/** Brings a new system to its steady state: all keys exist, the code is optimized, and the history is full. */
+export async function prepare(
+  system: System,
+  keys: number,
+  { warmUpMs }: Effort,
+  say: (line: string) => void,
+): Promise<void> {
+  if (system.name === 'nats') return;
+  say(`${system.name}: writing ${keys} keys …`);
+  await fill(system, keys);
+  if (keys !== standard.keys) return;
+  await overwrite(system, 1, FIRST_WARM_UP_TIMES * warmUpMs);
+  if (!(system instanceof Kvraft)) return;
+  say(`${system.name}: filling the history …`);
+  await fillHistory(system);
+}
+
+async function overwrite(system: System, depth: number, measureMs: number): Promise<void> {
+  const job = await bulk(system, standard.keys, standard.valueBytes);
+  await system.run({ ...job, kind: 'closed', work: 'write', depth, warmUpMs: 0, measureMs });
+}
+
+/** Overwrites keys until the servers compact their history. From then on, writes also pay for compaction. */
+async function fillHistory(system: Kvraft): Promise<void> {
+  const key = 'key-history';
+  await using client = await connect(system.clientOptions);
+  const { version } = await client.put(key, '');
+  for (const endMs = performance.now() + HISTORY_TIMEOUT_MS; performance.now() < endMs;) {
+    await overwrite(system, 16, HISTORY_CHECK_MS);
+    try {
+      await client.get(key, { at: version });
+    } catch (error) {
+      // A build without a history does not support the read.
+      if (error instanceof KvraftError && ['COMPACTED', 'UNSUPPORTED_VERSION'].includes(error.code)) return;
+      throw error;
+    }
+  }
+  throw new Error('timed out filling the history');
 }
 
 export interface Audit {
@@ -24,7 +84,8 @@ export interface Audit {
 
 /** Reads the keys back and compares them with the acknowledged writes. */
 export async function audit(system: System, keys: number): Promise<Audit> {
-  const leader = await system.leader();
+  const job = await bulk(system, keys, standard.valueBytes);
   const stride = Math.ceil(keys / CHECKED_MAX);
-  return system.generator.run({ ...sweep(system, leader, keys), work: 'read', stride });
+  const { checked, violations } = await system.run({ ...job, kind: 'sweep', work: 'read', stride });
+  return { checked, violations };
 }

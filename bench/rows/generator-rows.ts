@@ -1,27 +1,19 @@
-import { h2loadValues } from './h2load.ts';
-import { loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
+import { h2loadValues, type H2loadShape } from './h2load.ts';
+import { measureLoad } from './load-rows.ts';
 import type { Row } from './row.ts';
 import type { Sample } from './sample.ts';
 import { standard } from './standard.ts';
 
-const shapes: readonly LoadShape[] = [
+const shapes: readonly H2loadShape[] = [
   { work: 'write', connections: 50, depth: 1 },
   { work: 'write', connections: 50, depth: 16 },
 ];
 
-/** Runs the generator against an echo server, to find its maximum rate and its cost per request. */
-const echoRows: readonly Row[] = shapes.map((shape) => ({
-  id: `echo-${shape.connections}x${shape.depth}`,
-  title: `bare echo, ${shape.connections} × ${shape.depth} in flight`,
-  ...{ systems: ['echo'], keys: standard.keys, group: 'goals', metrics: loadMetrics, goals: [] },
-  measure: (system, effort) => measureLoad(system, shape, effort),
-}));
-
 /** Checks that our client loads etcd as heavily as h2load, which is written in C. */
-const etcdClientRows: readonly Row[] = shapes.map((shape) => ({
+export const generatorRows: readonly Row[] = shapes.map((shape) => ({
   id: `etcd-client-${shape.connections}x${shape.depth}`,
   title: `etcd writes with our client and with h2load, ${shape.connections} × ${shape.depth} in flight`,
-  ...{ systems: ['etcd'], keys: standard.keys, group: 'goals' },
+  ...{ systems: ['etcd'], keys: standard.keys, group: 'long' },
   goals: [
     {
       ...{ text: 'our client drives etcd as hard as h2load: ≥ 0.95', sense: '≥', bound: 0.95 },
@@ -42,5 +34,3 @@ const etcdClientRows: readonly Row[] = shapes.map((shape) => ({
     return { values: { ...ours.values, ...theirs } };
   },
 }));
-
-export const generatorRows: readonly Row[] = [...echoRows, ...etcdClientRows];

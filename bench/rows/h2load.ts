@@ -15,6 +15,9 @@ import { standard } from './standard.ts';
 const keys = { write: KEYS_MAX - 1, read: 0 } as const;
 const methods = { write: 'Put', read: 'Range' } as const;
 
+/** h2load cannot mix reads and writes. */
+export type H2loadShape = LoadShape & { readonly work: keyof typeof methods };
+
 const ignoreEvents = {
   succeeded: () => undefined,
   missed: () => undefined,
@@ -23,7 +26,7 @@ const ignoreEvents = {
 };
 
 /** Writes a request's gRPC message, which follows its second frame header, to a file. */
-function bodyFile(folder: string, work: LoadShape['work']): string {
+function bodyFile(folder: string, work: H2loadShape['work']): string {
   const wire = new GrpcWire({ work, valueBytes: standard.valueBytes }, ignoreEvents);
   const out = Buffer.alloc(wire.requestBytesMax);
   wire.encode(out, 0, 0, keys[work], 0);
@@ -41,7 +44,7 @@ function bodyFile(folder: string, work: LoadShape['work']): string {
  */
 export async function h2loadValues(
   system: System,
-  { work, connections, depth }: LoadShape,
+  { work, connections, depth }: H2loadShape,
   { measureMs, warmUpMs }: Effort,
 ): Promise<{ readonly h2loadPerSecond?: number }> {
   if (outputOf('h2load', '--version') === null) return {};

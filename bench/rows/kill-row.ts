@@ -16,6 +16,8 @@ export const killRow: Row = {
   systems: ['kvraft', 'etcd'],
   keys: standard.keys,
   group: 'goals',
+  rounds: 3,
+  kills: true,
   metrics: [
     { key: 'toNextMs', label: 'to next acknowledgement, ms', digits: 0 },
     { key: 'maxMs', label: 'slowest write, ms', digits: 0 },
@@ -33,7 +35,7 @@ async function measure(system: System): Promise<Sample> {
   const leader = await system.leader();
   const server = system.servers[leader];
   if (server === undefined) throw new Error('there is no leader');
-  const result = await system.generator.run({
+  const result = await system.run({
     ...{ kind: 'open', work: 'write', connections: 48, depth: 64, keys: standard.keys },
     valueBytes: standard.valueBytes,
     // The leader is one of three: a third of the connections break.

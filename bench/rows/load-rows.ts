@@ -1,12 +1,14 @@
 import type { LoadResult, SystemName } from '../load/job.ts';
 import type { System } from '../systems/system.ts';
+import { fill } from './fill.ts';
 import type { Effort, Row } from './row.ts';
-import { ratio, type Goal, type Metric, type Sample } from './sample.ts';
+import { ratio, value, type Goal, type Metric, type Sample } from './sample.ts';
 import { standard } from './standard.ts';
 
 /** A closed loop of one kind of request. */
 export interface LoadShape {
-  readonly work: 'write' | 'read';
+  /** In a `mix`, each client uses two of the connections. */
+  readonly work: 'write' | 'read' | 'mix';
   readonly connections: number;
   readonly depth: number;
   readonly keys?: number;
@@ -21,6 +23,7 @@ export const loadMetrics: readonly Metric[] = [
   { key: 'p99Ms', label: 'p99 ms', digits: 2 },
   { key: 'p999Ms', label: 'p99.9 ms', digits: 2 },
   { key: 'maxMs', label: 'max ms', digits: 1 },
+  { key: 'deviceBytes', label: 'device bytes/op/server', digits: 0 },
   { key: 'serverCpuUs', label: 'servers µs/op', digits: 1 },
   { key: 'leaderCpuUs', label: 'leader µs/op', digits: 1 },
   { key: 'mainThreadCpuUs', label: 'main thread', digits: 1 },
@@ -30,22 +33,32 @@ export const loadMetrics: readonly Metric[] = [
   { key: 'coresBusy', label: 'cores busy', digits: 2 },
 ];
 
+/** Reads and the floor cause no background work, so a shorter measurement is as accurate. */
+const durationOf = ({ name }: System, { work }: LoadShape, { measureMs }: Effort): number =>
+  work === 'read' || name === 'floor' ? measureMs / 3 : measureMs;
+
 /** Runs the loop on one system. */
 export async function measureLoad(system: System, shape: LoadShape, effort: Effort): Promise<Sample> {
   const { work, connections, depth, keys = standard.keys, valueBytes = standard.valueBytes, through } = shape;
   const leader = await system.leader();
-  const result = await system.generator.run({
+  const result = await system.run({
     ...{ kind: 'closed', work, connections, depth, keys, valueBytes },
     ports: through === 'all' ? system.ports : [system.ports[leader] ?? 0],
     pids: system.pids,
+    folder: system.folder,
     warmUpMs: effort.warmUpMs,
-    measureMs: effort.measureMs,
+    measureMs: durationOf(system, shape, effort),
   });
+  if (result.replies === 0) throw new Error('no reply arrived during the measurement');
   if (result.missing > 0)
     throw new Error(`${system.name} is missing ${result.missing} keys that were written`);
-  return {
-    values: { ...loadValues(result, leader), ...(hasFixedThreads(system) && threadValues(result, leader)) },
+  const values = {
+    ...loadValues(result, leader),
+    ...(hasFixedThreads(system) && threadValues(result, leader)),
   };
+  if (work !== 'write' || result.deviceBytes === null) return { values };
+  const deviceBytes = result.deviceBytes / system.servers.length / Math.max(1, result.replies);
+  return { values: { ...values, deviceBytes, amplification: deviceBytes / valueBytes } };
 }
 
 /** Go moves work between threads, so per-thread CPU time is meaningless for etcd. */
@@ -95,48 +108,70 @@ export function loadRow(
   };
 }
 
-export const atLeast = (bound: number, other: SystemName): Goal => ({
-  ...{ text: `rate ≥ ${bound} × ${other}`, sense: '≥', bound },
-  of: ratio('perSecond', other),
+const atLeast = (bound: number, other: SystemName, kvraft: SystemName = 'kvraft'): Goal => ({
+  ...{ text: `${kvraft === 'kvraft' ? '' : `${kvraft} `}rate ≥ ${bound} × ${other}`, sense: '≥', bound },
+  of: ratio('perSecond', other, kvraft),
 });
-const writers: SystemName[] = ['kvraft', 'etcd', 'redis'];
-const readers: SystemName[] = ['kvraft', 'etcd', 'redis', 'memcached'];
+const writers: SystemName[] = ['kvraft', 'floor', 'etcd'];
+const readers: SystemName[] = ['kvraft', 'etcd', 'memcached'];
+const writes = (connections: number, depth = 1): LoadShape => ({ work: 'write', connections, depth });
+const reads = (connections: number, depth = 1): LoadShape => ({ work: 'read', connections, depth });
 
 export const loadRows: readonly Row[] = [
-  loadRow('write-1', 'write, 1 connection', writers, { work: 'write', connections: 1, depth: 1 }, [
-    { text: 'p50 ≤ 0.75 × etcd', sense: '≤', bound: 0.75, of: ratio('p50Ms', 'etcd') },
-  ]),
-  loadRow('write-50', 'write, 50 connections', writers, { work: 'write', connections: 50, depth: 1 }, [
-    atLeast(4, 'etcd'),
-    { text: 'p99 ≤ 0.5 × etcd', sense: '≤', bound: 0.5, of: ratio('p99Ms', 'etcd') },
-  ]),
-  loadRow('write-50x16', 'write, 50 × 16 in flight', writers, { work: 'write', connections: 50, depth: 16 }, [
-    atLeast(5, 'etcd'),
-  ]),
-  loadRow('write-1000', 'write, 1,000 connections', writers, { work: 'write', connections: 1000, depth: 1 }, [
-    atLeast(3.5, 'etcd'),
+  loadRow('write-1', 'write, 1 connection', writers, writes(1), [
+    { text: 'p50 ≤ 1.3 × floor', sense: '≤', bound: 1.3, of: ratio('p50Ms', 'floor') },
+    { text: 'p99 ≤ 2 × floor', sense: '≤', bound: 2, of: ratio('p99Ms', 'floor') },
   ]),
   loadRow(
-    'read-50',
-    'linearizable read, 50 connections',
-    readers,
-    { work: 'read', connections: 50, depth: 1 },
-    [atLeast(5, 'etcd'), atLeast(0.5, 'memcached')],
+    'write-50',
+    'write, 50 connections',
+    ['floor', 'etcd', 'kvraft', 'kvraft-redis', 'valkey'],
+    writes(50),
+    [
+      atLeast(0.75, 'floor'),
+      atLeast(5, 'etcd'),
+      atLeast(2, 'valkey'),
+      atLeast(1.5, 'valkey', 'kvraft-redis'),
+      atLeast(0.9, 'kvraft', 'kvraft-redis'),
+    ],
   ),
+  loadRow('write-50x16', 'write, 50 × 16 in flight', writers, writes(50, 16), [atLeast(0.4, 'floor')]),
+  loadRow('write-1000', 'write, 1,000 connections', writers, writes(1_000), []),
   loadRow(
-    'read-1000',
-    'linearizable read, 1,000 connections',
-    readers,
-    { work: 'read', connections: 1000, depth: 1 },
+    'mix-50',
+    'half reads and half writes, 50 clients',
+    ['kvraft', 'etcd'],
+    { work: 'mix', connections: 100, depth: 1 },
     [],
   ),
-  loadRow(
-    'read-50x16',
-    'linearizable read, 50 × 16 in flight',
-    readers,
-    { work: 'read', connections: 50, depth: 16 },
-    [atLeast(10, 'etcd')],
-  ),
+  loadRow('read-50', 'linearizable read, 50 connections', readers, reads(50), [atLeast(5, 'etcd')]),
+  loadRow('read-1000', 'linearizable read, 1,000 connections', readers, reads(1_000), []),
+  loadRow('read-50x16', 'linearizable read, 50 × 16 in flight', readers, reads(50, 16), []),
+];
+
+/** Larger values get fewer keys, so that all of these rows have the same amount of data. */
+function sizeRow(kib: number, depth: number, systems: SystemName[], goals: Goal[] = []): Row {
+  const shape = { ...writes(50, depth), keys: Math.floor(standard.keys / kib), valueBytes: kib * 1_024 };
+  return {
+    ...loadRow(`write-${kib}k`, `write of ${kib} KiB, 50 × ${depth} in flight`, systems, shape, goals),
+    async measure(system, effort) {
+      // A replaced value goes to the history, so it must have the full size too.
+      if (system.storesKeys) await fill(system, shape.keys, shape.valueBytes);
+      return measureLoad(system, shape, effort);
+    },
+  };
+}
+
+/** These rows leave large values behind, so they run after the other rows that share their systems. */
+export const sizeRows: readonly Row[] = [
+  sizeRow(1, 4, writers),
+  sizeRow(4, 4, writers, [
+    atLeast(0.45, 'floor'),
+    atLeast(3, 'etcd'),
+    { text: 'bytes to the device ≤ 2.5 × value', sense: '≤', bound: 2.5, of: value('amplification') },
+  ]),
+  // The load generator's gRPC client is limited to values that fit into one HTTP/2 frame.
+  sizeRow(64, 1, ['kvraft', 'floor', 'valkey']),
 ];
 
 /** Compares reads from all servers with reads from the leader only. */
@@ -145,7 +180,7 @@ export const followersRow: Row = {
   title: 'linearizable read from all three servers, 50 connections',
   systems: ['kvraft', 'etcd'],
   keys: standard.keys,
-  group: 'goals',
+  group: 'long',
   metrics: [
     { key: 'perSecond', label: 'all, per second', digits: 0 },
     { key: 'leaderPerSecond', label: 'leader only', digits: 0 },

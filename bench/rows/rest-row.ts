@@ -16,7 +16,7 @@ export const restRow: Row = {
   title: 'an empty, idle cluster',
   systems: ['kvraft', 'etcd'],
   keys: 0,
-  group: 'goals',
+  group: 'long',
   rounds: 1,
   metrics: [
     { key: 'corePercent', label: 'all servers, % of a core', digits: 1 },

@@ -1,14 +1,17 @@
 import type { SystemName } from '../load/job.ts';
-import type { System } from '../systems/system.ts';
+import type { System, SystemSetup } from '../systems/system.ts';
 import type { Goal, Metric, Sample } from './sample.ts';
 
-/** The durations and the number of rounds, from the command line. */
+/** The durations, sizes and the number of rounds, from the command line. */
 export interface Effort {
   readonly rounds: number;
   readonly measureMs: number;
   readonly warmUpMs: number;
   /** The duration of the endurance run. */
   readonly enduranceMs: number;
+  /** The number of jobs in the backlog row, and of keys in the large store. */
+  readonly backlogJobs: number;
+  readonly storeKeys: number;
 }
 
 /** One benchmark, which is measured on several systems in turn. */
@@ -24,5 +27,11 @@ export interface Row {
   readonly group: 'goals' | 'curves' | 'long';
   /** Overrides the number of rounds from the command line. */
   readonly rounds?: number;
+  /** Set if the row kills servers. The keys are read back after it. */
+  readonly kills?: true;
+  /** If set, each measurement gets a new system with this setup, which `measure` must start. */
+  readonly ownSystems?: (effort: Effort) => Partial<SystemSetup>;
+  /** The reason why the row cannot run on this machine, or false. */
+  readonly whySkipped?: () => string | false;
   measure(system: System, effort: Effort): Promise<Sample>;
 }

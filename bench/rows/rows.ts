@@ -1,14 +1,17 @@
 import { memoryRow, restartRow } from './big-rows.ts';
 import { callRows } from './call-rows.ts';
 import { curveRows } from './curve-rows.ts';
+import { enduranceRow } from './endurance-row.ts';
 import { etcdApiRows } from './etcd-api-rows.ts';
 import { generatorRows } from './generator-rows.ts';
 import { killRow } from './kill-row.ts';
-import { followersRow, loadRows } from './load-rows.ts';
-import { longRows } from './long-rows.ts';
+import { followersRow, loadRows, sizeRows } from './load-rows.ts';
+import { backlogRow, queueRow } from './queue-rows.ts';
 import { restRow } from './rest-row.ts';
 import type { Row } from './row.ts';
 import { scaleRows } from './scale-rows.ts';
+import { startRows } from './start-rows.ts';
+import { storeRows } from './store-rows.ts';
 import { threadRows } from './thread-rows.ts';
 
 /** All rows, in report order. The memory row must run before the restart row. */
@@ -18,14 +21,19 @@ export const allRows: readonly Row[] = [
   ...threadRows,
   ...callRows,
   ...etcdApiRows,
+  queueRow,
   killRow,
   restRow,
   memoryRow,
   restartRow,
   ...scaleRows,
-  ...longRows,
+  enduranceRow,
   ...generatorRows,
   ...curveRows,
+  ...sizeRows,
+  ...startRows,
+  backlogRow,
+  ...storeRows,
 ];
 
 export interface Choice {

@@ -35,6 +35,6 @@ export const ratio =
 
 /** An absolute value of kvraft. */
 export const value =
-  (key: string) =>
+  (key: string, kvraft: SystemName = 'kvraft') =>
   (round: Round): number | null =>
-    round.kvraft?.values[key] ?? null;
+    round[kvraft]?.values[key] ?? null;

@@ -169,6 +169,6 @@ const fillRow = (keys: number): Row =>
 export const scaleRows: readonly Row[] = [
   ...[watches, leases].flatMap((held) => [100, 1_000, 10_000].map((count) => heldRow(held, count))),
   ...[50, 500, 5_000].map(clientsRow),
-  ...[4, 40, 400].map((kib) => valuesRow(kib * 1024)),
+  valuesRow(400 * 1024),
   ...[20_000, 200_000, 2_000_000].map(fillRow),
 ];

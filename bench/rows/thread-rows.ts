@@ -15,13 +15,14 @@ const servingGoal = (bound: number): Goal => ({
  * Measures how much client threads offload the main thread. Uses one server, to leave them a core on a small machine.
  */
 export const threadRows: readonly Row[] = (['write', 'read'] as const).flatMap((work) =>
-  [50, 1000].map((connections) =>
-    loadRow(
+  [50, 1000].map((connections) => ({
+    ...loadRow(
       `threads-${work}-${connections}`,
       `${work}, ${connections} connections, one server with 0, 1 and 2 client threads`,
       Object.keys(singleServerThreads) as SystemName[],
       { work, connections, depth: 1 },
       connections === 1000 ? [servingGoal(SERVING_US_MAX[work])] : [],
     ),
-  ),
+    group: 'long' as const,
+  })),
 );

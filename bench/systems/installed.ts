@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import type { SystemName } from '../load/job.ts';
 import { Etcd } from './etcd.ts';
-import { Kvraft } from './kvraft.ts';
+import { createFloor, createMemcached, createValkey, createValkeyAlone } from './fixed-leader.ts';
+import { isProtocolName, Kvraft, KvraftProtocol, sharesKeys, THIS_CHECKOUT } from './kvraft.ts';
 import { Nats } from './nats.ts';
 import { outputOf } from './server-process.ts';
-import { createEcho, createMemcached, createRedis } from './single-server.ts';
 import type { System, SystemSetup } from './system.ts';
 
 interface Known {
@@ -16,15 +16,23 @@ interface Known {
 const versionIn = (output: string | null): string | null =>
   output === null ? null : (/\d+\.\d+\.\d+/.exec(output)?.[0] ?? 'unknown');
 
-const kvraft = (name: Kvraft['name']): Known => ({
+const kvraft = (name: SystemName): Known => ({
   create: (setup) => Kvraft.create(setup, { name }),
   version: () => revision() ?? 'unknown',
 });
+
+const valkeyVersion = (): string | null => versionIn(outputOf('valkey-server', '--version'));
 
 const known: Record<SystemName, Known> = {
   kvraft: kvraft('kvraft'),
   'kvraft-users': kvraft('kvraft-users'),
   'kvraft-etcd': kvraft('kvraft-etcd'),
+  'kvraft-redis': kvraft('kvraft-redis'),
+  baseline: {
+    create: (setup) =>
+      Kvraft.create({ ...setup, historyBytes: undefined }, { name: 'baseline', checkout: setup.baseline }),
+    version: () => 'of --baseline',
+  },
   'alone-0': kvraft('alone-0'),
   'alone-1': kvraft('alone-1'),
   'alone-2': kvraft('alone-2'),
@@ -33,20 +41,43 @@ const known: Record<SystemName, Known> = {
     create: (setup) => Nats.create(setup),
     version: () => versionIn(outputOf('nats-server', '--version')),
   },
-  redis: { create: createRedis, version: () => versionIn(outputOf('redis-server', '--version')) },
+  valkey: { create: createValkey, version: valkeyVersion },
+  'valkey-alone': { create: createValkeyAlone, version: valkeyVersion },
   memcached: { create: createMemcached, version: () => versionIn(outputOf('memcached', '-V')) },
-  echo: { create: createEcho, version: () => process.version },
+  floor: { create: createFloor, version: () => process.version },
 };
 
 /** The commit under test, marked as dirty if the checkout has changes. */
 function revision(): string | null {
-  const root = join(import.meta.dirname, '..', '..', '..');
-  const commit = outputOf('git', '-C', root, 'describe', '--always', '--dirty');
+  const commit = outputOf('git', '-C', THIS_CHECKOUT, 'describe', '--always', '--dirty');
   return commit === null ? null : commit.trim();
 }
 
-export const createSystem = (name: SystemName, folder: string, keysMax: number): Promise<System> =>
-  known[name].create({ folder: join(folder, name), keysMax });
+/** Creates a system in its own subdirectory of `setup.folder`. */
+export const createSystem = (name: SystemName, setup: SystemSetup): Promise<System> =>
+  known[name].create({ ...setup, folder: join(setup.folder, name) });
+
+export interface Systems {
+  /** The systems to start, fill, audit and stop. The others use the keys of one of them. */
+  readonly owners: readonly System[];
+  readonly byName: (name: SystemName) => System;
+}
+
+/** Creates several systems. All protocols of kvraft share one cluster. */
+export async function createSystems(names: readonly SystemName[], setup: SystemSetup): Promise<Systems> {
+  const protocols = names.filter(isProtocolName);
+  const systems = new Map<SystemName, System>();
+  if (protocols.length > 0) {
+    const owner = await Kvraft.create({ ...setup, folder: join(setup.folder, 'kvraft') }, { protocols });
+    systems.set('kvraft', owner);
+    for (const name of protocols) systems.set(name, new KvraftProtocol(name, owner));
+  }
+  for (const name of names) if (!systems.has(name)) systems.set(name, await createSystem(name, setup));
+  return {
+    owners: [...systems.values()].filter(({ name }) => !sharesKeys(name)),
+    byName: (name) => systems.get(name) as System,
+  };
+}
 
 /** The version of a system, or null if it is not installed. */
 export const versionOf = (name: SystemName): string | null => known[name].version();

@@ -1,69 +1,113 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/net/admin-client.js';
+import { askLeader } from '#dist/server/admin/client.js';
 import type { ServerStatus } from '#dist/server/status.js';
-import { singleServerThreads } from '../load/job.ts';
+import { singleServerThreads, type LoadJob, type LoadResult, type SystemName } from '../load/job.ts';
 import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
-import { freePorts } from './free-ports.ts';
+import { freePorts } from './ports.ts';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
-const THIS_CHECKOUT = join(import.meta.dirname, '..', '..', '..');
+export const THIS_CHECKOUT = join(import.meta.dirname, '..', '..', '..');
 const SERVERS = 3;
 const STATUS_TIMEOUT_MS = 2_000;
 
+/** Time for an election after a pause, in which the servers' timeouts have expired. */
+const AWAKE_MS = 250;
+
+/** The systems that access kvraft through another protocol, and the setting for the port of each. */
+export const protocolPorts = { 'kvraft-etcd': 'EtcdPort', 'kvraft-redis': 'RedisPort' } as const;
+export type ProtocolName = keyof typeof protocolPorts;
+export const isProtocolName = (name: SystemName): name is ProtocolName => name in protocolPorts;
+
+/** Whether a system uses the keys of `kvraft`. Redis keys have their database's prefix, so they are separate. */
+export const sharesKeys = (name: SystemName): boolean => name === 'kvraft-etcd';
+
+type PortSetting = 'ClientPort' | 'LogPort' | (typeof protocolPorts)[ProtocolName];
+
 interface Build {
-  readonly checkout?: string;
-  /**
-   * `kvraft-users` requires authentication, `kvraft-etcd` is accessed over the etcd API, `alone-…` is a single server.
-   */
-  readonly name?: Kvraft['name'];
+  readonly checkout?: string | undefined;
+  /** `kvraft-users` requires authentication, and `alone-…` is a single server. */
+  readonly name?: SystemName;
+  /** Further protocols that the servers offer. */
+  readonly protocols?: readonly ProtocolName[];
 }
 
 /** Three servers of a checkout with the default configuration, unless the name selects a variant. */
 export class Kvraft extends System {
-  readonly name: 'kvraft' | 'kvraft-users' | 'kvraft-etcd' | keyof typeof singleServerThreads;
+  readonly name: SystemName;
   readonly servers: readonly ServerProcess[];
   readonly ports: readonly number[];
-  readonly #logPorts: readonly number[];
+  /** The checkout's `kvraft` command. */
+  readonly command: string;
+  /** The path of the configuration file. */
+  readonly config: string;
+  readonly #portsBySetting: ReadonlyMap<PortSetting, readonly number[]>;
+  #leaderBeforePause: number | null = null;
 
   private constructor(
     setup: SystemSetup,
-    ports: readonly number[],
-    { checkout = THIS_CHECKOUT, name = 'kvraft' }: Build,
+    ports: ReadonlyMap<PortSetting, readonly number[]>,
+    name: SystemName,
+    checkout: string,
   ) {
     super(setup);
-    this.name = name;
-    const { folder } = setup;
+    const { folder, historyBytes: historyBytesMax } = setup;
     mkdirSync(folder, { recursive: true });
-    const clientThreads = (singleServerThreads as Partial<Record<string, number>>)[name];
-    const count = clientThreads === undefined ? SERVERS : 1;
-    const clientPorts = ports.slice(0, count);
-    const etcdPorts = ports.slice(SERVERS * 2);
-    this.ports = name === 'kvraft-etcd' ? etcdPorts : clientPorts;
-    this.#logPorts = ports.slice(SERVERS, SERVERS + count);
-    const servers = clientPorts.map((ClientPort, Id) => ({
-      ...{ Id, Hostname: '127.0.0.1', ClientPort, LogPort: this.#logPorts[Id] },
-      ...(name === 'kvraft-etcd' && { EtcdPort: etcdPorts[Id] }),
+    this.name = name;
+    this.#portsBySetting = ports;
+    this.ports = this.portsOf(isProtocolName(name) ? protocolPorts[name] : 'ClientPort');
+    this.command = join(checkout, 'bin', 'kvraft.js');
+    this.config = join(folder, 'config.json');
+    const servers = this.ports.map((_, Id) => ({
+      ...{ Id, Hostname: '127.0.0.1' },
+      ...Object.fromEntries([...ports].map(([setting, list]) => [setting, list[Id]])),
     }));
-    const config = join(folder, 'config.json');
-    writeFileSync(config, JSON.stringify({ path: 'data', clientThreads, servers }));
+    const clientThreads = (singleServerThreads as Partial<Record<string, number>>)[name];
+    writeFileSync(this.config, JSON.stringify({ path: 'data', clientThreads, historyBytesMax, servers }));
     this.servers = servers.map(({ Id }) => {
-      const args = ['server', String(Id), '--config', config];
-      return new ServerProcess(join(checkout, 'bin', 'kvraft.js'), args, join(folder, `log-${Id}`));
+      const args = ['server', String(Id), '--config', this.config];
+      return new ServerProcess(this.command, args, join(folder, `log-${Id}`));
     });
   }
 
-  static async create(setup: SystemSetup, build: Build = {}): Promise<Kvraft> {
-    return new Kvraft(setup, await freePorts(SERVERS * 3), build);
+  static async create(
+    setup: SystemSetup,
+    { checkout = THIS_CHECKOUT, name = 'kvraft', protocols = isProtocolName(name) ? [name] : [] }: Build = {},
+  ): Promise<Kvraft> {
+    const count = name in singleServerThreads ? 1 : (setup.servers ?? SERVERS);
+    const settings = [
+      'ClientPort',
+      'LogPort',
+      ...protocols.map((protocol) => protocolPorts[protocol]),
+    ] as const;
+    const free = await freePorts(count * settings.length);
+    return new Kvraft(
+      setup,
+      new Map(settings.map((setting) => [setting, free.splice(0, count)])),
+      name,
+      checkout,
+    );
+  }
+
+  portsOf(setting: PortSetting): readonly number[] {
+    return this.#portsBySetting.get(setting) ?? [];
+  }
+
+  /** How the typed client connects. */
+  get clientOptions(): { servers: string[]; user?: string; password?: string } {
+    const servers = this.portsOf('ClientPort').map((port) => `127.0.0.1:${port}`);
+    return { servers, ...(this.name === 'kvraft-users' && loadUser) };
   }
 
   override async start(): Promise<void> {
     await super.start();
     if (this.name !== 'kvraft-users') return;
-    const servers = this.ports.map((port) => `127.0.0.1:${port}`);
+    const { servers } = this.clientOptions;
     const admin = { user: 'admin', password: 'a-word-for-the-administrator' };
     await using founder = await connect({ servers });
     await founder.access.setRole('load', { read: ['config/'], write: [keyText(0).slice(0, 1)] });
@@ -73,17 +117,34 @@ export class Kvraft extends System {
     await administrator.access.enable();
   }
 
-  /** Suspends the servers until `resume`, so that they use no CPU. */
-  pause(): void {
-    for (const pid of this.pids) process.kill(pid, 'SIGSTOP');
+  override async pause(): Promise<void> {
+    this.#leaderBeforePause = await this.findLeader();
+    await super.pause();
   }
 
-  resume(): void {
-    for (const pid of this.pids) process.kill(pid, 'SIGCONT');
+  /** Restores the leader, because V8 has optimized the leader's code only on that server. */
+  override async resume(): Promise<void> {
+    await super.resume();
+    await sleep(AWAKE_MS);
+    const server = this.#leaderBeforePause;
+    const leader = await this.leader();
+    if (server === null || server === leader) return;
+    const asks = this.servers.map((_, id) => (message: unknown) => this.#ask(id, message));
+    await askLeader({ kind: 'transfer', server }, asks);
+  }
+
+  /** Returns null if the server does not respond. */
+  async status(id: number): Promise<ServerStatus | null> {
+    return (await this.#ask(id, { ask: 'status' }).catch(() => null)) as ServerStatus | null;
+  }
+
+  #ask(id: number, message: unknown): Promise<unknown> {
+    const port = this.portsOf('LogPort')[id] ?? 0;
+    return askAdmin({ host: '127.0.0.1', port, timeoutMs: STATUS_TIMEOUT_MS }, message);
   }
 
   async findLeader(): Promise<number | null> {
-    const rows = await Promise.all(this.#logPorts.map((port) => status(port)));
+    const rows = await Promise.all(this.servers.map((_, id) => this.status(id)));
     const leader = rows.findIndex((row) => row?.role === 'leader');
     const isWhole = rows.every(
       (row) => row !== null && row.term === rows[leader]?.term && row.leaderId === leader,
@@ -92,11 +153,38 @@ export class Kvraft extends System {
   }
 }
 
-async function status(port: number): Promise<ServerStatus | null> {
-  const address = { host: '127.0.0.1', port, timeoutMs: STATUS_TIMEOUT_MS };
-  try {
-    return (await askAdmin(address, { ask: 'status' })) as ServerStatus | null;
-  } catch {
-    return null;
+/** The servers of a running `Kvraft`, accessed through another protocol. They share its full history. */
+export class KvraftProtocol extends System {
+  readonly name: ProtocolName;
+  readonly servers: readonly ServerProcess[];
+  readonly ports: readonly number[];
+  readonly #owner: Kvraft;
+
+  constructor(name: ProtocolName, owner: Kvraft) {
+    super({ folder: owner.folder, keysMax: owner.keysMax });
+    this.name = name;
+    this.#owner = owner;
+    this.servers = owner.servers;
+    this.ports = owner.portsOf(protocolPorts[name]);
+  }
+
+  findLeader(): Promise<number | null> {
+    return this.#owner.findLeader();
+  }
+
+  override run(job: LoadJob): Promise<LoadResult> {
+    return sharesKeys(this.name) ? this.#owner.run(job, this.name) : super.run(job);
+  }
+
+  override start(): Promise<void> {
+    return this.resume();
+  }
+
+  override pause(): Promise<void> {
+    return this.#owner.pause();
+  }
+
+  override resume(): Promise<void> {
+    return this.#owner.resume();
   }
 }

@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from './free-ports.ts';
+import { freePorts } from './ports.ts';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
@@ -41,6 +41,9 @@ export class Nats extends System {
   static async create(setup: SystemSetup): Promise<Nats> {
     return new Nats(setup, await freePorts(SERVERS * 3));
   }
+
+  /** NATS keeps running, because a pause would start elections that `findLeader` cannot observe. */
+  override async pause(): Promise<void> {}
 
   /** Finds the JetStream meta leader. Each bucket has its own leader. */
   async findLeader(): Promise<number | null> {

@@ -1,5 +1,6 @@
-import { rmSync } from 'node:fs';
-import type { SystemName } from '../load/job.ts';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { LoadJob, LoadResult, SystemName } from '../load/job.ts';
 import { LoadGenerator } from '../load/load-generator.ts';
 import type { ServerProcess } from './server-process.ts';
 
@@ -7,12 +8,16 @@ const POLL_MS = 25;
 const TIMEOUT_MS = 120_000;
 
 /** Polls until `probe` returns a non-null value. */
-export async function until<T>(what: string, probe: () => Promise<T | null>): Promise<T> {
-  const end = performance.now() + TIMEOUT_MS;
+export async function until<T>(
+  what: string,
+  probe: () => Promise<T | null>,
+  { timeoutMs = TIMEOUT_MS, pollMs = POLL_MS } = {},
+): Promise<T> {
+  const end = performance.now() + timeoutMs;
   while (performance.now() < end) {
     const found = await probe();
     if (found !== null) return found;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
   throw new Error(`timed out waiting until ${what}`);
 }
@@ -22,6 +27,12 @@ export interface SystemSetup {
   readonly folder: string;
   /** The maximum number of keys that will be written. */
   readonly keysMax: number;
+  /** kvraft only: the number of servers, if not three. */
+  readonly servers?: number | undefined;
+  /** kvraft only: the setting `historyBytesMax`, if not the default. */
+  readonly historyBytes?: number | undefined;
+  /** The built checkout that the system `baseline` runs. */
+  readonly baseline?: string | undefined;
 }
 
 /** A store under test: its servers and its load generator. */
@@ -49,9 +60,15 @@ export abstract class System {
     return this.servers.filter(({ isRunning }) => isRunning).map(({ pid }) => pid);
   }
 
-  get generator(): LoadGenerator {
-    this.#generator ??= new LoadGenerator(this.name, this.keysMax);
-    return this.#generator;
+  /** Whether the keys that the load generator wrote can be read back. */
+  get storesKeys(): boolean {
+    return this.name !== 'floor' && this.name !== 'nats';
+  }
+
+  /** Runs a job in the load generator, with the protocol of `system`. */
+  run(job: LoadJob, system = this.name): Promise<LoadResult> {
+    this.#generator ??= new LoadGenerator(this.keysMax);
+    return this.#generator.run(system, job);
   }
 
   async start(): Promise<void> {
@@ -75,6 +92,23 @@ export abstract class System {
         },
       );
     }
+  }
+
+  /** Suspends the servers. They use no CPU, and their background work waits for their next turn. */
+  async pause(): Promise<void> {
+    for (const pid of this.pids) process.kill(pid, 'SIGSTOP');
+  }
+
+  async resume(): Promise<void> {
+    for (const pid of this.pids) process.kill(pid, 'SIGCONT');
+  }
+
+  /** Replaces the servers with new, empty ones. The load generator stays warm. */
+  async startAgain(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.kill('SIGKILL')));
+    for (const name of readdirSync(this.folder))
+      if (name.startsWith('data')) rmSync(join(this.folder, name), { recursive: true });
+    await this.start();
   }
 
   /** Stops all processes and removes the data. */

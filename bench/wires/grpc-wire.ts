@@ -18,7 +18,7 @@ import {
   KEY_BYTES,
   keyText,
   putKey,
-  putStamp,
+  putValue,
   type RequestShape,
   type Wire,
   type WireHandler,
@@ -53,6 +53,7 @@ export class GrpcWire implements Wire {
   readonly #bodyBytes: number;
   readonly #keyAt: number;
   readonly #valueAt: number;
+  readonly #valueBytes: number;
   readonly #calls = new Map<number, Call>();
   readonly #reader = new FieldReader();
   #nextStream = 1;
@@ -82,6 +83,7 @@ export class GrpcWire implements Wire {
     const headers = frame(frameTypes.headers, frameFlags.endHeaders, 0, later);
     this.#template = Buffer.concat([headers, frame(frameTypes.data, frameFlags.endStream, 0, body)]);
     this.#bodyBytes = body.length;
+    this.#valueBytes = valueBytes;
     this.#keyAt = this.#template.length - value.length - KEY_BYTES;
     this.#valueAt = this.#isWrite ? this.#template.length - valueBytes : -1;
   }
@@ -145,7 +147,7 @@ export class GrpcWire implements Wire {
     }
     out.writeUInt32BE(stream, start + shortBytes + 5);
     putKey(out, start + this.#keyAt, key);
-    if (this.#valueAt >= 0) putStamp(out, start + this.#valueAt, key, number);
+    if (this.#valueAt >= 0) putValue(out, start + this.#valueAt, this.#valueBytes, key, number);
     return start + template.length;
   }
 

@@ -32,22 +32,40 @@ const memcached: LineProtocol = {
   valueTailBytes: `${CRLF}END${CRLF}`.length,
 };
 
-/** The Redis protocol (RESP2). */
-const resp: LineProtocol = {
-  request: ({ work, valueBytes }) => {
+const respRequest =
+  (afterWrite: string): LineProtocol['request'] =>
+  ({ work, valueBytes }) => {
     const head = (count: number, name: string): string =>
       `*${count}${CRLF}$3${CRLF}${name}${CRLF}$${KEY_BYTES}${CRLF}`;
     return work === 'read'
       ? template(head(2, 'GET'), key, '', '', CRLF)
-      : template(head(3, 'SET'), key, `${CRLF}$${valueBytes}${CRLF}`, blankValue(valueBytes), CRLF);
-  },
+      : template(
+          head(3, 'SET'),
+          key,
+          `${CRLF}$${valueBytes}${CRLF}`,
+          blankValue(valueBytes),
+          CRLF + afterWrite,
+        );
+  };
+
+/** The Redis protocol (RESP2). */
+const resp: LineProtocol = {
+  request: respRequest(''),
   acknowledgement: '+OK',
   valueMark: '$',
   missing: '$-1',
   valueTailBytes: CRLF.length,
 };
 
+/** Follows each write with `WAITAOF 1 1 0`, which blocks until the primary and one replica have synced it. */
+const respWithWait: LineProtocol = {
+  ...resp,
+  request: respRequest(['*4', '$7', 'WAITAOF', '$1', '1', '$1', '1', '$1', '0', ''].join(CRLF)),
+  confirmations: ['*2\r\n:1\r\n:1\r\n', '*2\r\n:1\r\n:2\r\n'],
+};
+
 export const textWire: MakeWire = (shape, handler) => new OrderedWire(text, shape, handler);
 export const textWireOfUser: MakeWire = (shape, handler) => new OrderedWire(textOfUser, shape, handler);
 export const memcachedWire: MakeWire = (shape, handler) => new OrderedWire(memcached, shape, handler);
+export const respWaitWire: MakeWire = (shape, handler) => new OrderedWire(respWithWait, shape, handler);
 export const respWire: MakeWire = (shape, handler) => new OrderedWire(resp, shape, handler);

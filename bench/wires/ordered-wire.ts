@@ -1,6 +1,6 @@
-import { putKey, putStamp, type RequestShape, type Wire, type WireHandler } from './wire.ts';
+import { putKey, putValue, type RequestShape, type Wire, type WireHandler } from './wire.ts';
 
-/** An encoded request, with the offsets at which the key and the value's stamp are filled in. */
+/** An encoded request, with the offsets at which the key and the value are filled in. */
 export interface RequestTemplate {
   readonly bytes: Buffer;
   readonly keyAt: number;
@@ -33,6 +33,8 @@ export interface LineProtocol {
   request(shape: RequestShape): RequestTemplate;
   /** The prefix of the reply to a successful write. */
   readonly acknowledgement: string;
+  /** The accepted replies to a second command that is sent with every write. All have the same length. */
+  readonly confirmations?: readonly [string, ...string[]];
   /** The prefix of a line that is followed by a value. */
   readonly valueMark: string;
   /** The prefix of the reply for a missing key. */
@@ -47,6 +49,7 @@ export class OrderedWire implements Wire {
   readonly #template: RequestTemplate;
   readonly #handler: WireHandler;
   readonly #isWrite: boolean;
+  readonly #valueBytes: number;
   /** A ring buffer with the slots of the sent requests, in order. */
   #ring = new Int32Array(64);
   #head = 0;
@@ -60,6 +63,7 @@ export class OrderedWire implements Wire {
     this.#protocol = protocol;
     this.#template = protocol.request(shape);
     this.#handler = handler;
+    this.#valueBytes = shape.valueBytes;
     this.#isWrite = shape.work === 'write';
   }
 
@@ -76,7 +80,7 @@ export class OrderedWire implements Wire {
     const { bytes, keyAt, valueAt } = this.#template;
     out.set(bytes, at);
     putKey(out, at + keyAt, key);
-    if (valueAt >= 0) putStamp(out, at + valueAt, key, number);
+    if (valueAt >= 0) putValue(out, at + valueAt, this.#valueBytes, key, number);
     if (this.#waiting === this.#ring.length) this.#growRing();
     this.#ring[(this.#head + this.#waiting++) & (this.#ring.length - 1)] = slot;
     return at + bytes.length;
@@ -123,10 +127,8 @@ export class OrderedWire implements Wire {
       return lineEnd + 1;
     }
     const { acknowledgement, valueMark, missing, valueTailBytes } = this.#protocol;
-    if (this.#isWrite && beginsWith(bytes, start, acknowledgement)) {
-      this.#handler.succeeded(this.#nextSlot(), bytes, -1);
-      return lineEnd + 1;
-    }
+    if (this.#isWrite && beginsWith(bytes, start, acknowledgement))
+      return this.#acknowledged(bytes, lineEnd + 1);
     const isMissing = !this.#isWrite && beginsWith(bytes, start, missing);
     if (!this.#isWrite && !isMissing && beginsWith(bytes, start, valueMark)) {
       const end = lineEnd + 1 + lastNumber(bytes, start, lineEnd) + valueTailBytes;
@@ -138,6 +140,17 @@ export class OrderedWire implements Wire {
     if (isMissing) this.#handler.missed(slot);
     else this.#handler.failed(slot, bytes.toString('latin1', start, lineEnd).trimEnd());
     return lineEnd + 1;
+  }
+
+  /** Completes a write whose first reply ends at `at`. Returns its end offset, or -1 if it is incomplete. */
+  #acknowledged(bytes: Buffer, at: number): number {
+    const { confirmations } = this.#protocol;
+    const end = at + (confirmations?.[0].length ?? 0);
+    if (end > bytes.length) return -1;
+    if (confirmations?.some((text) => beginsWith(bytes, at, text)) === false)
+      throw new Error(`a write was not confirmed: ${JSON.stringify(bytes.toString('latin1', at))}`);
+    this.#handler.succeeded(this.#nextSlot(), bytes, -1);
+    return end;
   }
 }
 

@@ -1,3 +1,5 @@
+import { randomBytes } from 'node:crypto';
+
 /** The kind and size of a load's requests. */
 export interface RequestShape {
   readonly work: 'write' | 'read';
@@ -47,8 +49,13 @@ export const KEYS_MAX = 10 ** KEY_DIGITS;
 /** The name of a key. All names have the same length. */
 export const keyText = (key: number): string => `key-${String(key).padStart(KEY_DIGITS, '0')}`;
 
-/** A value whose stamp is not filled in yet. */
-export const blankValue = (bytes: number): string => '0'.repeat(STAMP_BYTES).padEnd(bytes, 'v');
+/** A placeholder for `putValue`. */
+export const blankValue = (bytes: number): string => '0'.repeat(bytes);
+
+/** Values take their bytes from this pool in turn. It is larger than the windows of common compressors. */
+const RANDOM_BYTES = 16 * 2 ** 20;
+let random: Buffer | undefined;
+let randomAt = 0;
 
 /** Writes a zero-padded integer of up to eight digits between `start` and `end`. */
 function putDigits(out: Buffer, start: number, end: number, number: number): void {
@@ -65,7 +72,12 @@ export function putKey(out: Buffer, at: number, key: number): void {
   putDigits(out, at + KEY_BYTES - KEY_DIGITS, at + KEY_BYTES, key);
 }
 
-export function putStamp(out: Buffer, at: number, key: number, number: number): void {
+/** Writes an incompressible value: a stamp, followed by random bytes. */
+export function putValue(out: Buffer, at: number, bytes: number, key: number, number: number): void {
+  random ??= randomBytes(RANDOM_BYTES);
+  if (randomAt + bytes > RANDOM_BYTES) randomAt = 0;
+  random.copy(out, at, randomAt, randomAt + bytes);
+  randomAt += bytes;
   const middle = at + NUMBER_DIGITS / 2;
   const keyAt = at + NUMBER_DIGITS;
   const high = Math.floor(number / 1e6);

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { brotliCompressSync, constants } from 'node:zlib';
 import { frame, frameFlags, frameTypes, settingsFrame, windowUpdate } from './http2.ts';
 import { GrpcWire } from './grpc-wire.ts';
-import { memcachedWire, respWire, textWire } from './line-protocols.ts';
+import { memcachedWire, respWaitWire, respWire, textWire } from './line-protocols.ts';
 import { field } from './protobuf.ts';
-import { readStamp, type MakeWire, type Wire, type WireHandler } from './wire.ts';
+import { readStamp, STAMP_BYTES, type MakeWire, type Wire, type WireHandler } from './wire.ts';
 
-const VALUE_BYTES = 24;
+const VALUE_BYTES = STAMP_BYTES;
 const value = (key: number, number: number): string =>
-  `${String(number).padStart(12, '0')}${String(key).padStart(8, '0')}vvvv`;
+  `${String(number).padStart(12, '0')}${String(key).padStart(8, '0')}`;
 
 /** Records each handler call as a string. */
 function noted(): { events: string[]; handler: WireHandler } {
@@ -52,7 +53,7 @@ const { handler: deaf } = noted();
 test('text protocol: requests are encoded and replies parsed', () => {
   assert.equal(
     encode(textWire(shape('write'), deaf), 0, 123, 45).toString(),
-    `set key-00000123 0 24\r\n${value(123, 45)}\r\n`,
+    `set key-00000123 0 20\r\n${value(123, 45)}\r\n`,
   );
   assert.equal(encode(textWire(shape('read'), deaf), 0, 99_999_999, 0).toString(), 'get key-99999999\r\n');
   assert.deepEqual(receive(textWire, 'write', [4, 2, 9], Buffer.from('OK 1\r\nOK 22\r\nERR_INTERNAL\r\n')), [
@@ -60,7 +61,7 @@ test('text protocol: requests are encoded and replies parsed', () => {
     '2:done',
     '9:ERR_INTERNAL',
   ]);
-  const reads = `VALUE 24\r\n${value(0, 45)}\r\nERR_NOT_FOUND\r\nERR_INTERNAL\r\nVALUE 24\r\n${value(3, 1e12 - 1)}\r\n`;
+  const reads = `VALUE 20\r\n${value(0, 45)}\r\nERR_NOT_FOUND\r\nERR_INTERNAL\r\nVALUE 20\r\n${value(3, 1e12 - 1)}\r\n`;
   assert.deepEqual(receive(textWire, 'read', [0, 1, 2, 3], Buffer.from(reads)), [
     '0:45',
     '1:missing',
@@ -72,20 +73,20 @@ test('text protocol: requests are encoded and replies parsed', () => {
 test('memcached: requests are encoded and replies parsed', () => {
   assert.equal(
     encode(memcachedWire(shape('write'), deaf), 0, 7, 8).toString(),
-    `set key-00000007 0 0 24\r\n${value(7, 8)}\r\n`,
+    `set key-00000007 0 0 20\r\n${value(7, 8)}\r\n`,
   );
   assert.deepEqual(receive(memcachedWire, 'write', [0, 1], Buffer.from('STORED\r\nSERVER_ERROR x\r\n')), [
     '0:done',
     '1:SERVER_ERROR x',
   ]);
-  const reads = `VALUE key-00000007 0 24\r\n${value(5, 8)}\r\nEND\r\nEND\r\n`;
+  const reads = `VALUE key-00000007 0 20\r\n${value(5, 8)}\r\nEND\r\nEND\r\n`;
   assert.deepEqual(receive(memcachedWire, 'read', [5, 6], Buffer.from(reads)), ['5:8', '6:missing']);
 });
 
 test('redis: requests are encoded and replies parsed', () => {
   assert.equal(
     encode(respWire(shape('write'), deaf), 0, 7, 8).toString(),
-    `*3\r\n$3\r\nSET\r\n$12\r\nkey-00000007\r\n$24\r\n${value(7, 8)}\r\n`,
+    `*3\r\n$3\r\nSET\r\n$12\r\nkey-00000007\r\n$20\r\n${value(7, 8)}\r\n`,
   );
   assert.equal(
     encode(respWire(shape('read'), deaf), 0, 7, 8).toString(),
@@ -95,12 +96,34 @@ test('redis: requests are encoded and replies parsed', () => {
     '0:done',
     '1:-ERR no',
   ]);
-  const reads = `$24\r\n${value(5, 8)}\r\n$-1\r\n-LOADING\r\n`;
+  const reads = `$20\r\n${value(5, 8)}\r\n$-1\r\n-LOADING\r\n`;
   assert.deepEqual(receive(respWire, 'read', [5, 6, 7], Buffer.from(reads)), [
     '5:8',
     '6:missing',
     '7:-LOADING',
   ]);
+});
+
+test('redis: a write with WAITAOF succeeds only when a replica has synced it', () => {
+  assert.ok(
+    encode(respWaitWire(shape('write'), deaf), 0, 7, 8)
+      .toString()
+      .endsWith(`${value(7, 8)}\r\n*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n0\r\n`),
+  );
+  const synced = (replicas: number): string => `+OK\r\n*2\r\n:1\r\n:${replicas}\r\n`;
+  const events = (replies: string): string[] =>
+    receive(respWaitWire, 'write', [0, 1, 2], Buffer.from(replies));
+  assert.deepEqual(events(`${synced(1)}${synced(2)}+OK\r\n`), ['0:done', '1:done']);
+  assert.throws(() => events(synced(0)), /not confirmed/);
+});
+
+test('a series of values is incompressible in every protocol', () => {
+  for (const make of [textWire, respWire, memcachedWire, etcd]) {
+    const wire = make({ work: 'write', valueBytes: 4_096 }, deaf);
+    const requests = Buffer.concat(Array.from({ length: 10 }, (_, slot) => encode(wire, slot, slot, 1)));
+    const compressed = brotliCompressSync(requests, { params: { [constants.BROTLI_PARAM_QUALITY]: 5 } });
+    assert.ok(compressed.length > 10 * (4_096 - STAMP_BYTES), `${compressed.length} bytes`);
+  }
 });
 
 test('a reply without a pending request is an error', () => {
@@ -143,8 +166,8 @@ test('etcd: the first request has literal headers, and later ones have indexed h
   assert.equal(later.length, 9 + 6 + 9 + 5 + 2 + 12 + 2 + VALUE_BYTES);
   assert.equal(later.readUInt32BE(5), 3, 'the second stream');
   assert.equal(later.readUInt32BE(15 + 5), 3);
-  assert.ok(later.toString('latin1').endsWith(`\n\x0ckey-00000002\x12\x18${value(2, 3)}`));
-  assert.ok(first.endsWith(`\n\x0ckey-00000001\x12\x18${value(1, 1)}`));
+  assert.ok(later.toString('latin1').endsWith(`\n\x0ckey-00000002\x12\x14${value(2, 3)}`));
+  assert.ok(first.endsWith(`\n\x0ckey-00000001\x12\x14${value(1, 1)}`));
 });
 
 test('etcd: out-of-order replies and errors are matched to their requests', () => {

@@ -1,6 +1,6 @@
 import type { SystemName } from '../load/job.ts';
 import { GrpcWire } from './grpc-wire.ts';
-import { memcachedWire, respWire, textWire, textWireOfUser } from './line-protocols.ts';
+import { memcachedWire, respWaitWire, respWire, textWire, textWireOfUser } from './line-protocols.ts';
 import type { MakeWire } from './wire.ts';
 
 const etcdWire: MakeWire = (shape, handler) => new GrpcWire(shape, handler);
@@ -10,6 +10,8 @@ export const wires: Record<SystemName, MakeWire> = {
   kvraft: textWire,
   'kvraft-users': textWireOfUser,
   'kvraft-etcd': etcdWire,
+  'kvraft-redis': respWire,
+  baseline: textWire,
   'alone-0': textWire,
   'alone-1': textWire,
   'alone-2': textWire,
@@ -17,7 +19,8 @@ export const wires: Record<SystemName, MakeWire> = {
   nats: () => {
     throw new Error('NATS can only be accessed through its typed client');
   },
-  redis: respWire,
+  valkey: respWaitWire,
+  'valkey-alone': respWire,
   memcached: memcachedWire,
-  echo: textWire,
+  floor: textWire,
 };

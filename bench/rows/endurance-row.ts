@@ -1,55 +1,19 @@
-import { join } from 'node:path';
 import { DiskProbe } from '../systems/disk-probe.ts';
 import { directoryBytes } from '../systems/directory-bytes.ts';
-import { createSystem } from '../systems/installed.ts';
 import { MachineProbe } from '../systems/machine-probe.ts';
 import { memoryUse } from '../systems/memory-use.ts';
 import { calmMaxMs } from '../systems/time-span.ts';
-import { fill } from './fill.ts';
-import { loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
 import type { Row } from './row.ts';
 import { value } from './sample.ts';
 import { standard } from './standard.ts';
 
 const MIB = 2 ** 20;
-const MANY_KEYS = 10_000_000;
-const many: LoadShape = { work: 'write', connections: 50, depth: 16, keys: MANY_KEYS };
-const few: LoadShape = { ...many, keys: standard.keys };
-
-/** Compares a cluster of ten million keys with a fresh cluster of the standard size, in every round. */
-const growthRow: Row = {
-  id: 'growth',
-  title: 'writes with 10 million keys, 50 × 16 in flight',
-  systems: ['kvraft'],
-  keys: MANY_KEYS,
-  group: 'long',
-  metrics: [
-    ...loadMetrics,
-    { key: 'fewPerSecond', label: '100 thousand keys', digits: 0 },
-    { key: 'share', label: 'share', digits: 2 },
-  ],
-  goals: [{ text: '≥ 0.7 × the rate with 100 thousand', sense: '≥', bound: 0.7, of: value('share') }],
-  async measure(system, effort) {
-    const small = await createSystem('kvraft', join(system.folder, 'few'), standard.keys);
-    let fewPerSecond: number;
-    try {
-      await small.start();
-      await fill(small, standard.keys);
-      fewPerSecond = (await measureLoad(small, few, effort)).values['perSecond'] ?? 0;
-    } finally {
-      await small.stop();
-    }
-    const { values } = await measureLoad(system, many, effort);
-    return { values: { ...values, fewPerSecond, share: (values['perSecond'] ?? 0) / fewPerSecond } };
-  },
-};
-
 const ENDURANCE_RATE = 5_000;
 const ENDURANCE_INTERVAL_MS = 1_000;
 const OBSERVE_MS = 10_000;
 
 /** Writes at a steady rate for a long time. */
-const enduranceRow: Row = {
+export const enduranceRow: Row = {
   id: 'endurance',
   title: `${ENDURANCE_RATE} writes/s for a long time, open loop`,
   systems: ['kvraft'],
@@ -94,7 +58,7 @@ const enduranceRow: Row = {
       },
       Math.min(OBSERVE_MS, effort.enduranceMs / 20),
     );
-    const result = await system.generator
+    const result = await system
       .run({
         ...{ kind: 'open', work: 'write', connections: 50, depth: 64, keys: standard.keys },
         ...{ valueBytes: standard.valueBytes, ports: [system.ports[leader] ?? 0], pids: system.pids },
@@ -133,5 +97,3 @@ const enduranceRow: Row = {
     };
   },
 };
-
-export const longRows: readonly Row[] = [growthRow, enduranceRow];
