@@ -212,7 +212,7 @@ const CURSOR_CHARS_MAX = 8_192;
 function scan(db: Database, args: Args): Reply {
   const [, cursor] = args;
   if (cursor !== '0' && (cursor.length > CURSOR_CHARS_MAX || !CURSOR.test(cursor))) fail('invalid cursor');
-  const { pattern, count, type } = scanOptions(args, 2, true);
+  const { pattern, count, type } = scanOptions(args, 2, 'type');
   const from = cursor.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
   const keys: string[] = [];
   let left = count;

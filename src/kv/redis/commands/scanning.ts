@@ -11,17 +11,20 @@ export interface ScanOptions {
   count: number;
   /** The TYPE option, which only SCAN has. */
   type: string | null;
+  /** False with NOVALUES or NOSCORES. */
+  hasValues: boolean;
 }
 
-export function scanOptions(args: Args, from: number, hasType: boolean): ScanOptions {
-  const options: ScanOptions = { pattern: '*', count: 10, type: null };
-  for (let at = from; at < args.length; at += 2) {
+/** `own` is the option that only this command has, if any. */
+export function scanOptions(args: Args, from: number, own: 'type' | 'novalues' | 'noscores' | null): ScanOptions {
+  const options: ScanOptions = { pattern: '*', count: 10, type: null, hasValues: true };
+  for (let at = from; at < args.length; at++) {
     const name = option(args[at]);
-    const value = args[at + 1] ?? syntaxError();
-    if (name === 'count') options.count = integer(value);
-    else if (name === 'match') options.pattern = value;
-    else if (name === 'type' && hasType) options.type = option(value);
-    else syntaxError();
+    if (name === 'count') options.count = integer(args[++at]);
+    else if (name === 'match') options.pattern = args[++at] ?? syntaxError();
+    else if (name !== own) syntaxError();
+    else if (name === 'type') options.type = option(args[++at] ?? syntaxError());
+    else options.hasValues = false;
     if (options.count < 1) syntaxError();
   }
   return options;
@@ -45,10 +48,12 @@ export function scanDictionary(
   if (!isValid) fail('invalid cursor');
   const dictionary = open();
   if (dictionary.size === 0) return ['0', []];
-  const { pattern, count } = scanOptions(args, 3, false);
+  const { type } = dictionary.collection;
+  const { pattern, count, hasValues } = scanOptions(args, 3, type === 'set' ? null : type === 'hash' ? 'novalues' : 'noscores');
   const { entries, cursor } = dictionary.page(Math.abs(Number(args[2])), count);
   const matching = entries.filter(([key]) => matches(db, pattern, key));
-  return [String(cursor), items(matching, dictionary)];
+  const found = items(matching, dictionary);
+  return [String(cursor), hasValues ? found : found.filter((_, at) => at % 2 === 0)];
 }
 
 /** Returns random entries: up to `count` distinct ones or, for a negative count, exactly that many with repetition. */

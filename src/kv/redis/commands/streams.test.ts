@@ -38,3 +38,12 @@ test('an entry must fit into a log entry, although each of its values fits', () 
   const fields = new Array<string>(18).fill('x'.repeat(1_000_000));
   assertError(new Redis().call('xadd', 's', '*', ...fields), /too large/);
 });
+
+test('XREAD with + returns the last entry, or waits for the next one', () => {
+  const redis = new Redis();
+  const read = 'xread block 0 streams s +'.split(' ');
+  redis.block(['xadd s 1 f a', 'xadd s 2 f b', 'xadd s 3 f c', 'xdel s 3']);
+  assert.deepEqual(redis.call(...read), [['s', [['2-0', ['f', 'b']]]]]);
+  redis.call('xtrim', 's', 'maxlen', 0);
+  assert.equal(redis.send({ commands: [read] }).blocked?.retry?.at(-1), '3-0');
+});

@@ -250,13 +250,14 @@ function xread(db: Database, args: Args): Reply {
       fail(
         'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
       );
-    return { key, stream, after: ids[at] === '$' ? stream.lastId : strictId(ids[at]) };
+    if (ids[at] === '+' && stream.length > 0) return { key, stream, after: stream.idAt(stream.length - 1) - 1n };
+    return { key, stream, after: ids[at] === '$' || ids[at] === '+' ? stream.lastId : strictId(ids[at]) };
   });
   const found = sources
     .map(({ key, stream, after }) => [key, stream.range(after + 1n, ID_MAX, count)] as const)
     .filter(([, entries]) => entries.length > 0);
   if (found.length > 0 || blockMs === null) return readReply(db, found);
-  // `$` must keep the meaning that it has now.
+  // `$` and `+` must keep the meanings that they have now.
   return db.block(keys, blockMs, [
     ...args.slice(0, -ids.length),
     ...sources.map(({ after }) => formatId(after)),

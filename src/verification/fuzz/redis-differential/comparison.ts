@@ -129,6 +129,8 @@ export class Comparison {
   /** A script's reply is compared exactly, so the command in its arguments must need no masks. */
   #canSendInScript(args: Args): boolean {
     const name = nameOf(args);
+    // See "Later options" among the differences.
+    if (name.startsWith('xread') && has(args, 'block')) return false;
     const isMasked = Object.values(differences).some(({ masks }) => masks?.(name, args));
     const isExact = !UNORDERED.test(name) && !TIMED.test(name) && this.#specialFor(args) === null;
     return this.#canSend(args) && isExact && (!isMasked || /^b?z/.test(name));

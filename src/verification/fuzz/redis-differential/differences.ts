@@ -88,11 +88,11 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Extreme arguments': {
-    text: 'A timeout must fit into a double. An index of LSET or LINDEX near 2^63 is out of range, where it overflows in Redis.',
+    text: 'A timeout must fit into a double. An index of LSET or LINDEX beyond 32 bits is out of range, where it can overflow in Redis.',
     avoids: (name, args) =>
       rowOf(args)?.isBlocking === true
         ? args.some((arg) => /^1e-?400$/.test(arg))
-        : /^l(set|index)$/.test(name) && Math.abs(integer(args[2])) >= 2 ** 62,
+        : /^l(set|index)$/.test(name) && Math.abs(integer(args[2])) >= 2 ** 31,
   },
   'Order of elements': {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',
@@ -106,6 +106,10 @@ export const differences: Readonly<Record<string, Difference>> = {
   },
   'Approximate trimming': {
     text: 'XADD and XTRIM with `~` remove a multiple of 100 entries, or all of them.',
+  },
+  'Later options': {
+    text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8. Redis 7.2 refuses them.',
+    avoids: (name, args) => (name === 'xread' && args.includes('+')) || hasOption(args, 'novalues', 'noscores'),
   },
   'Blocked clients': {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Another client can take the element first, and clients are served in order only within one server.',
