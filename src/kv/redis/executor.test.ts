@@ -124,6 +124,13 @@ test('copies of a large element count toward the work limit', () => {
   assert.equal(redis.call('dbsize'), 3);
 });
 
+test('reading a large element again, and parsing a number that is out of range, count toward the work limit', () => {
+  const redis = new Redis();
+  redis.call('rpush', 'l', 'x'.repeat(1_000_000));
+  for (const line of ['lpos l y', 'incrbyfloat n 1e9999'])
+    assertError(redis.block(new Array<string>(2_000).fill(line)), /work limit/);
+});
+
 test('an entry that has done its share of work defers later requests', () => {
   const redis = new Redis();
   redis.call('setrange', 'a', 2_000, 'x');

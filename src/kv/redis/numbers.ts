@@ -68,7 +68,7 @@ export function formatDouble(value: number): string {
 export type LongDouble = { readonly significand: bigint; readonly exponent: number } | 'infinite';
 
 const EXPONENT_MIN = -16_445;
-const EXPONENT_MAX = 16_320;
+export const EXPONENT_MAX = 16_320;
 const ZERO: LongDouble = { significand: 0n, exponent: 0 };
 
 export function parseLongDouble(text: string): LongDouble | null {

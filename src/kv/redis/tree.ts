@@ -10,7 +10,7 @@
  * Numbers and text are as in `encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
  */
 import { encodeNumber, encodeText, Malformed, type Reader } from './encoding.ts';
-import { COST, costOfBytes, type Work } from './work.ts';
+import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
 const ROOT_ENTRIES_MAX = 128;
@@ -150,10 +150,12 @@ export class Tree {
       const step = last(this.#seekIndex(isReverse ? from + left - 1 : to - left));
       const { keys, values } = step.node;
       const taken = Math.min(left, available(step, isReverse));
-      this.#pages.work.charge(COST.element * taken);
       for (let i = 0; i < taken; i++) {
         const at = isReverse ? step.at - i : step.at + i;
-        if (visit(keys[at] as string, values[at] as string) === false) return;
+        const key = keys[at] as string;
+        const value = values[at] as string;
+        this.#pages.work.charge(COST.element + costOfComparing(key.length + value.length));
+        if (visit(key, value) === false) return;
       }
       left -= taken;
     }

@@ -19,6 +19,9 @@ export const COST = {
 /** The cost of copying or hashing this many bytes. */
 export const costOfBytes = (bytes: number): number => Math.floor(bytes / 4);
 
+/** The cost of comparing this many bytes. */
+export const costOfComparing = (bytes: number): number => bytes >>> 5;
+
 /** Ends a whole request, including a MULTI block or a script, and discards its writes. The message is the error reply. */
 export class Aborted extends Error {}
 

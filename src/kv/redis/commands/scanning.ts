@@ -16,7 +16,11 @@ export interface ScanOptions {
 }
 
 /** `own` is the option that only this command has, if any. */
-export function scanOptions(args: Args, from: number, own: 'type' | 'novalues' | 'noscores' | null): ScanOptions {
+export function scanOptions(
+  args: Args,
+  from: number,
+  own: 'type' | 'novalues' | 'noscores' | null,
+): ScanOptions {
   const options: ScanOptions = { pattern: '*', count: 10, type: null, hasValues: true };
   for (let at = from; at < args.length; at++) {
     const name = option(args[at]);
@@ -49,7 +53,11 @@ export function scanDictionary(
   const dictionary = open();
   if (dictionary.size === 0) return ['0', []];
   const { type } = dictionary.collection;
-  const { pattern, count, hasValues } = scanOptions(args, 3, type === 'set' ? null : type === 'hash' ? 'novalues' : 'noscores');
+  const { pattern, count, hasValues } = scanOptions(
+    args,
+    3,
+    type === 'set' ? null : type === 'hash' ? 'novalues' : 'noscores',
+  );
   const { entries, cursor } = dictionary.page(Math.abs(Number(args[2])), count);
   const matching = entries.filter(([key]) => matches(db, pattern, key));
   const found = items(matching, dictionary);

@@ -250,7 +250,8 @@ function xread(db: Database, args: Args): Reply {
       fail(
         'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
       );
-    if (ids[at] === '+' && stream.length > 0) return { key, stream, after: stream.idAt(stream.length - 1) - 1n };
+    if (ids[at] === '+' && stream.length > 0)
+      return { key, stream, after: stream.idAt(stream.length - 1) - 1n };
     return { key, stream, after: ids[at] === '$' || ids[at] === '+' ? stream.lastId : strictId(ids[at]) };
   });
   const found = sources

@@ -11,7 +11,14 @@ import {
 } from '../arguments.ts';
 import { ALL_KEYS, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { formatSum, INT64_MAX, INT64_MIN, parseLongDouble, type LongDouble } from '../numbers.ts';
+import {
+  EXPONENT_MAX,
+  formatSum,
+  INT64_MAX,
+  INT64_MIN,
+  parseLongDouble,
+  type LongDouble,
+} from '../numbers.ts';
 import { map, OK, type Reply } from '../reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
 
@@ -174,9 +181,11 @@ function increment(db: Database, key: string, by: bigint): Reply {
 }
 
 export function longDouble(db: Database, text: string, message = NOT_A_FLOAT): LongDouble {
-  const value = parseLongDouble(text) ?? fail(message);
-  db.work.charge(500 + (value === 'infinite' ? 0 : 10 * (text.length + Math.abs(value.exponent))));
-  return value;
+  const value = parseLongDouble(text);
+  // A number that is out of range has cost as much as the largest valid one.
+  const exponent = value === null ? EXPONENT_MAX : value === 'infinite' ? 0 : Math.abs(value.exponent);
+  db.work.charge(500 + 10 * (text.length + exponent));
+  return value ?? fail(message);
 }
 
 export const floatSum = (a: LongDouble, b: LongDouble): string =>

@@ -109,7 +109,8 @@ export const differences: Readonly<Record<string, Difference>> = {
   },
   'Later options': {
     text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8. Redis 7.2 refuses them.',
-    avoids: (name, args) => (name === 'xread' && args.includes('+')) || hasOption(args, 'novalues', 'noscores'),
+    avoids: (name, args) =>
+      (name === 'xread' && args.includes('+')) || hasOption(args, 'novalues', 'noscores'),
   },
   'Blocked clients': {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Another client can take the element first, and clients are served in order only within one server.',
