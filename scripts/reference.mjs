@@ -1,4 +1,4 @@
-// `npm run reference`: generates docs/client-reference.md from the client's types.
+// `npm run reference`: generates docs/client-reference.md from the client's types, and the tables of docs/redis.md.
 import { writeFileSync } from 'node:fs';
 import { build, install } from './build.mjs';
 
@@ -6,3 +6,5 @@ install();
 build();
 const { CLIENT_REFERENCE, clientReference } = await import('../dist/test/support/client-reference.js');
 writeFileSync(CLIENT_REFERENCE, await clientReference());
+const { REDIS_PAGE, redisPage } = await import('../dist/test/support/redis-reference.js');
+writeFileSync(REDIS_PAGE, await redisPage());

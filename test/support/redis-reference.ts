@@ -1,0 +1,30 @@
+/** The generated part of docs/redis.md. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { format, resolveConfig } from 'prettier';
+import { commandGroups } from '#dist/kv/redis/table.js';
+import { portCommandGroups } from '#dist/protocols/redis/dispatch.js';
+import { differences } from '#dist/verification/fuzz/redis-differential/differences.js';
+import { root } from './root.ts';
+
+export const REDIS_PAGE = join(root, 'docs', 'redis.md');
+const MARKER = '<!-- `npm run reference` generates the rest of this page. -->';
+
+/** Returns the whole page, with the current differences and commands. */
+export async function redisPage(): Promise<string> {
+  const groups = new Map<string, Set<string>>();
+  for (const [group, rows] of [...Object.entries(commandGroups), ...Object.entries(portCommandGroups)]) {
+    const names = rows.map(({ name }) => name.toUpperCase().replace('|', ' '));
+    groups.set(group, new Set([...(groups.get(group) ?? []), ...names]));
+  }
+  const generated = [
+    '## Differences in data commands\n',
+    'A seeded tester sends random commands to kvraft and to Redis 7.2, and fails on any difference but these.\n',
+    ...Object.entries(differences).map(([title, { text }]) => `- **${title}.** ${text}`),
+    '\n## Commands\n',
+    ...[...groups].map(([group, names]) => `- **${group}:** ${[...names].sort().join(', ')}`),
+  ];
+  const [written] = readFileSync(REDIS_PAGE, 'utf8').split(MARKER);
+  const options = await resolveConfig(REDIS_PAGE);
+  return format(`${written}${MARKER}\n\n${generated.join('\n')}\n`, { ...options, parser: 'markdown' });
+}
