@@ -316,3 +316,14 @@ test('Compact can be configured to keep the history that other protocols share',
   assert.equal(await bench.range('a', '', { revision: 2 }), 'a=1@2,2,1 of 1');
   await assert.rejects(bench.client.ask(KV, 'Compact', { revision: 50 }), /^Error: 11: .* future revision$/);
 });
+
+test('a maximum revision below the first key also excludes the keys that the transaction has written', async (t) => {
+  const store = openStore();
+  const client = await serve(t, etcdAnswers(backendOf(store)), store);
+  const key = bytesOf('a');
+  for (const bound of [{ max_create_revision: 1 }, { max_mod_revision: 1 }, { max_mod_revision: -1 }]) {
+    const success = [{ request_put: { key } }, { request_range: { key, ...bound } }];
+    const { responses } = await client.ask('etcdserverpb.KV', 'Txn', { success });
+    assert.deepEqual(responses[1]?.response_range?.kvs, []);
+  }
+});

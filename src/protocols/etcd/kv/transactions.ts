@@ -50,7 +50,8 @@ export function selectionOf(request: ValueOf<typeof RangeRequest>, release?: num
     sortedBy: sortedBy[request.sort_target],
     isDescending: request.sort_order === 'DESCEND',
     modifiedMin: isNone ? Number.MAX_SAFE_INTEGER : bound(request.min_mod_revision),
-    modifiedMax: bound(request.max_mod_revision),
+    // Within a transaction, a key that it has written passes any minimum.
+    modifiedMax: isNone ? 1 : bound(request.max_mod_revision),
     createdMin: bound(request.min_create_revision),
     createdMax: bound(request.max_create_revision),
     what: request.count_only ? 'count' : request.keys_only ? 'keys' : 'all',
