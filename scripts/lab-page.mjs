@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { licensesOf } from './pages.mjs';
 
 const root = join(import.meta.dirname, '..');
@@ -72,7 +73,7 @@ export function buildLabPage() {
     `<style>${style}</style>`,
   ];
   const body = [
-    `<script type="text/plain" id="engine">${scriptText(engine.outputFiles[0].text)}</script>`,
+    `<script type="text/plain" id="engine">${gzipSync(engine.outputFiles[0].text).toString('base64')}</script>`,
     `<script>${script}</script>`,
     `<script type="text/plain" id="licenses">${scriptText(licenses)}</script>`,
   ];

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
+import { gunzipSync } from 'node:zlib';
 import type { Browser, Page } from 'playwright-core';
 import type { WorkerMessage, WorkerCommand } from '#dist/web/lab/protocol.js';
 import { labPage } from '#dist/cli/lab-page.js';
@@ -36,7 +37,7 @@ export function eventsInNode(text: string): string[] {
     addEventListener: (_type: string, listener: typeof give) => (give = listener),
     postMessage: (message: WorkerMessage) => void lines.push(...linesOf(message)),
   };
-  compileFunction(engine, ['self'])(self);
+  compileFunction(gunzipSync(Buffer.from(engine, 'base64')).toString(), ['self'])(self);
   give({ data: { type: 'open', run: 1, text } });
   return lines;
 }
@@ -47,8 +48,9 @@ const linesOf = (message: WorkerMessage): string[] =>
     : [];
 
 /** A script for the page that runs a play in the worker and collects the trace. */
-const listen = `(text) => new Promise((resolve, reject) => {
-  const engine = document.getElementById('engine').textContent;
+const listen = `(text) => new Promise(async (resolve, reject) => {
+  const bytes = Uint8Array.from(atob(document.getElementById('engine').textContent), (char) => char.charCodeAt(0));
+  const engine = await new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'))).text();
   const worker = new Worker(URL.createObjectURL(new Blob([engine], { type: 'text/javascript' })));
   const lines = [];
   worker.addEventListener('error', ({ message }) => reject(new Error(message)));

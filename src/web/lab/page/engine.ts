@@ -13,15 +13,16 @@ export interface EngineEvents {
   onFailure(message: string): void;
 }
 
-/** Starts the simulation worker. Its source is embedded in the page, so that the lab is a single file. */
-function startWorker(): Worker {
-  const text = document.getElementById('engine')?.textContent ?? '';
+/** Starts the simulation worker. Its source is embedded in the page, with gzip and in Base64, so that the lab is a single file. */
+async function startWorker(): Promise<Worker> {
+  const bytes = Uint8Array.from(atob(document.getElementById('engine')?.textContent ?? ''), (char) => char.charCodeAt(0));
+  const text = await new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'))).text();
   return new Worker(URL.createObjectURL(new Blob([text], { type: 'text/javascript' })));
 }
 
 /** The page's interface to the simulation worker. Messages from abandoned runs are ignored. */
 export class Engine {
-  #worker: Worker;
+  #worker: Promise<Worker>;
   readonly #events: EngineEvents;
   #run = 0;
   /** True while a run's script is still being computed. */
@@ -41,7 +42,7 @@ export class Engine {
   open(text: string): void {
     // The worker handles no messages until it finishes a long run, so restart it.
     if (this.#isOpening) {
-      this.#worker.terminate();
+      void this.#worker.then((worker) => worker.terminate());
       this.#worker = this.#start();
     }
     this.#run++;
@@ -63,8 +64,8 @@ export class Engine {
     this.#isOpening = false;
   }
 
-  #start(): Worker {
-    const worker = startWorker();
+  async #start(): Promise<Worker> {
+    const worker = await startWorker();
     worker.addEventListener('message', ({ data }: MessageEvent<WorkerMessage>) => this.#receive(data));
     worker.addEventListener('error', ({ message }) => this.#events.onFailure(message));
     return worker;
@@ -72,7 +73,7 @@ export class Engine {
 
   #command(command: WorkerCommand): void {
     this.#pending++;
-    this.#worker.postMessage(command);
+    void this.#worker.then((worker) => worker.postMessage(command));
   }
 
   #receive(message: WorkerMessage): void {
