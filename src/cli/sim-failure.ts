@@ -13,7 +13,7 @@ export function describeFailure(result: RunResult, wasTraced: boolean): string {
     ...(wasTraced ? [] : transcript.map((line) => `  ${line}`)),
     ...(stack === null ? [] : [`  ${stack}`]),
     `  reproduce: kvraft sim ${isRaft ? '' : '--engine primary-backup '}--seed ${world.seed} --trace`,
-    ...(isRaft ? [`  watch: ${labAddress({ kind: 'world' }, world.seed)}`] : []),
+    ...(isRaft && !world.redisScripts ? [`  watch: ${labAddress({ kind: 'world' }, world.seed)}`] : []),
   ].join('\n');
 }
 

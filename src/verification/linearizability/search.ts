@@ -1,7 +1,7 @@
 import type { HistoryHeader } from './history.ts';
 import { Bitset } from './bitset.ts';
 import { ConfigurationSet } from './configurations.ts';
-import { EventList, LinkedList } from './linked-list.ts';
+import { EventList, LinkedList, type Interval } from './linked-list.ts';
 import { Symmetry } from './symmetry.ts';
 import { isOptional, type Candidate, type Guide, type Model, type PreparedModel } from './models/model.ts';
 
@@ -37,7 +37,7 @@ export class Search<State> {
   /** The indexes of the mandatory and the optional candidates, each in order of call. */
   readonly #mandatory: readonly number[];
   readonly #optional: readonly number[];
-  readonly #candidates: readonly Candidate[];
+  readonly #candidates: readonly Interval[];
   readonly #events: EventList;
   readonly #optionalList: LinkedList;
   readonly #rank: Int32Array;
@@ -54,18 +54,18 @@ export class Search<State> {
   #stepsTaken = 0;
 
   /** `isContradictory` means that the caller already knows that there is no legal order. */
-  constructor(model: PreparedModel<State>, candidates: readonly Candidate[], isContradictory = false) {
+  constructor(model: PreparedModel<State>, candidates: readonly Interval[], isContradictory = false) {
     this.#model = model;
     this.#guide = model.guide();
     this.#symmetry = new Symmetry(candidates, (i) => model.effectOf(i));
     this.#candidates = candidates;
     const order = candidates.map((_, i) => i).sort((a, b) => this.#callMs(a) - this.#callMs(b) || a - b);
-    this.#mandatory = order.filter((i) => !isOptional(candidates[i] as Candidate));
-    this.#optional = order.filter((i) => isOptional(candidates[i] as Candidate));
+    this.#mandatory = order.filter((i) => !isOptional(candidates[i] as Interval));
+    this.#optional = order.filter((i) => isOptional(candidates[i] as Interval));
     this.#rank = new Int32Array(candidates.length);
     for (const [rank, i] of this.#mandatory.entries()) this.#rank[i] = rank;
     for (const [rank, i] of this.#optional.entries()) this.#rank[i] = rank;
-    this.#events = new EventList(this.#mandatory.map((i) => candidates[i] as Candidate));
+    this.#events = new EventList(this.#mandatory.map((i) => candidates[i] as Interval));
     this.#optionalList = new LinkedList(this.#optional.length);
     this.#placed = new Bitset(this.#mandatory.length);
     this.#optionalPlaced = new Bitset(this.#optional.length);
@@ -132,7 +132,7 @@ export class Search<State> {
     let element = this.#events.first();
     while (this.#events.isCall(element)) element = this.#events.next(element);
     const i = this.#mandatory[this.#events.operationOf(element)] as number;
-    return (this.#candidates[i] as Candidate).returnMs;
+    return (this.#candidates[i] as Interval).returnMs;
   };
 
   #tryToPlace(i: number): boolean {
@@ -176,7 +176,7 @@ export class Search<State> {
   #place(i: number): void {
     this.#symmetry.take(i);
     const rank = this.#rank[i] as number;
-    if (isOptional(this.#candidates[i] as Candidate)) {
+    if (isOptional(this.#candidates[i] as Interval)) {
       this.#optionalList.lift(rank + 1);
       this.#optionalPlaced.add(rank);
     } else {
@@ -189,7 +189,7 @@ export class Search<State> {
   #unplace(i: number): void {
     this.#symmetry.untake(i);
     const rank = this.#rank[i] as number;
-    if (isOptional(this.#candidates[i] as Candidate)) {
+    if (isOptional(this.#candidates[i] as Interval)) {
       this.#optionalList.restore(rank + 1);
       this.#optionalPlaced.remove(rank);
     } else {
@@ -215,7 +215,7 @@ export class Search<State> {
   }
 
   #callMs(i: number): number {
-    return (this.#candidates[i] as Candidate).callMs;
+    return (this.#candidates[i] as Interval).callMs;
   }
 }
 

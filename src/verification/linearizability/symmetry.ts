@@ -1,5 +1,5 @@
-import { LinkedList } from './linked-list.ts';
-import { isOptional, type Candidate } from './models/model.ts';
+import { LinkedList, type Interval } from './linked-list.ts';
+import { isOptional } from './models/model.ts';
 
 /** Equivalent operations, in order of call. The linked lists hold only the unplaced ones. */
 interface Twins {
@@ -14,14 +14,14 @@ interface Twins {
  * to be tried: in any legal order that starts with another, the two can be swapped.
  */
 export class Symmetry {
-  readonly #candidates: readonly Candidate[];
+  readonly #candidates: readonly Interval[];
   /** Each candidate's group of equivalent operations, if it has one. */
   readonly #twins: (Twins | undefined)[];
   /** Each candidate's 1-based position in its group's list. */
   readonly #position: Int32Array;
 
   /** `effectOf` returns equal IDs for equivalent candidates, and undefined for unique ones. */
-  constructor(candidates: readonly Candidate[], effectOf: (i: number) => string | number | undefined) {
+  constructor(candidates: readonly Interval[], effectOf: (i: number) => string | number | undefined) {
     this.#candidates = candidates;
     this.#twins = new Array<Twins | undefined>(candidates.length).fill(undefined);
     this.#position = new Int32Array(candidates.length);
@@ -84,7 +84,7 @@ export class Symmetry {
     return isOptional(this.#at(i)) ? twins.optionalList : twins.mandatoryList;
   }
 
-  #at(i: number): Candidate {
-    return this.#candidates[i] as Candidate;
+  #at(i: number): Interval {
+    return this.#candidates[i] as Interval;
   }
 }

@@ -96,7 +96,7 @@ test('the same seed gives the same run, event for event', () => {
 
 test('runs are deterministic with every kind of fault and client at once', () => {
   const rates = Object.fromEntries(faultKinds.map((kind) => [kind, 0.5]));
-  const clients = { typedClients: 1, furtherClients: 1, namedClients: 3, etcdClients: 1 };
+  const clients = { typedClients: 1, furtherClients: 1, namedClients: 3, etcdClients: 1, redisClients: 1 };
   runTwice(FEWER_SEEDS, { servers: 5, newcomers: 1, rates, ...clients, crashPointChance: 0.005 });
 });
 

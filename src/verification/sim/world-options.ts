@@ -51,6 +51,12 @@ export interface WorldOptions {
   readonly namedClients: number;
   /** The number of etcd clients. */
   readonly etcdClients: number;
+  /** The number of Redis clients. */
+  readonly redisClients: number;
+  /** Whether they send commands that a model checks, or generated ones from the whole table. */
+  readonly redisWorkload: 'modelled' | 'generated';
+  /** Whether Redis clients run Lua scripts, which the browser lab cannot. */
+  readonly redisScripts: boolean;
   /** How long faults are injected, in milliseconds of virtual time. */
   readonly faultMs: number;
   /** The number of faults of each kind per second of virtual time. Absent kinds are not injected. */
@@ -186,6 +192,7 @@ export function drawWorld(seed: number): WorldOptions {
   const sliceBytes = pick(60, 400, 200_000);
   return {
     ...world,
+    ...drawRedis(seed),
     replica: { ...world.replica, sliceBytes },
     etcdClients,
     sessionsMax: isCrowded ? servers + newcomers + world.typedClients : limits.sessionsMax,
@@ -195,6 +202,14 @@ export function drawWorld(seed: number): WorldOptions {
     hasSecondMachines,
     rates: { ...world.rates, ...moves, ...(newcomers > 0 && { add: 1 + prng.below(3) }) },
   };
+}
+
+/** Uses its own generator, so that simulations without Redis clients do not depend on these draws. */
+function drawRedis(seed: number): Pick<WorldOptions, 'redisClients' | 'redisWorkload' | 'redisScripts'> {
+  const prng = createPrng(seed + 6_379_000);
+  const redisClients = prng.chance(0.25) ? 1 + prng.below(4) : 0;
+  const redisScripts = redisClients > 0 && prng.chance(0.5);
+  return { redisClients, redisScripts, redisWorkload: prng.chance(0.3) ? 'generated' : 'modelled' };
 }
 
 function drawRates(prng: Prng, servers: number, density: number): Partial<Record<FaultKind, number>> {

@@ -7,6 +7,8 @@ import { FaultInjector } from './fault-injector.ts';
 import { FurtherClients } from './further-clients.ts';
 import { NamedClients } from './access/named-clients.ts';
 import { PastLog } from './past-log.ts';
+import { GeneratedRedisClients } from './redis/generated-clients.ts';
+import { RedisClients } from './redis/redis-clients.ts';
 import { SimRpcServer } from './rpc-server.ts';
 import { Scheduler } from './scheduler.ts';
 import type { OpenParts, SimMachine } from './machine.ts';
@@ -135,11 +137,15 @@ export class World<
     const transcript = this.#transcript;
     const servers = cluster.servers.map((server) => new SimRpcServer(server, world.requestTimeoutMs));
     const past = new PastLog(scheduler, world);
+    const say = (text: string): void => transcript.add(text);
+    const redis = { network: cluster.network, servers: cluster.servers, scheduler, world, say };
+    const Redis = world.redisWorkload === 'generated' ? GeneratedRedisClients : RedisClients;
     this.#groups = [
       new TypedClients(cluster, servers, scheduler, world, forkGroup(), transcript, past),
       new FurtherClients(cluster, scheduler, world, forkGroup()),
       new NamedClients(cluster, servers, scheduler, world, forkGroup(), transcript),
       new EtcdClients(servers, scheduler, world, forkGroup(), transcript, past),
+      new Redis({ ...redis, prng: forkGroup() }),
     ];
   }
 

@@ -12,7 +12,7 @@ export interface Candidate extends Interval {
 }
 
 /** Whether the operation may be omitted, because nothing shows that it took effect. */
-export function isOptional(candidate: Candidate): boolean {
+export function isOptional(candidate: Interval): boolean {
   return candidate.returnMs === Infinity;
 }
 

@@ -56,7 +56,7 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
       segmentBytes: world.segmentBytes,
       timings,
     });
-    this.#service = new Service({ ...open, clock, passwords: plainPasswords(clock) });
+    this.#service = new Service({ ...open, serverId, clock, passwords: plainPasswords(clock) });
     recordAnnouncements(open.machine, world);
     return open;
   }

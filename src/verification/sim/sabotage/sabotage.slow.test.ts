@@ -4,6 +4,7 @@ import { accessSabotages } from './access-sabotage.test-support.ts';
 import { backupSabotages } from './backup-sabotage.test-support.ts';
 import { diskSabotages } from './disk-sabotage.test-support.ts';
 import { raftSabotages } from './raft-sabotage.test-support.ts';
+import { redisSabotages } from './redis-sabotage.test-support.ts';
 import { releaseSabotages } from './release-sabotage.test-support.ts';
 import { find, play } from './sabotage.test-support.ts';
 import { transactionSabotages } from './transaction-sabotage.test-support.ts';
@@ -17,6 +18,7 @@ const sabotages = [
   ...accessSabotages,
   ...backupSabotages,
   ...transactionSabotages,
+  ...redisSabotages,
 ];
 
 for (const sabotage of sabotages) {

@@ -10,6 +10,8 @@ export const roughWorld: Partial<WorldOptions> = {
   furtherClients: 0,
   namedClients: 0,
   etcdClients: 0,
+redisClients: 0,
+redisScripts: false,
   faultMs: 2_500,
   rates: { crash: 1, 'power-loss': 1, partition: 1, 'isolate-leader': 1.5, 'hand-over': 0.5, pause: 0.5 },
   faultLengthMsMax: 500,

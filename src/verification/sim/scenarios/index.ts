@@ -13,6 +13,7 @@ import { memberScenarios } from './member-scenarios.ts';
 import { moveScenarios } from './move-scenarios.ts';
 import { partitionScenarios } from './partition-scenarios.ts';
 import { persistScenarios } from './persist-scenarios.ts';
+import { redisScenarios } from './redis-scenarios.ts';
 import type { Scenario } from './scenario.ts';
 
 /** All scenarios, by family. */
@@ -32,6 +33,7 @@ export const scenarios: readonly Scenario[] = [
   ...moveScenarios,
   ...sessionTraps,
   ...replicaRegressions,
+  ...redisScenarios,
 ];
 
 export { runScenario, type Scenario, type ScenarioResult } from './scenario.ts';

@@ -11,7 +11,7 @@ const ANSWER_MS_MAX = 100;
  * Repeats a removal request on every leader until it is done, like `kvraft remove`. Calls `onBegun` when it
  * has started.
  */
-function remove(
+export function remove(
   stage: Stage,
   target: SimServer,
   onBegun: (leader: SimServer) => void = () => undefined,

@@ -47,6 +47,8 @@ export function quietWorld(seed: number): WorldOptions {
     furtherClients: 0,
     namedClients: 0,
     etcdClients: 0,
+redisClients: 0,
+redisScripts: false,
     rates: {},
     crashPointChance: 0,
     clockDrift: 0,

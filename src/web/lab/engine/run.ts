@@ -172,7 +172,8 @@ export class Run {
       const text = NOTED.exec(line)?.[1];
       if (text !== undefined) this.#write({ type: 'note', atMs: this.#scheduler?.nowMs ?? 0, text });
     };
-    return runWorld(seed, { onBegin, onLine }).failure;
+    // The lab is built without Lua.
+    return runWorld(seed, { onBegin, onLine, world: { redisScripts: false } }).failure;
   }
 
   readonly #onLine = (text: string): void =>

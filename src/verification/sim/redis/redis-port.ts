@@ -1,0 +1,55 @@
+import { limits } from '../../../base/limits.ts';
+import { Admission } from '../../../listeners/admission.ts';
+import type { ConnectionStream } from '../../../listeners/client-connection.ts';
+import type { RedisSetup } from '../../../protocols/redis/redis-client.ts';
+import { RedisConnection } from '../../../protocols/redis/redis-connection.ts';
+import { ScanCursors } from '../../../protocols/redis/scan-cursors.ts';
+import type { AcceptedConnection } from '../../../protocols/rpc/rpc-service.ts';
+import { SimFailure } from '../failure.ts';
+import type { PipeServer } from '../pipe-server-end.ts';
+import type { SimProcess } from '../process.ts';
+import type { ClientServer } from '../rpc-server.ts';
+
+const setups = new WeakMap<SimProcess, RedisSetup>();
+
+function unsupported(): never {
+  throw new SimFailure('simulated Redis clients do not ask about other servers');
+}
+
+/** The Redis port of a simulated server of either engine. It runs the production connections. */
+export function redisPortOf(server: ClientServer, requestTimeoutMs: number): PipeServer {
+  const { id } = server;
+  const accept = (stream: ConnectionStream): AcceptedConnection | null => {
+    const { process, service } = server;
+    if (process === null || service === null) return null;
+    const { clock } = process;
+    const setup = setups.get(process) ?? {
+      service,
+      clock,
+      requestTimeoutMs,
+      valueBytesMax: limits.valueBytesMax,
+      admission: new Admission({ clock }),
+      cursors: new ScanCursors(),
+      masters: new Map(),
+      cluster: {
+        masterName: 'kvraft',
+        own: () => ({ id, host: String(id), port: 6379 }),
+        ...{ others: unsupported, leader: unsupported, quorum: unsupported },
+        ...{ info: unsupported, askAll: unsupported, probe: unsupported },
+      },
+    };
+    setups.set(process, setup);
+    const connection = new RedisConnection(setup, stream);
+    if (!setup.admission.join(connection)) return null;
+    connection.opened();
+    return { connection, release: () => setup.admission.leave(connection) };
+  };
+  return {
+    id,
+    get process() {
+      return server.open === null ? null : server.process;
+    },
+    accept,
+    onEnd: (callback) => server.onEnd(callback),
+  };
+}

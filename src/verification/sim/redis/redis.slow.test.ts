@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { runPrimaryBackupWorld } from '../primary-backup/world.ts';
+import { runSeeds } from '../run-seeds.test-support.ts';
+import { runWorld } from '../world.ts';
+import { redisWorld } from './world.test-support.ts';
+
+/** The default sample is small. `npm run test:full` runs more seeds. */
+const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 60 : 2;
+
+for (const [engine, run] of [
+  ['Raft', runWorld],
+  ['primary-backup', runPrimaryBackupWorld],
+] as const) {
+  for (const redisWorkload of ['modelled', 'generated'] as const) {
+    test(`${redisWorkload} Redis requests pass all checks with the ${engine} engine`, () => {
+      let ok = 0;
+      runSeeds(SEEDS, (seed) => {
+        const result = run(seed, { world: { ...redisWorld, redisWorkload } });
+        ok += result.operations.ok;
+        return result;
+      });
+      assert.ok(ok > 200 * SEEDS, `only ${ok} requests have succeeded`);
+    });
+  }
+}

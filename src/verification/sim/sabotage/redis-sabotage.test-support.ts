@@ -1,0 +1,193 @@
+import { createPrng } from '../../../base/prng.ts';
+import { Collection } from '../../../kv/redis/collection.ts';
+import { Database } from '../../../kv/redis/database.ts';
+import { RedisExecutor } from '../../../kv/redis/executor.ts';
+import { PubSub } from '../../../kv/redis/pubsub.ts';
+import { RedisState } from '../../../kv/redis/state.ts';
+import { portCommands } from '../../../protocols/redis/dispatch.ts';
+import { RedisClient, type PortCommand } from '../../../protocols/redis/redis-client.ts';
+import { Subscriptions } from '../../../service/redis/subscriptions.ts';
+import { Waiters } from '../../../service/redis/waiters.ts';
+import { Service } from '../../../service/service.ts';
+import { redisWorld as world } from '../redis/world.test-support.ts';
+import { redisScenarios } from '../scenarios/redis-scenarios.ts';
+import type { Scenario } from '../scenarios/scenario.ts';
+import { patch, patchGetter, type Undo } from './patch.test-support.ts';
+import type { Sabotage } from './sabotage.test-support.ts';
+
+const scenario = (name: string): Scenario => redisScenarios.find((each) => each.name === name) as Scenario;
+
+const skipBarrier = (): Undo =>
+  patch(Service.prototype, 'read', (read) => {
+    return function (this: Service, principal, deadlineMs, done, isStale) {
+      read.call(this, principal, deadlineMs, done, isStale === true || principal !== this.self);
+    };
+  });
+
+const replyToUnknownOutcome = (): Undo =>
+  patch(RedisClient.prototype, 'encode', (encode) => {
+    return function (this: RedisClient, result) {
+      return encode.call(this, result) ?? '-TRYAGAIN the request timed out\r\n';
+    };
+  });
+
+const keepSubscribers = (): Undo =>
+  patch(PubSub.prototype, 'load', (load) => {
+    return function (this: PubSub) {
+      this.onLoad = () => undefined;
+      load.call(this);
+    };
+  });
+
+const mixUpReplies = (): Undo =>
+  patch(Service.prototype, 'write', (write) => {
+    return function (this: Service, ops, deadlineMs, done, ...rest) {
+      const reversed: typeof done = (outcome) =>
+        done(outcome.ok && ops[0]?.op === 'redis' ? { ...outcome, results: outcome.results.toReversed() } : outcome);
+      write.call(this, ops, deadlineMs, reversed, ...rest);
+    };
+  });
+
+/** Injected bugs in the Redis port and its state. */
+export const redisSabotages: readonly Sabotage[] = [
+  { name: 'answer Redis reads without a read barrier', seedsMax: 10, world, apply: skipBarrier },
+  {
+    name: 'answer Redis reads before the log is replayed',
+    seedsMax: 1,
+    scenario: scenario('RedisReadsAfterRestart'),
+    apply: skipBarrier,
+  },
+  {
+    name: 'answer Redis reads on a deposed leader',
+    seedsMax: 1,
+    scenario: scenario('RedisReadsOnDeposedLeader'),
+    apply: skipBarrier,
+  },
+  { name: 'return a Redis error for an unknown outcome', seedsMax: 10, world, apply: replyToUnknownOutcome },
+  {
+    name: 'return a Redis error for a write that a follower has forwarded',
+    seedsMax: 1,
+    scenario: scenario('RedisClosesOnUnknownOutcome'),
+    apply: replyToUnknownOutcome,
+  },
+  {
+    name: "swap the replies of a Redis client's pipeline",
+    seedsMax: 1,
+    scenario: scenario('RedisRepliesReachTheirClients'),
+    apply: mixUpReplies,
+  },
+  {
+    name: 'execute a Redis pipeline in reverse order',
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(Service.prototype, 'write', (write) => {
+        return function (this: Service, ops, deadlineMs, done, ...rest) {
+          if (ops[0]?.op !== 'redis') return write.call(this, ops, deadlineMs, done, ...rest);
+          const reversed: typeof done = (outcome) =>
+            done(outcome.ok ? { ...outcome, results: outcome.results.toReversed() } : outcome);
+          write.call(this, ops.toReversed(), deadlineMs, reversed, ...rest);
+        };
+      }),
+  },
+  {
+    name: 'leave a MULTI block open after DISCARD',
+    seedsMax: 1,
+    scenario: scenario('RedisDiscardEndsMulti'),
+    apply: () =>
+      patch(portCommands.find(({ name }) => name === 'discard') as PortCommand, 'run', (run) => (client, args) => {
+        const { transaction } = client;
+        const reply = run(client, args);
+        client.transaction = transaction;
+        return reply;
+      }),
+  },
+  {
+    name: 'run a MULTI block whose watched key has changed',
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(RedisExecutor.prototype, 'run', (run) => {
+        return function (this: RedisExecutor, request) {
+          return run.call(this, { ...request, watched: request.watched && [] });
+        };
+      }),
+  },
+  {
+    name: 'pop twice for a blocked client that is woken',
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(Service.prototype, 'write', (write) => {
+        const seen = new WeakSet<object>();
+        return function (this: Service, ops, deadlineMs, done, ...rest) {
+          const request = ops[0]?.op === 'redis' ? ops[0].request : null;
+          const hasTimeout = request?.commands[0]?.at(-1) !== '0';
+          if (request !== null && seen.has(request) && hasTimeout) write.call(this, ops, deadlineMs, () => undefined, ...rest);
+          if (request !== null) seen.add(request);
+          write.call(this, ops, deadlineMs, done, ...rest);
+        };
+      }),
+  },
+  {
+    name: 'never wake a blocked Redis client',
+    seedsMax: 10,
+    world: { ...world, servers: 1, rates: {}, faultMs: 1_000 },
+    apply: () =>
+      patch(Waiters.prototype, 'wait', (wait) => {
+        return function (this: Waiters, waiter) {
+          return wait.call(this, waiter, Infinity);
+        };
+      }),
+  },
+  {
+    name: "write a collection's pages only when it first gets some",
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(Collection.prototype, 'encode', (encode) => {
+        return function (this: Collection) {
+          if (this.id !== 0) this.writePages = () => undefined;
+          return encode.call(this);
+        };
+      }),
+  },
+  {
+    name: 'reuse the ids of collections after a restart',
+    seedsMax: 10,
+    scenario: scenario('RedisCrashesAroundSnapshots'),
+    apply: () =>
+      patch(RedisState.prototype, 'load', (load) => {
+        return function (this: RedisState) {
+          load.call(this);
+          this.pages.lastId = 0;
+        };
+      }),
+  },
+  {
+    name: "seed the random choices of Redis commands from the server's own state",
+    seedsMax: 10,
+    world: { ...world, redisWorkload: 'generated' },
+    apply: () => {
+      const shared = createPrng(1);
+      return patchGetter(Database.prototype, 'random', () => () => shared);
+    },
+  },
+  {
+    name: 'keep Redis subscribers when a snapshot skips their messages',
+    seedsMax: 1,
+    scenario: scenario('RedisSnapshotSkipsEntries'),
+    apply: keepSubscribers,
+  },
+  {
+    name: 'drop every tenth published message',
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(Subscriptions.prototype, 'publishLocally', (publish) => {
+        return function (this: Subscriptions, message) {
+          if (!message.payload.endsWith('7')) publish.call(this, message);
+        };
+      }),
+  },
+];
