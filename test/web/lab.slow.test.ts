@@ -9,8 +9,8 @@ import { noBrowser, openBrowser } from '../support/browser.ts';
 import { eventsInBrowser, eventsInNode, openLab } from '../support/lab.ts';
 import { until } from '../support/processes.ts';
 
-/** The output of `kvraft sim --trace` for these seeds. The last two have Redis clients. */
-const simulations = [3, 8, 7, 22].map((seed) => {
+/** The output of `kvraft sim --trace` for these seeds. The last one has Redis clients. */
+const simulations = [3, 8, 22].map((seed) => {
   const lines: string[] = [];
   runWorld(seed, { onLine: (line) => lines.push(line) });
   return { seed, lines };

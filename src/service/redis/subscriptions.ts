@@ -77,8 +77,12 @@ export class Subscriptions {
     this.#propose = propose;
     hub.machine.pubsub.onMessage = (message) => this.publishLocally(message);
     hub.machine.pubsub.onLoad = () => {
-      const all = [...this.#channels.values(), ...this.#patterns.values()].flatMap((set) => [...set]);
-      killAll(new Set(all));
+      if (this.#count === 0) return;
+      // The backlog can hold the confirmations of subscribers that have missed messages too.
+      this.#enqueue(() => {
+        const all = [...this.#channels.values(), ...this.#patterns.values()].flatMap((set) => [...set]);
+        killAll(new Set(all));
+      });
     };
   }
 

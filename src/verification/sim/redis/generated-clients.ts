@@ -63,7 +63,9 @@ export class GeneratedRedisClients {
     if (!this.#working || connection.state === 'closed') return connection.close();
     const mark = `pipeline ${++this.#pipelines}`;
     const commands = [...first, ...this.#draw(generator), ['echo', mark]];
-    say(`${name} sends to ${connection.serverId}: ${commands.map(([command]) => JSON.stringify(command)).join(' ')}`);
+    say(
+      `${name} sends to ${connection.serverId}: ${commands.map(([command]) => JSON.stringify(command)).join(' ')}`,
+    );
     connection.send(commands, PATIENCE_MS, (reply, at) => {
       this.counts[reply === undefined ? 'unknown' : errorOf(reply) === null ? 'ok' : 'failed']++;
       if (reply === undefined) return;
@@ -71,7 +73,9 @@ export class GeneratedRedisClients {
       if (isLast !== (reply === mark) || JSON.stringify(reply).includes('ERR internal error'))
         throw new SimFailure(`${JSON.stringify(commands[at])} got the reply ${JSON.stringify(reply)}`);
       if (isLast)
-        scheduler.schedule(this.#prng.float() * world.thinkMsMax, () => this.#send(name, generator, connection, []));
+        scheduler.schedule(this.#prng.float() * world.thinkMsMax, () =>
+          this.#send(name, generator, connection, []),
+        );
     });
   }
 

@@ -14,8 +14,18 @@ function isLegal(...pipelines: readonly (readonly Step[])[]): boolean {
     const earlier: Operation[] = [];
     for (const [text, reply, watch] of steps) {
       const commands = text.split(', ').map((command) => command.split(' '));
-      const request: Request = { form: commands.length > 1 ? 'multi' : 'command', commands, ...(watch && { watch }) };
-      const operation = { ...request, client: 'client', callMs: 2 * at, returnMs: Infinity, after: [...earlier] };
+      const request: Request = {
+        form: commands.length > 1 ? 'multi' : 'command',
+        commands,
+        ...(watch && { watch }),
+      };
+      const operation = {
+        ...request,
+        client: 'client',
+        callMs: 2 * at,
+        returnMs: Infinity,
+        after: [...earlier],
+      };
       earlier.push(operation);
       history.call(operation);
       if (reply === undefined) history.unknown(operation);
@@ -59,7 +69,9 @@ test('a MULTI block is atomic, and runs exactly if its watched key is unchanged'
 /** Publishes four messages, of which the last two are concurrent, and checks subscribers that received some of them. */
 function checkMessages(...received: readonly (readonly number[])[]): string {
   const log = new MessageLog();
-  const messages = [2, 4, 6, 6].map((callMs) => Object.assign(log.publish(callMs, {}), { returnMs: callMs + 1 }));
+  const messages = [2, 4, 6, 6].map((callMs) =>
+    Object.assign(log.publish(callMs, {}), { returnMs: callMs + 1 }),
+  );
   for (const numbers of received) {
     const subscription = Object.assign(log.subscribe('s', 0), { confirmedMs: 1 });
     for (const number of numbers) subscription.payloads.push(messages[number]?.payload ?? 'other');

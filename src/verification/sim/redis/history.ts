@@ -116,7 +116,9 @@ class RedisModel implements PreparedModel<State> {
       take: (i) => {
         const taken = this.#at(i);
         isOutOfOrder =
-          taken.after.some((other) => recorded.has(other) && other.reply !== undefined && !placed.has(other)) ||
+          taken.after.some(
+            (other) => recorded.has(other) && other.reply !== undefined && !placed.has(other),
+          ) ||
           (taken.reply === undefined && [...placed].some(({ after }) => after.includes(taken)));
         placed.add(taken);
       },
@@ -150,7 +152,8 @@ class RedisModel implements PreparedModel<State> {
 
   #reached(state: State): void {
     const i = this.#byReturn.find((each) => !this.#placed.has(this.#at(each)));
-    if (i !== undefined && this.#at(i).returnMs > this.#at(this.#furthest.i).returnMs) this.#furthest = { i, state };
+    if (i !== undefined && this.#at(i).returnMs > this.#at(this.#furthest.i).returnMs)
+      this.#furthest = { i, state };
   }
 
   #at(i: number): Operation {
@@ -159,7 +162,10 @@ class RedisModel implements PreparedModel<State> {
 }
 
 /** Returns the same state object if nothing changes. */
-function run(state: State, { form, commands, watch, reply: given }: Operation): { next: State; reply: Reply } {
+function run(
+  state: State,
+  { form, commands, watch, reply: given }: Operation,
+): { next: State; reply: Reply } {
   const [args = []] = commands;
   if (watch !== undefined && form === 'command')
     return { next: { ...state, watches: { ...state.watches, [watch]: args[1] as string } }, reply: '+OK' };
@@ -170,7 +176,8 @@ function run(state: State, { form, commands, watch, reply: given }: Operation): 
   const keys = { ...state.keys };
   const reply = isAborted ? null : form === 'command' ? runCommand(keys, args) : runBlock(keys, commands);
   const isSame = (key: string): boolean => keys[key] === state.keys[key];
-  if (watched === undefined && Object.keys({ ...state.keys, ...keys }).every(isSame)) return { next: state, reply };
+  if (watched === undefined && Object.keys({ ...state.keys, ...keys }).every(isSame))
+    return { next: state, reply };
   const watches = Object.entries(state.watches).filter(([id, key]) => id !== watch && isSame(key));
   return { next: { keys, watches: Object.fromEntries(watches) }, reply };
 }

@@ -45,7 +45,8 @@ export class MessageLog {
       for (const [at, next] of payloads.slice(1).entries()) {
         const payload = payloads[at] as string;
         const known = successors.get(payload) ?? next;
-        if (known !== next) return `after ${payload}, the subscriber ${name} received ${next} and another ${known}`;
+        if (known !== next)
+          return `after ${payload}, the subscriber ${name} received ${next} and another ${known}`;
         successors.set(payload, next);
       }
     }
@@ -60,7 +61,8 @@ export class MessageLog {
       if (message === undefined || message.isRefused) return `received ${payload}, which was not published`;
       if (received.has(message)) return `received ${payload} twice`;
       if (message.returnMs < callMs) return `received ${payload}, which was published before it subscribed`;
-      if (latest !== undefined && precedes(message, latest)) return `received ${payload} after ${latest.payload}`;
+      if (latest !== undefined && precedes(message, latest))
+        return `received ${payload} after ${latest.payload}`;
       received.add(message);
       if (message.callMs > (latest?.callMs ?? -1)) latest = message;
     }

@@ -72,7 +72,11 @@ function pop(keys: Keys, key: string, count: string | undefined, isLeft: boolean
 }
 
 const push = (keys: Keys, key: string, elements: Args, isLeft: boolean): number =>
-  put(keys, key, isLeft ? [...named(elements.toReversed()), ...get(keys, key)] : [...get(keys, key), ...named(elements)]);
+  put(
+    keys,
+    key,
+    isLeft ? [...named(elements.toReversed()), ...get(keys, key)] : [...get(keys, key), ...named(elements)],
+  );
 
 const move: Run = (keys, key, target, from, to) => {
   const taken = names(take(keys, key, 1, from === 'left'));
@@ -136,13 +140,19 @@ const COMMANDS: Readonly<Record<string, Run>> = {
   smembers: (keys, key) => names(get(keys, key)),
 
   zadd: (keys, key, ...args) =>
-    merge(keys, key, pairs(args).map(([score, member]) => [member, score]), byScore),
+    merge(
+      keys,
+      key,
+      pairs(args).map(([score, member]) => [member, score]),
+      byScore,
+    ),
   zrem: remove,
   zpopmin: (keys, key, count) => take(keys, key, Number(count), true).flat(),
   bzpopmin: popFirst(true, true),
   bzpopmax: popFirst(false, true),
   zscore: valueOf,
-  zrank: (keys, key, member) => (valueOf(keys, key, member) === null ? null : names(get(keys, key)).indexOf(member)),
+  zrank: (keys, key, member) =>
+    valueOf(keys, key, member) === null ? null : names(get(keys, key)).indexOf(member),
   zcard: length,
   zrange: (keys, key, start, stop) => range(get(keys, key), start, stop).flat(),
 
@@ -204,7 +214,12 @@ export function runBlock(keys: Keys, commands: readonly Args[]): Reply {
   for (const args of commands) {
     const previous = replies.at(-1);
     if (args.includes(PREVIOUS) && typeof previous !== 'string') break;
-    replies.push(runCommand(keys, args.map((arg) => (arg === PREVIOUS ? (previous as string) : arg))));
+    replies.push(
+      runCommand(
+        keys,
+        args.map((arg) => (arg === PREVIOUS ? (previous as string) : arg)),
+      ),
+    );
   }
   return replies;
 }
@@ -213,5 +228,9 @@ export function runBlock(keys: Keys, commands: readonly Args[]): Reply {
 export function inModelOrder([name]: Args, reply: Reply): Reply {
   if (!Array.isArray(reply)) return reply;
   if (name === 'smembers') return (reply as Args).toSorted();
-  return name === 'hgetall' ? pairs(reply as Args).toSorted(byName).flat() : (reply as Reply);
+  return name === 'hgetall'
+    ? pairs(reply as Args)
+        .toSorted(byName)
+        .flat()
+    : (reply as Reply);
 }

@@ -19,7 +19,8 @@ const BLOCK_MS_MAX = 100;
 const REFUSAL = /^(TRYAGAIN |OOM |NOSCRIPT |ERR .*\b(release|cluster version)\b)/;
 
 export interface RedisClientsSetting extends RespSurroundings {
-  readonly world: RespSurroundings['world'] & Pick<WorldOptions, 'redisClients' | 'redisScripts' | 'thinkMsMax'>;
+  readonly world: RespSurroundings['world'] &
+    Pick<WorldOptions, 'redisClients' | 'redisScripts' | 'thinkMsMax'>;
   readonly servers: readonly ClientServer[];
   readonly prng: Prng;
   readonly say: (text: string) => void;
@@ -96,7 +97,8 @@ export class RedisClients {
     for (const { history } of this.#groups) {
       const verdict = history.check();
       if (verdict === 'unknown') this.counts.undecided++;
-      else if (verdict !== 'ok') return `the history of the Redis clients is not linearizable: ${verdict.violation}`;
+      else if (verdict !== 'ok')
+        return `the history of the Redis clients is not linearizable: ${verdict.violation}`;
     }
     return this.#messages.check();
   }
@@ -148,7 +150,11 @@ export class RedisClients {
   #draw(actor: Actor, pipeline: Operation[]): Exchange {
     const prng = this.#prng;
     const group = this.#group();
-    const form = prng.chance(0.7) ? 'command' : this.#setting.world.redisScripts && prng.chance(0.6) ? 'script' : 'multi';
+    const form = prng.chance(0.7)
+      ? 'command'
+      : this.#setting.world.redisScripts && prng.chance(0.6)
+        ? 'script'
+        : 'multi';
     const choice = prng.below(100);
     if (choice < 15) return this.#publish(form, pipeline, () => undefined);
     if (choice < 18) {
@@ -157,10 +163,12 @@ export class RedisClients {
       return { commands, expected: ['+OK', '+QUEUED', '+OK'], done };
     }
     if (choice < 20 && form === 'script') {
-      const done = (reply: Reply | undefined): void => void (typeof reply === 'string' && (this.#scriptSha = reply));
+      const done = (reply: Reply | undefined): void =>
+        void (typeof reply === 'string' && (this.#scriptSha = reply));
       return { commands: [['script', 'load', SCRIPT]], expected: [], done };
     }
-    if (form !== 'command') return this.#request(actor, group, { form, commands: group.block(form === 'script') }, pipeline);
+    if (form !== 'command')
+      return this.#request(actor, group, { form, commands: group.block(form === 'script') }, pipeline);
     const args = choice < 35 ? group.blocking((1 + prng.below(BLOCK_MS_MAX)) / 1_000) : group.command();
     return this.#request(actor, group, { form, commands: [args] }, pipeline);
   }
@@ -201,7 +209,9 @@ export class RedisClients {
     const group = this.#groups[at];
     const again = (): void => this.#after(attempt * RETRY_MS_MAX, () => this.#audit(actor, at, attempt + 1));
     if (group === undefined) {
-      const plan: Plan = (pipeline) => [this.#publish('command', pipeline, (message) => (this.#farewell = message))];
+      const plan: Plan = (pipeline) => [
+        this.#publish('command', pipeline, (message) => (this.#farewell = message)),
+      ];
       this.#send(actor, plan, () => (this.#farewell === null ? again() : undefined));
     } else if (group.waiters === 0) {
       this.#call(actor, group, { form: 'multi', commands: group.audit() }, (reply) =>
@@ -218,7 +228,9 @@ export class RedisClients {
   /** Sends one request. The reply is undefined if it was refused or its outcome is unknown. */
   #call(actor: Actor, group: KeyGroup, request: Request, done: (reply: Reply | undefined) => void): void {
     let result: Reply | undefined;
-    const plan: Plan = (pipeline) => [this.#request(actor, group, request, pipeline, (reply) => (result = reply))];
+    const plan: Plan = (pipeline) => [
+      this.#request(actor, group, request, pipeline, (reply) => (result = reply)),
+    ];
     this.#send(actor, plan, () => done(result));
   }
 
@@ -260,14 +272,20 @@ export class RedisClients {
   ): Exchange {
     const done = (reply: Reply | undefined): void => {
       const isRefused = REFUSAL.test(errorOf(reply) ?? '');
-      const outcome = reply === undefined ? 'unknown' : isRefused ? 'failed' : { reply: this.#unpadded(reply) };
+      const outcome =
+        reply === undefined ? 'unknown' : isRefused ? 'failed' : { reply: this.#unpadded(reply) };
       this.counts[typeof outcome === 'string' ? outcome : 'ok']++;
       ended(outcome);
     };
     if (form === 'command') return { commands, expected: [], done };
     if (form === 'multi')
-      return { commands: [['multi'], ...commands, ['exec']], expected: ['+OK', ...commands.map(() => '+QUEUED')], done };
-    const script = this.#scriptSha !== null && this.#prng.chance(0.7) ? ['evalsha', this.#scriptSha] : ['eval', SCRIPT];
+      return {
+        commands: [['multi'], ...commands, ['exec']],
+        expected: ['+OK', ...commands.map(() => '+QUEUED')],
+        done,
+      };
+    const script =
+      this.#scriptSha !== null && this.#prng.chance(0.7) ? ['evalsha', this.#scriptSha] : ['eval', SCRIPT];
     const args = commands.flatMap((each) => [String(each.length), ...each]);
     return { commands: [[...script, '0', ...args]], expected: [], done };
   }
@@ -287,7 +305,10 @@ export class RedisClients {
   #connect(actor: Actor, use: (connection: RespClient) => void, failed: () => void): void {
     if (actor.connection?.state === 'open') return use(actor.connection);
     const { servers } = this.#setting;
-    const connection = new RespClient(this.#setting, servers[this.#prng.below(servers.length)] as ClientServer);
+    const connection = new RespClient(
+      this.#setting,
+      servers[this.#prng.below(servers.length)] as ClientServer,
+    );
     actor.connection = connection;
     connection.onState = () => {
       connection.onState = () => undefined;
@@ -306,8 +327,12 @@ export class RedisClients {
         ...exchange.expected.map((wanted) => (reply: Reply | undefined) => expect(reply, wanted)),
         (reply: Reply | undefined) => exchange.done(reply),
       ]);
-      say(`${actor.name} sends to ${connection.serverId}: ${commands.map((args) => args.slice(0, args[0] === 'eval' ? 1 : 2).join(' ')).join(', ')}`);
-      const padded = commands.map((args) => args.map((arg) => (arg.endsWith(PADDED) ? arg + this.#padding : arg)));
+      say(
+        `${actor.name} sends to ${connection.serverId}: ${commands.map((args) => args.slice(0, args[0] === 'eval' ? 1 : 2).join(' ')).join(', ')}`,
+      );
+      const padded = commands.map((args) =>
+        args.map((arg) => (arg.endsWith(PADDED) ? arg + this.#padding : arg)),
+      );
       connection.send(padded, timeoutMs ?? world.clientTimeoutMs + BLOCK_MS_MAX, (reply, at) => {
         handlers[at]?.(reply);
         if (at < commands.length - 1) return;

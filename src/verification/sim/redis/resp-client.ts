@@ -59,7 +59,11 @@ export class RespClient {
    * Pipelines commands on an open connection, and closes it unless all are answered within `timeoutMs`. Calls back once for
    * each command, in order, with undefined if the connection has closed instead.
    */
-  send(commands: readonly Args[], timeoutMs: number, done: (reply: Reply | undefined, at: number) => void): void {
+  send(
+    commands: readonly Args[],
+    timeoutMs: number,
+    done: (reply: Reply | undefined, at: number) => void,
+  ): void {
     for (const at of commands.keys()) this.#waiting.push((reply) => done(reply, at));
     const encode = (args: Args): string =>
       `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
@@ -109,7 +113,9 @@ function parse(text: string, start: number): { readonly reply: Reply; readonly e
     throw new SimFailure(`a server sent malformed RESP: ${JSON.stringify(type + line)}`);
   const count = Number(line) * (type === '%' ? 2 : 1);
   if ('$='.includes(type))
-    return end + count + 2 > text.length ? null : { reply: text.slice(end, end + count), end: end + count + 2 };
+    return end + count + 2 > text.length
+      ? null
+      : { reply: text.slice(end, end + count), end: end + count + 2 };
   const items: Reply[] = [];
   while (items.length < count) {
     const item = parse(text, end);

@@ -43,7 +43,11 @@ const mixUpReplies = (): Undo =>
   patch(Service.prototype, 'write', (write) => {
     return function (this: Service, ops, deadlineMs, done, ...rest) {
       const reversed: typeof done = (outcome) =>
-        done(outcome.ok && ops[0]?.op === 'redis' ? { ...outcome, results: outcome.results.toReversed() } : outcome);
+        done(
+          outcome.ok && ops[0]?.op === 'redis'
+            ? { ...outcome, results: outcome.results.toReversed() }
+            : outcome,
+        );
       write.call(this, ops, deadlineMs, reversed, ...rest);
     };
   });
@@ -95,12 +99,16 @@ export const redisSabotages: readonly Sabotage[] = [
     seedsMax: 1,
     scenario: scenario('RedisDiscardEndsMulti'),
     apply: () =>
-      patch(portCommands.find(({ name }) => name === 'discard') as PortCommand, 'run', (run) => (client, args) => {
-        const { transaction } = client;
-        const reply = run(client, args);
-        client.transaction = transaction;
-        return reply;
-      }),
+      patch(
+        portCommands.find(({ name }) => name === 'discard') as PortCommand,
+        'run',
+        (run) => (client, args) => {
+          const { transaction } = client;
+          const reply = run(client, args);
+          client.transaction = transaction;
+          return reply;
+        },
+      ),
   },
   {
     name: 'run a MULTI block whose watched key has changed',
@@ -123,7 +131,8 @@ export const redisSabotages: readonly Sabotage[] = [
         return function (this: Service, ops, deadlineMs, done, ...rest) {
           const request = ops[0]?.op === 'redis' ? ops[0].request : null;
           const hasTimeout = request?.commands[0]?.at(-1) !== '0';
-          if (request !== null && seen.has(request) && hasTimeout) write.call(this, ops, deadlineMs, () => undefined, ...rest);
+          if (request !== null && seen.has(request) && hasTimeout)
+            write.call(this, ops, deadlineMs, () => undefined, ...rest);
           if (request !== null) seen.add(request);
           write.call(this, ops, deadlineMs, done, ...rest);
         };

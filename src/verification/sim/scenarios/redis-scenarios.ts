@@ -35,7 +35,9 @@ class Connection {
   send(...commands: readonly string[]): this {
     this.#stage.expect(!this.isClosed, `the connection is still open for ${commands[0]}`);
     const split = commands.map((command) => command.split(' '));
-    this.#client.send(split, WAIT_MS_MAX, (reply) => this.#replies.push(reply === undefined ? CLOSED : reply));
+    this.#client.send(split, WAIT_MS_MAX, (reply) =>
+      this.#replies.push(reply === undefined ? CLOSED : reply),
+    );
     return this;
   }
 
@@ -52,7 +54,14 @@ class Connection {
 /** Runs `disturb` while random clients work, and checks their histories. `progress` waits for more of their requests. */
 function withClients(stage: Stage, disturb: (progress: (requests: number) => void) => void): void {
   const { network, scheduler, world, servers, prng } = stage;
-  const clients = new RedisClients({ network, scheduler, world, servers, prng, say: (text) => stage.say(text) });
+  const clients = new RedisClients({
+    network,
+    scheduler,
+    world,
+    servers,
+    prng,
+    say: (text) => stage.say(text),
+  });
   const progress = (requests: number): void => {
     const goal = clients.counts.ok + requests;
     stage.until(`${requests} Redis requests have succeeded`, () => clients.counts.ok >= goal);
@@ -133,7 +142,9 @@ function readsAfterRestart(stage: Stage): void {
   new Connection(stage, stage.leader()).send('rpush jobs a b', 'hset user name ada').gets(2, 1);
   for (const server of stage.servers) server.losePower();
   stage.startAll();
-  const readers = stage.servers.map((server) => new Connection(stage, server).send('lrange jobs 0 -1', 'hget user name'));
+  const readers = stage.servers.map((server) =>
+    new Connection(stage, server).send('lrange jobs 0 -1', 'hget user name'),
+  );
   for (const reader of readers) reader.gets(['a', 'b'], 'ada');
 }
 
@@ -240,7 +251,9 @@ function snapshotSkipsEntries(stage: Stage): void {
   stage.run(50);
   stage.partition([follower], [leader, other]);
   writer.send('publish news missed', 'rpush jobs a').gets(1, 1);
-  outrun(stage, leader, stage.cluster.commitIndex, () => writer.send(`set filler ${'x'.repeat(500)}`).gets('+OK'));
+  outrun(stage, leader, stage.cluster.commitIndex, () =>
+    writer.send(`set filler ${'x'.repeat(500)}`).gets('+OK'),
+  );
   stage.expect(!subscriber.isClosed, 'the partition is too short to close connections');
   stage.heal();
   waiter.gets(['jobs', 'a']);

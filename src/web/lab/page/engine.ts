@@ -15,8 +15,12 @@ export interface EngineEvents {
 
 /** Starts the simulation worker. Its source is embedded in the page, with gzip and in Base64, so that the lab is a single file. */
 async function startWorker(): Promise<Worker> {
-  const bytes = Uint8Array.from(atob(document.getElementById('engine')?.textContent ?? ''), (char) => char.charCodeAt(0));
-  const text = await new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'))).text();
+  const bytes = Uint8Array.from(atob(document.getElementById('engine')?.textContent ?? ''), (char) =>
+    char.charCodeAt(0),
+  );
+  const text = await new Response(
+    new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip')),
+  ).text();
   return new Worker(URL.createObjectURL(new Blob([text], { type: 'text/javascript' })));
 }
 
