@@ -64,6 +64,17 @@ export class SortedSet {
     return this.#order.rank(encodeScore(score, Number(orEqual)));
   }
 
+  /** The number of members that sort before this text. They must be in the order of their ranks, as when all scores are equal. */
+  countBefore(text: string): number {
+    let low = 0;
+    for (let high = this.size; low < high;) {
+      const middle = (low + high) >>> 1;
+      if ((this.range(middle, middle + 1)[0] as Scored)[0] < text) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
   range(from: number, to: number, isReverse = false): Scored[] {
     const found: Scored[] = [];
     this.#order.scan(from, to, isReverse, (key) => found.push([key.slice(SCORE_BYTES), decodeScore(key)]));

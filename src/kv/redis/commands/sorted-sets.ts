@@ -1,4 +1,4 @@
-/** Commands for one sorted set. Every kind of range is first converted to ranks, which takes O(log n). */
+/** Commands for one sorted set. Every kind of range is first converted to ranks, without visiting the members in it. */
 import { count, fail, float, indexRange, integer, multiPop, option, syntaxError } from '../arguments.ts';
 import { arityError, timeoutMs, type Args } from '../arguments.ts';
 import { blockingWrite, countedKeys, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
@@ -149,9 +149,7 @@ function bound(by: 'score' | 'lex', text: string, isMax: boolean): (sorted: Sort
   }
   if (text === '-' || text === '+') return ({ size }) => (text === '-' ? 0 : size);
   if (!isExclusive && !text.startsWith('[')) fail('min or max not valid string range item');
-  // These ranges are defined only if all scores are equal.
-  return (sorted) =>
-    sorted.size && sorted.rank(text.slice(1) + (orEqual ? '\0' : ''), (sorted.range(0, 1)[0] as Scored)[1]);
+  return (sorted) => sorted.countBefore(text.slice(1) + (orEqual ? '\0' : ''));
 }
 
 /** Parses a range, and then opens the key. Returns the ranks, from the lowest up to but not including `to`. */
