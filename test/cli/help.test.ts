@@ -123,5 +123,5 @@ test('completion offers the current names, and an alias if no name matches', asy
   assert.deepEqual(await complete('list a'), ['a-key']);
   assert.deepEqual(await complete('check-store a'), [], 'a directory is left to the shell');
   assert.deepEqual(await complete('explain --l'), ['--limit']);
-  assert.deepEqual(await complete('member add --r'), ['--rpc-port', '--read-replica']);
+  assert.deepEqual(await complete('member add --r'), ['--rpc-port', '--redis-port', '--read-replica']);
 });
