@@ -88,11 +88,16 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Extreme arguments': {
-    text: 'A timeout must fit into a double. An index of LSET or LINDEX beyond 32 bits is out of range, where it can overflow in Redis.',
-    avoids: (name, args) =>
-      rowOf(args)?.isBlocking === true
-        ? args.some((arg) => /^1e-?400$/.test(arg))
-        : /^l(set|index)$/.test(name) && Math.abs(integer(args[2])) >= 2 ** 31,
+    text: 'A timeout must fit into a double. LSET and LINDEX with an index beyond 32 bits, and BITFIELD SET with a value near −2^63, do not overflow as they can in Redis.',
+    avoids(name, args) {
+      if (name === 'lset' || name === 'lindex') return Math.abs(integer(args[2])) >= 2 ** 31;
+      if (name === 'bitfield')
+        return (
+          hasOption(args, 'sat') &&
+          args.some((arg, at) => option(args[at - 3]) === 'set' && integer(arg) < -(2 ** 62))
+        );
+      return rowOf(args)?.isBlocking === true && args.some((arg) => /^1e-?400$/.test(arg));
+    },
   },
   'Order of elements': {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',
