@@ -15,7 +15,7 @@ import { PrometheusText } from './prometheus-text.ts';
  * the version.
  */
 export function etcdPages(context: ListenerContext, counts: GrpcCounts): ReadonlyMap<string, GatewayPage> {
-  const { metrics, measured, status, config } = context;
+  const { metrics, measured, status, config, service } = context;
   return new Map<string, GatewayPage>([
     ...etcdHealthPages(context),
     [
@@ -31,7 +31,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
         needsName: !config.publicMetrics,
         answer: (reply, _query, principal) => {
           const all =
-            etcdMetricsOf(measured(), status().diskFreeBytes ?? null) +
+            etcdMetricsOf(measured(), service.watch.count, status().diskFreeBytes ?? null) +
             grpcMetricsOf(counts) +
             metrics(principal);
           answerText(reply, 200, all, PrometheusText.type);
@@ -44,6 +44,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
 /** Exports kvraft's metrics under etcd's metric names, so that etcd dashboards work. */
 function etcdMetricsOf(
   { replica, machine, wal, store, transport }: MeasuredParts,
+  watches: number,
   diskFreeBytes: number | null,
 ): string {
   const to = new PrometheusText();
@@ -66,6 +67,7 @@ function etcdMetricsOf(
   const inUse = 'Size of the store on disk, without free space and compacted history.';
   to.gauge('etcd_mvcc_db_total_size_in_use_in_bytes', inUse, bytesInUse({ store, machine }));
   to.gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', machine.keyCount);
+  to.gauge('etcd_debugging_mvcc_watcher_total', 'Number of watches, across all protocols.', watches);
   const commits = 'Time to commit a checkpoint of the store.';
   to.histogram('etcd_disk_backend_commit_duration_seconds', commits, store.commitDurations);
   const quota = 'Size of the store at which its disk is full.';

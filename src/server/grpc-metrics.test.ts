@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { refusal } from '../protocols/etcd/etcd-error.ts';
 import { openStore, serve } from '../protocols/etcd/etcd.test-support.ts';
 import { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
+import { fieldsOf, PUT, RawClient, WATCH } from '../protocols/etcd/http2/raw-client.test-support.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
 
 test('gRPC requests are counted by method and status code', async (t) => {
@@ -47,4 +48,22 @@ test('gRPC requests are counted by method and status code', async (t) => {
   ])
     assert.ok(lines.includes(line), line);
   assert.ok(counts.receivedBytes > 100 && counts.sentBytes > 50);
+});
+
+test('gRPC requests are counted by API version, and clients cannot add labels without limit', () => {
+  const client = new RawClient();
+  const call = (path: string, version?: string) => client.call(fieldsOf(path, { 'client-api-version': version }));
+  for (const path of [PUT, PUT, WATCH]) call(path, '3.5');
+  for (const version of [undefined, '"', '3.5.0']) call(PUT, version);
+  for (let minor = 0; minor < 100; minor++) call(WATCH, `4.${minor}`);
+
+  const name = 'etcd_server_client_requests_total';
+  const lines = grpcMetricsOf(client.counts).split('\n').filter((line) => line.startsWith(name));
+  assert.deepEqual(lines.slice(0, 4), [
+    `${name}{client_api_version="unknown",type="unary"} 3`,
+    `${name}{client_api_version="unknown",type="stream"} 86`,
+    `${name}{client_api_version="3.5",type="unary"} 2`,
+    `${name}{client_api_version="3.5",type="stream"} 1`,
+  ]);
+  assert.equal(lines.length, 32);
 });

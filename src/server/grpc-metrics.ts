@@ -12,7 +12,7 @@ const codes = [
  * gRPC metrics under the names that Go servers use. Dashboards for etcd derive request rates, errors and open
  * watches from them.
  */
-export function grpcMetricsOf({ methods, receivedBytes, sentBytes }: GrpcCounts): string {
+export function grpcMetricsOf({ methods, versions, receivedBytes, sentBytes }: GrpcCounts): string {
   const to = new PrometheusText();
   to.counters(
     'grpc_server_started_total',
@@ -27,6 +27,13 @@ export function grpcMetricsOf({ methods, receivedBytes, sentBytes }: GrpcCounts)
         // Always export the OK count, because an error ratio cannot be computed without it.
         .filter(([code, count]) => count > 0 || code === 0)
         .map(([code, count]) => [{ ...labelsOf(counts), grpc_code: codes[code] ?? '' }, count] as const),
+    ),
+  );
+  to.counters(
+    'etcd_server_client_requests_total',
+    'Number of gRPC requests, by the API version of the client.',
+    [...versions].flatMap(([version, counts]) =>
+      Object.entries(counts).map(([type, count]) => [{ client_api_version: version, type }, count] as const),
     ),
   );
   const received = 'Bytes received from gRPC clients.';

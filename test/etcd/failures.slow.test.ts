@@ -33,6 +33,15 @@ test('a server that is cut off or removed does not leave its clients waiting', a
       await until(`${name} has a value`, async () => (await metric(leaderPort, name)) > 0);
   });
 
+  await t.test('the number of watches rises and falls', async () => {
+    const watches = () => metric(port, 'etcd_debugging_mvcc_watcher_total');
+    const before = await watches();
+    const watch = await post(port, 'watch', WATCH);
+    await until('the watch is counted', async () => (await watches()) === before + 1);
+    await watch.body?.cancel();
+    await until('the watch is no longer counted', async () => (await watches()) === before);
+  });
+
   await t.test('a watch that requires a leader ends on a server that is cut off', async () => {
     const watch = await post(port, 'watch', WATCH, { 'Grpc-Metadata-hasleader': 'true' });
     await kvraft.cutOff(follower);

@@ -171,6 +171,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     if (encoding !== 'identity' && encoding !== 'gzip') return refuse(stream, UNKNOWN_ENCODING);
     const deadlineMs = stream.openedMs + Math.min(timeoutMs, requestTimeoutMs);
     const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
+    this.#setup.counts.called(method.streams, fields.get('client-api-version'));
     if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
     const token = method.ignoresToken ? undefined : (fields.get('token') ?? fields.get('authorization'));
     this.identify(token, call.deadlineMs, (principal) => call.begin(principal));

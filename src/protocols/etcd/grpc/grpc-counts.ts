@@ -18,14 +18,45 @@ const askedOnce: ReadonlySet<string> = new Set([
   'grpc.health.v1.Health/Watch',
 ]);
 
+/** The number of calls by the clients of one API version. */
+interface VersionCounts {
+  unary: number;
+  stream: number;
+}
+
+const API_VERSION = /^\d{1,3}\.\d{1,3}$/;
+const UNKNOWN_VERSION = 'unknown';
+/** Clients choose the version, which becomes a metric label. Further versions count as unknown. */
+const VERSIONS_MAX = 16;
+
 /** The gRPC calls and traffic since this server started. */
 export class GrpcCounts {
   readonly #methods: MethodCounts[] = [];
+  readonly #unknown: VersionCounts = { unary: 0, stream: 0 };
+  readonly #versions = new Map([[UNKNOWN_VERSION, this.#unknown]]);
   receivedBytes = 0;
   sentBytes = 0;
 
   get methods(): readonly MethodCounts[] {
     return this.#methods;
+  }
+
+  get versions(): ReadonlyMap<string, Readonly<VersionCounts>> {
+    return this.#versions;
+  }
+
+  /** Counts a call under the API version in its metadata. */
+  called(streams: boolean, version = UNKNOWN_VERSION): void {
+    const counts = this.#versions.get(version) ?? this.#addVersion(version);
+    if (streams) counts.stream++;
+    else counts.unary++;
+  }
+
+  #addVersion(version: string): VersionCounts {
+    if (this.#versions.size >= VERSIONS_MAX || !API_VERSION.test(version)) return this.#unknown;
+    const counts = { unary: 0, stream: 0 };
+    this.#versions.set(version, counts);
+    return counts;
   }
 
   add(service: string, method: string, streams: boolean): MethodCounts {

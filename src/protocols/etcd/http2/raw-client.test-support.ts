@@ -94,6 +94,7 @@ export class RawClient {
   readonly clock: ManualClock = new ManualClock();
   readonly socket: FakeStream = new FakeStream();
   readonly admission: Admission = new Admission({ clock: this.clock });
+  readonly counts: GrpcCounts = new GrpcCounts();
   readonly connection: GrpcConnection;
   /** All frames from the server. */
   readonly frames: Frame[] = [];
@@ -140,7 +141,7 @@ export class RawClient {
     const setup = {
       ...common,
       gateway: gatewayTo(common),
-      counts: new GrpcCounts(),
+      counts: this.counts,
       gate: gateTo(clock),
       admission,
     };
