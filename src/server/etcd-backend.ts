@@ -4,6 +4,7 @@ import {
   type EtcdBackend,
   type EtcdCluster,
 } from '../protocols/etcd/etcd-backend.ts';
+import { endpointsOf } from './configured-address.ts';
 import { bytesInUse, defragment } from './disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
@@ -33,9 +34,16 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
 const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): EtcdCluster => ({
   scheme: config.tls === null ? 'http' : 'https',
   async status(caller) {
-    const { places = [], ...status } = await admin.request('status', {}, caller);
+    const { places: known = [], ...status } = await admin.request('status', {}, caller);
+    // Until a server is added or moved, the addresses are those of the configuration, which outlasts a removal.
+    const members = [...status.voters, ...status.learners];
+    const isExact = status.arePlacesReplicated === true || config.engine !== 'raft';
+    const places = isExact ? known : known.filter(({ id }) => members.includes(id));
+    const removed = config.servers
+      .filter((server) => !places.some(({ id }) => id === server.id))
+      .map((server) => ({ id: server.id, at: endpointsOf(server) }));
     const parts = measured();
-    return { ...status, places, bytesOnDisk: parts.store.bytesOnDisk, bytesInUse: bytesInUse(parts) };
+    return { ...status, places, removed, bytesOnDisk: parts.store.bytesOnDisk, bytesInUse: bytesInUse(parts) };
   },
   authorize: (action, caller) => admin.request('authorize', { action }, caller),
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),

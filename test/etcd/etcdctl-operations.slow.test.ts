@@ -101,6 +101,27 @@ test('etcdctl adds, moves and removes members', { skip }, async (context) => {
   assert.equal(await ask(port, 'get greeting'), 'greeting\nhello\n');
 });
 
+test('etcdctl replaces a configured member at the same address', { skip }, async () => {
+  await using servers = await startKvraft(3);
+  const { cluster, ports } = servers;
+  const [port = 0, replacedPort = 0] = ports;
+  const before = await ask(port, 'member list');
+  const url = before.split('\n')[1]?.split(', ')[3];
+  await ask(port, 'put greeting hello');
+  await ask(port, 'member remove 2');
+  await cluster.kill('SIGKILL', 1);
+  assert.equal(await ask(port, 'member list'), before.replace(/^2, .*\n/m, ''));
+  assert.match((await etcdctl(port, ['member', 'remove', '2'])).stderr, /member not found/);
+
+  await ask(port, `member add kv-1 --peer-urls=${url}`);
+  const env = { KVRAFT_PATH: join(cluster.folder, 'replacement') };
+  const options = ['--join', `127.0.0.1:${cluster.address(0).LogPort}`];
+  using _replacement = commandIn({ cwd: cluster.folder, env }, 'server', '1', ...options);
+  await isHealthy(replacedPort);
+  await until('the member is a voter again', async () => (await ask(port, 'member list')) === before);
+  assert.equal(await ask(replacedPort, 'get greeting'), 'greeting\nhello\n');
+});
+
 test('a snapshot is restored into another cluster', { skip }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const file = join(folder, 'snapshot.db');

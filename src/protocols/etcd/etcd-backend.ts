@@ -43,6 +43,8 @@ export interface EtcdStatus {
   readonly learners: readonly number[];
   /** The addresses of all servers, including those that were added and have not joined yet. */
   readonly places: readonly (ServerEntry & { readonly id: number })[];
+  /** The servers that were removed but are still in this server's configuration, which reserves their addresses. */
+  readonly removed: EtcdStatus['places'];
 }
 
 /** The administrative requests of the etcd API. Each checks the caller's permission, and rejects only with a `KvraftError`. */

@@ -59,12 +59,13 @@ export class LoneMember implements EtcdCluster {
   readonly places: EtcdStatus['places'][number][] = [
     { id: 0, at: { host: '127.0.0.1', logPort: 2_380, clients: ['kvraft:8000', 'etcd:2379'] } },
   ];
+  readonly removed: EtcdStatus['places'][number][] = [];
   refusal = '';
 
   async status(): Promise<EtcdStatus> {
-    const { refusal, places } = this;
+    const { refusal, places, removed } = this;
     const indexes = { term: 2, commitIndex: 7, lastApplied: 7, bytesOnDisk: 4_096, bytesInUse: 1_024 };
-    return { id: 0, leaderId: 0, ...indexes, refusal, places, learners: [] };
+    return { id: 0, leaderId: 0, ...indexes, refusal, places, removed, learners: [] };
   }
 
   /** Allows everything. Permissions are tested against a real server, in test/access/admin-requests.slow.test.ts. */

@@ -38,6 +38,21 @@ test('members are listed, and member requests become kvraft membership changes',
   ]);
 });
 
+test('a new member gets an id and client ports that no configured server has, unless it replaces that server', async (t) => {
+  const { client, cluster } = await open(t);
+  const at = { host: 'kv-1', logPort: 7, clients: ['etcd:8'] };
+  cluster.removed.push({ id: 1, at });
+  const add = (url: string) => client.ask(CLUSTER, 'MemberAdd', { peerURLs: [url] });
+  await add('http://kv-1:7');
+  await add('http://127.0.0.1:22380');
+  await assert.rejects(add('http://127.0.0.1:65000'), /given member URLs are invalid/);
+  const place = { host: '127.0.0.1', logPort: 22_380, clients: ['kvraft:28000', 'etcd:22379'] };
+  assert.deepEqual(cluster.changes, [
+    { kind: 'add', server: 1, place: at, copy: false },
+    { kind: 'add', server: 2, place, copy: false },
+  ]);
+});
+
 test('a member that has not started is listed without a name, and its address is taken', async (t) => {
   const { client, cluster } = await open(t);
   cluster.places.push({ id: 1, at: null, to: { host: 'kv-1', logPort: 1, clients: ['etcd:2'] }, copy: true });

@@ -1,4 +1,5 @@
 import { KvraftError } from '../../../base/errors.ts';
+import { isEndpoints, portOf } from '../../../net/server-address.ts';
 import type { MemberChange, ServerEntry } from '../../../service/admin.ts';
 import type { Answers, Call } from '../calls.ts';
 import {
@@ -75,9 +76,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       const peer = parsePeerUrls(peerURLs);
       const status = await cluster.status(call);
       checkUnused(peer, status.places);
-      const server = 1 + Math.max(...status.places.map(({ id }) => id));
-      // The request names no client ports, so the new server gets those of this one.
-      const place = { ...peer, clients: endpointsOf(status, status.id).clients };
+      const { server, place } = newServerAt(peer, status);
       await changeMembers(cluster, { kind: 'add', server, place, copy: isLearner }, call);
       const added: Entry = { id: server, at: null, to: place, ...(isLearner && { copy: true }) };
       return { header: header(), member: memberOf(added, []), members: membersOf(status, added) };
@@ -136,9 +135,25 @@ function endpointsOf({ places }: EtcdStatus, server: number): Endpoints {
   return endpoints;
 }
 
-function checkUnused({ host, logPort }: Peer, entries: readonly Entry[]): void {
-  const isSame = (other?: Endpoints | null): boolean => other?.host === host && other.logPort === logPort;
-  if (entries.some(({ at, to }) => isSame(at) || isSame(to))) throw refusal('peerUrlExists');
+/** Chooses what `MemberAdd` does not name: the id and the client ports of the new server. */
+function newServerAt(peer: Peer, status: EtcdStatus): { server: number; place: Endpoints } {
+  const former = status.removed.find(({ at }) => isAt(at, peer));
+  if (former?.at) return { server: former.id, place: former.at };
+  const all = [...status.places, ...status.removed];
+  const own = endpointsOf(status, status.id);
+  const taken = all.flatMap(({ at, to }) => [at, to].flatMap((other) => (other?.host === peer.host ? other.clients.map(portOf) : [])));
+  // Servers that share a host need their own ports, so these keep their distance from the peer port.
+  const offset = own.clients.some((client) => taken.includes(portOf(client))) ? peer.logPort - own.logPort : 0;
+  const place = { ...peer, clients: own.clients.map((client) => client.replace(/\d+$/, String(portOf(client) + offset))) };
+  if (!isEndpoints(place)) throw refusal('badMemberUrls');
+  return { server: 1 + Math.max(...all.map(({ id }) => id)), place };
+}
+
+const isAt = (endpoints: Endpoints | null | undefined, { host, logPort }: Peer): boolean =>
+  endpoints?.host === host && endpoints.logPort === logPort;
+
+function checkUnused(peer: Peer, entries: readonly Entry[]): void {
+  if (entries.some(({ at, to }) => isAt(at, peer) || isAt(to, peer))) throw refusal('peerUrlExists');
 }
 
 /** A server has exactly one peer URL, such as http://host:2380. */
