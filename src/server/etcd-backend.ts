@@ -43,7 +43,13 @@ const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): 
       .filter((server) => !places.some(({ id }) => id === server.id))
       .map((server) => ({ id: server.id, at: endpointsOf(server) }));
     const parts = measured();
-    return { ...status, places, removed, bytesOnDisk: parts.store.bytesOnDisk, bytesInUse: bytesInUse(parts) };
+    return {
+      ...status,
+      places,
+      removed,
+      bytesOnDisk: parts.store.bytesOnDisk,
+      bytesInUse: bytesInUse(parts),
+    };
   },
   authorize: (action, caller) => admin.request('authorize', { action }, caller),
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),

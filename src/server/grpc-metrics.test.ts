@@ -52,13 +52,16 @@ test('gRPC requests are counted by method and status code', async (t) => {
 
 test('gRPC requests are counted by API version, and clients cannot add labels without limit', () => {
   const client = new RawClient();
-  const call = (path: string, version?: string) => client.call(fieldsOf(path, { 'client-api-version': version }));
+  const call = (path: string, version?: string) =>
+    client.call(fieldsOf(path, { 'client-api-version': version }));
   for (const path of [PUT, PUT, WATCH]) call(path, '3.5');
   for (const version of [undefined, '"', '3.5.0']) call(PUT, version);
   for (let minor = 0; minor < 100; minor++) call(WATCH, `4.${minor}`);
 
   const name = 'etcd_server_client_requests_total';
-  const lines = grpcMetricsOf(client.counts).split('\n').filter((line) => line.startsWith(name));
+  const lines = grpcMetricsOf(client.counts)
+    .split('\n')
+    .filter((line) => line.startsWith(name));
   assert.deepEqual(lines.slice(0, 4), [
     `${name}{client_api_version="unknown",type="unary"} 3`,
     `${name}{client_api_version="unknown",type="stream"} 86`,

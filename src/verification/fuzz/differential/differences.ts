@@ -145,6 +145,7 @@ export const differences = {
     ),
 
   'Keys with a TTL': 'the etcd API cannot set one',
+  "etcd's limits cannot be configured": 'etcd runs with its defaults',
   Keys: 'no key is drawn that exceeds the limit',
   'The comparisons of a transaction that writes': 'no transaction is that large',
   Requests: (each) =>
