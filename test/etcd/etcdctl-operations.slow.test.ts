@@ -101,7 +101,7 @@ test('etcdctl adds, moves and removes members', { skip }, async (context) => {
   assert.equal(await ask(port, 'get greeting'), 'greeting\nhello\n');
 });
 
-test('etcdctl replaces a configured member at the same address', { skip }, async () => {
+test('etcdctl replaces a configured member at the same address', { skip }, async (context) => {
   await using servers = await startKvraft(3);
   const { cluster, ports } = servers;
   const [port = 0, replacedPort = 0] = ports;
@@ -116,7 +116,8 @@ test('etcdctl replaces a configured member at the same address', { skip }, async
   await ask(port, `member add kv-1 --peer-urls=${url}`);
   const env = { KVRAFT_PATH: join(cluster.folder, 'replacement') };
   const options = ['--join', `127.0.0.1:${cluster.address(0).LogPort}`];
-  using _replacement = commandIn({ cwd: cluster.folder, env }, 'server', '1', ...options);
+  const replacement = commandIn({ cwd: cluster.folder, env }, 'server', '1', ...options);
+  context.after(() => replacement[Symbol.dispose]());
   await isHealthy(replacedPort);
   await until('the member is a voter again', async () => (await ask(port, 'member list')) === before);
   assert.equal(await ask(replacedPort, 'get greeting'), 'greeting\nhello\n');

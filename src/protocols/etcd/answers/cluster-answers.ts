@@ -1,5 +1,4 @@
 import { KvraftError } from '../../../base/errors.ts';
-import { isEndpoints, portOf } from '../../../net/server-address.ts';
 import type { MemberChange, ServerEntry } from '../../../service/admin.ts';
 import type { Answers, Call } from '../calls.ts';
 import {
@@ -16,6 +15,10 @@ import { read } from './calling.ts';
 type Endpoints = NonNullable<ServerEntry['at']>;
 type Peer = Omit<Endpoints, 'clients'>;
 type Entry = EtcdStatus['places'][number];
+
+const PORT_MAX = 65_535;
+/** The port of a client address such as `etcd:2379`. */
+const portOf = (client: string): number => Number(client.split(':')[1]);
 
 /** Wraps an async function as a unary method. */
 export const asyncMethod =
@@ -152,7 +155,8 @@ function newServerAt(peer: Peer, status: EtcdStatus): { server: number; place: E
     ...peer,
     clients: own.clients.map((client) => client.replace(/\d+$/, String(portOf(client) + offset))),
   };
-  if (!isEndpoints(place)) throw refusal('badMemberUrls');
+  if (place.clients.some((client) => portOf(client) < 1 || portOf(client) > PORT_MAX))
+    throw refusal('badMemberUrls');
   return { server: 1 + Math.max(...all.map(({ id }) => id)), place };
 }
 
