@@ -116,8 +116,9 @@ export class Service {
     this.#session = new ServerSession(machine, clock, {
       propose: (...proposal) => this.#propose(...proposal),
       recheck: (call) => {
-        const isAllowed = policy.denial(call.principal, call) === null;
-        if (!isAllowed) this.#admit(call);
+        const current = this.#withCurrentUser(call);
+        const isAllowed = current === call && policy.denial(call.principal, call) === null;
+        if (!isAllowed) this.#admit(current);
         return isAllowed;
       },
     });
@@ -292,6 +293,8 @@ export class Service {
     if (refusal === null) return this.enqueue(call);
     this.#confirm(refusal, call.deadlineMs, (error) => {
       if (error !== null) return fail(call, error);
+      const current = this.#withCurrentUser(call);
+      if (current !== call) return this.#admit(current);
       const { ops, principal, terms } = call;
       const denial = this.#policy.denial(principal, call);
       // A `check` operation counts as part of the write that follows it.
@@ -396,6 +399,14 @@ export class Service {
     if (op.op !== 'redis' || op.request === null) return op;
     const { database, resp, commands, watched } = op.request;
     return { op: 'redis', request: { database, resp, commands, watched, origin: this.#originOf(principal) } };
+  }
+
+  /** Authentication can start while a call waits, and a connection with a certificate then becomes a user. */
+  #withCurrentUser(call: Call): Call {
+    const { ops, principal } = call;
+    const isStale = (op: Op): boolean =>
+      op.op === 'redis' && op.request !== null && op.request.origin?.user !== principal.user;
+    return ops.some(isStale) ? { ...call, ops: ops.map((op) => this.#withOrigin(op, principal)) } : call;
   }
 
   #isWindowFull({ session, number, lowest }: BatchCommand): boolean {

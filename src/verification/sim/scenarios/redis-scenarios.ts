@@ -1,4 +1,6 @@
 /** Scenarios for the kinds of faults that Jepsen found in RedisRaft ("Redis-Raft 1b3fbf6", 2020). The numbers are its issues. */
+import { founding } from '../access/draw-change.ts';
+import { TYPED_USER } from '../access/named-clients.ts';
 import { RedisClients } from '../redis/redis-clients.ts';
 import { RespClient, type Reply } from '../redis/resp-client.ts';
 import type { SimServer } from '../sim-server.ts';
@@ -260,6 +262,23 @@ function snapshotSkipsEntries(stage: Stage): void {
   stage.until('the subscriber is disconnected', () => subscriber.isClosed, 1_000);
 }
 
+/** The follower admits the write before it knows of any user, but the write follows them in the log. */
+function authenticationStarts(stage: Stage): void {
+  const { leader, follower } = roles(stage);
+  const client = new Connection(stage, follower).send('incr count').gets(1);
+  stage.network.cut(leader.id, follower.id);
+  const ops = founding(['root', TYPED_USER], []).map((change) => ({ op: 'access', change }) as const);
+  leader.run(() => {
+    const { service, process } = leader;
+    service?.write(ops, (process?.clock.monotonicMs() ?? 0) + 1_000, () => undefined, service.self);
+  });
+  stage.until('authentication is on', () => leader.open?.machine.access.isOn === true);
+  client.send('incr count');
+  stage.run(20);
+  stage.heal();
+  client.gets(2);
+}
+
 export const redisScenarios: readonly Scenario[] = [
   {
     name: 'RedisExecutesOnce',
@@ -326,5 +345,12 @@ export const redisScenarios: readonly Scenario[] = [
     about: 'a server that installs a snapshot wakes its blocked clients and disconnects its subscribers',
     options: withSnapshots,
     play: snapshotSkipsEntries,
+  },
+  {
+    name: 'RedisAuthenticationStarts',
+    about:
+      "a write that is in flight when authentication starts runs as the user of the client's certificate",
+    options,
+    play: authenticationStarts,
   },
 ];
