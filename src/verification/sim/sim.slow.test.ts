@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ValueFile } from '../../kv/values/value-file.ts';
 import { faultKinds, type WorldOptions } from './world-options.ts';
 import { runSeeds } from './run-seeds.test-support.ts';
 import { Scheduler } from './scheduler.ts';
@@ -35,6 +36,18 @@ function suffer(
 test('a minority of damaged or wiped disks loses no data, and the cluster heals by rebuilding', () => {
   const counts = suffer({ damage: 4, wipe: 4, crash: 1, partition: 0.5, 'slow-disk': 1 }, FEWER_SEEDS);
   for (const kind of ['damage', 'wipe', 'rebuilds']) assert.ok((counts.get(kind) ?? 0) > 2, kind);
+});
+
+test('value files are collected safely during crashes, power failures and snapshots', (context) => {
+  const scans = context.mock.method(ValueFile.prototype, 'scan');
+  // Values become garbage only when they leave the history.
+  const limits = {
+    historyLimits: { bytesMax: 4_096, msMax: 10_000 },
+    kvLimits: { separatedBytesMin: 40, valueFileBytesMin: 300 },
+  };
+  const world = { ...limits, servers: 3, mixesReleases: false, checkpointBytes: 500, valueBytesMax: 100 };
+  suffer({ crash: 2, 'power-loss': 2, partition: 1, 'full-disk': 0.5 }, FEWER_SEEDS, world);
+  assert.ok(scans.mock.callCount() > 20, `only ${scans.mock.callCount()} files were collected`);
 });
 
 test('membership changes and leadership transfers are safe during crashes and partitions', () => {
