@@ -140,6 +140,11 @@ export class Stream {
     return this.#entries.count;
   }
 
+  /** The total size of the entries, with their ids. */
+  get entryBytes(): number {
+    return this.#entries.bytes;
+  }
+
   /** The id of the entry at an index; 0 if there is none. */
   idAt(index: number): StreamId {
     return index >= 0 && index < this.length ? decodeId(this.#entries.keyAt(index)) : 0n;

@@ -20,6 +20,24 @@ test('the lag of a group counts only the entries that it can still read', () => 
   assert.equal(lag(), 0);
 });
 
+test('approximate trimming keeps an excess of less than 100 entries and 4 KiB', () => {
+  for (const [valueBytes, threshold, lengthMax] of [
+    [1, 20, 119],
+    [40, 20, 21],
+    [40, 200, 219],
+    [1_000, 200, 203],
+    [5_000, 3, 3],
+  ] as const) {
+    const redis = new Redis();
+    const add = `xadd s maxlen ~ ${threshold} * f ${'x'.repeat(valueBytes)}`;
+    const lengths = Array.from({ length: threshold + 150 }, () => {
+      redis.block([add]);
+      return Number(redis.call('xlen', 's'));
+    }).slice(threshold);
+    assert.deepEqual([Math.min(...lengths), Math.max(...lengths)], [threshold, lengthMax], add.slice(0, 40));
+  }
+});
+
 test('a waiting consumer is recorded as seen, but does not wake the others each time', () => {
   const redis = new Redis();
   const { machine } = redis.opened;

@@ -7,9 +7,10 @@ import { map, NULL_ARRAY, OK, type Reply } from '../reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, PART_MAX, Stream, strictId } from '../stream.ts';
 import type { Entry, StreamId } from '../stream.ts';
 
-/** Redis trims with `~` by whole nodes of this many entries, and at most a hundred of them at once. */
-const TRIMMED_TOGETHER = 100;
-const TRIMMED_MAX = 100 * TRIMMED_TOGETHER;
+/** Redis trims with `~` by whole nodes, which have these limits, and by at most a hundred full nodes at once. */
+const NODE_ENTRIES_MAX = 100;
+const NODE_BYTES_MAX = 4 * 1024;
+const TRIMMED_MAX = 100 * NODE_ENTRIES_MAX;
 
 /** The first half of the arguments after STREAMS. */
 export const STREAM_KEYS: KeySpec = {
@@ -94,6 +95,16 @@ function trimmingOf(args: Args, isAdd: boolean): Trimming {
   return options;
 }
 
+/**
+ * The number of entries that `~` removes at a time. If the size of the entries limits Redis's nodes, their boundaries depend on its
+ * encoding. Programs may rely on those boundaries being close to the threshold, so the excess is then also kept below a tenth.
+ */
+function trimmedTogether(stream: Stream, kept: number): number {
+  const fitting = (NODE_BYTES_MAX * stream.length) / stream.entryBytes;
+  if (fitting >= NODE_ENTRIES_MAX) return NODE_ENTRIES_MAX;
+  return Math.max(1, Math.floor(Math.min(fitting, kept / 10)));
+}
+
 function trim(
   db: Database,
   key: string,
@@ -103,8 +114,9 @@ function trim(
   let count =
     idMin === null ? Math.max(0, stream.length - (lengthMax ?? Infinity)) : stream.countBelow(idMin);
   if (isApproximate) {
+    const kept = stream.length - count;
     count = Math.min(count, (limit ?? TRIMMED_MAX) || Infinity);
-    if (count < stream.length) count -= count % TRIMMED_TOGETHER;
+    if (count < stream.length) count -= count % trimmedTogether(stream, kept);
   }
   stream.removeOldest(count);
   if (count > 0) db.changed(key, 'xtrim');

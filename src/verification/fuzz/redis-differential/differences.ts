@@ -110,7 +110,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Approximate trimming': {
-    text: 'XADD and XTRIM with `~` remove a multiple of 100 entries, or all of them.',
+    text: 'XADD and XTRIM with `~` remove small entries in multiples of 100. If 100 entries exceed 4 KiB, the excess that remains is less than 4 KiB and less than a tenth of the threshold.',
   },
   'Later options': {
     text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8. Redis 7.2 refuses them.',
