@@ -13,7 +13,7 @@ import { COLLECTION, collectionId, rawValue, type CollectionType } from '../reco
 import { encodeNumber, encodeText, hashText, Malformed, Reader, sortable32, textOf } from './encoding.ts';
 import type { PageStore } from './pages.ts';
 import { decodeNode, encodeNode, Tree, type Node, type Pages } from './tree.ts';
-import { COST, costOfBytes, type Work } from './work.ts';
+import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
 
@@ -198,7 +198,7 @@ export class Dictionary {
   }
 
   #indexOf(key: string): number {
-    this.collection.work.charge(this.size);
+    this.collection.work.charge(COST.element + this.size + costOfComparing(key.length));
     return (this.#tree.leafKeys as readonly string[]).indexOf(key);
   }
 }

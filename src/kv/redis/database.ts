@@ -14,7 +14,7 @@ import { textOf } from './encoding.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from './reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from './request.ts';
 import type { RedisState } from './state.ts';
-import { COST, costOfBytes, type Work } from './work.ts';
+import { COST, costOfBytes, costOfSorting, type Work } from './work.ts';
 
 export type KeyType = CollectionType | 'string';
 
@@ -61,6 +61,9 @@ export const wrongType = (): RedisError =>
 
 /** A larger database is flushed with a range tombstone. */
 const FLUSHED_SINGLY_MAX = 1_000;
+
+/** The cost of examining a key that the request has already used. */
+const SLOT_COST = 4;
 
 export class Database {
   readonly context: Context;
@@ -269,7 +272,7 @@ export class Database {
     const own = this.prefix;
     const range = { start: own + (from > prefix ? from : prefix), end: rangeOf(own + prefix).end };
     if (range.end !== null && range.start >= range.end) return;
-    this.work.charge(COST.page + this.slots.size);
+    this.work.charge(COST.page);
     this.accesses?.push({ right: 'read', key: own + prefix, isPrefix: true, isAllowed: true });
     for (const part of this.context.permissions?.partsOf('read', range) ?? [range]) {
       for (const [key, type] of this.#keysIn(part)) {
@@ -286,11 +289,12 @@ export class Database {
     if (size === null) {
       size = 0;
       for (const _ of this.context.scan(rangeOf(this.prefix))) size++;
+      this.work.charge(COST.element * size);
     }
     for (const [key, { record, type }] of this.slots)
       if (key.startsWith(this.prefix))
         size += Number(type !== null) - Number(record !== undefined && !isFlushed);
-    this.work.charge(this.slots.size);
+    this.work.charge(SLOT_COST * this.slots.size);
     return size;
   }
 
@@ -317,6 +321,7 @@ export class Database {
     for (const [key, { record, type }] of this.slots)
       if ((record === undefined || isFlushed) && type !== null && isInRange(range, key))
         created.push([key, type]);
+    this.work.charge(SLOT_COST * this.slots.size + costOfSorting(created.length));
     created.sort(([a], [b]) => (a < b ? 1 : -1));
     for (const [key, record] of isFlushed ? [] : this.context.scan(range)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)

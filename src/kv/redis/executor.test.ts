@@ -131,6 +131,58 @@ test('reading a large element again, and parsing a number that is out of range, 
     assertError(redis.block(new Array<string>(2_000).fill(line)), /work limit/);
 });
 
+test('commands are charged for work that grows faster than their arguments', () => {
+  const large = 'x'.repeat(1_000_000);
+  const times = <T>(count: number, item: T): T[] => new Array<T>(count).fill(item);
+  const manyKeys = ['mset', ...numbers(1_000).flatMap((key) => [key, 'v'])];
+  const group = ['xgroup', 'create', 's', 'g', '0', 'mkstream'];
+  // prettier-ignore
+  const cases: Record<string, [setup: string[][], commands: string[][], msMin: number]> = {
+    'claiming a wide entry repeatedly': [
+      [group, ['xadd', 's', '1-1', ...times(10_000, 'a')]],
+      [['xclaim', 's', 'g', 'c', '0', ...times(20, '1-1'), 'force', 'justid']], 20],
+    'looking up a long consumer name': [
+      [group], [['xreadgroup', 'group', 'g', large, 'streams', ...times(20, 's'), ...times(20, '>')]], 15],
+    'subtracting empty sets': [[['sadd', 's', ...numbers(300)]], [['sdiff', 's', ...times(300, 'none')]], 10],
+    'comparing a large member': [[['sadd', 's', large]], [['sinter', ...times(100, 's')]], 20],
+    'ordering a set of integers': [[['sadd', 's', ...numbers(128)]], [['sunion', ...times(100, 's')]], 10],
+    'a union of large members': [[['sadd', 's', large]], [['sunion', ...times(10, 's')]], 20],
+    'a union of large scored members': [[['sadd', 's', large]], [['zunion', '10', ...times(10, 's')]], 20],
+    'sorting by long numbers': [
+      [['rpush', 'l', ...times(10, 'a')], ['set', 'a', '1'.padStart(1_000_000)]], [['sort', 'l', 'by', '*']], 20],
+    'sorting by long strings': [
+      [['rpush', 'l', ...times(50, 'a')], ['set', 'a', large]], [['sort', 'l', 'by', '*', 'alpha']], 20],
+    'sorting by a long pattern': [[['rpush', 'l', ...times(10, 'a')]], [['sort', 'l', 'by', `${large}*`]], 20],
+    'errors in a block': [[], times(1_000, ['incrby', 'a', 'x']), 10],
+    'scanning new keys': [[], [manyKeys, ...times(30, ['scan', '0', 'count', '1'])], 20],
+    'counting new keys': [[], [manyKeys, ...times(500, ['dbsize'])], 20],
+  };
+  for (const [name, [setup, commands, msMin]] of Object.entries(cases)) {
+    const redis = new Redis();
+    const { machine } = redis.opened;
+    for (const args of setup) redis.send({ commands: [args] });
+    const before = machine.replayMs;
+    redis.send({ commands, watched: [] });
+    const ms = machine.replayMs - before;
+    assert(ms >= msMin, `${name}: charged ${ms} ms`);
+  }
+});
+
+test('work that was refused does not count toward the time to replay the log', () => {
+  const redis = new Redis();
+  assertError(redis.block(['sadd s x', 'srandmember s -9000000000000']), /work limit/);
+  assert(redis.opened.machine.replayMs < 1_000);
+});
+
+test('a union distinguishes long members', () => {
+  const redis = new Redis();
+  const [a, b, c] = ['a', 'b', 'c'].map((end) => end.padStart(20_000)) as [string, string, string];
+  redis.call('sadd', 's', a, b);
+  redis.call('sadd', 't', b, c);
+  assert.deepEqual((redis.call('sunion', 's', 't') as string[]).sort(), [a, b, c]);
+  assert.deepEqual(redis.call('zunion', 2, 's', 't', 'withscores'), [a, '1', c, '1', b, '2']);
+});
+
 test('an entry that has done its share of work defers later requests', () => {
   const redis = new Redis();
   redis.call('setrange', 'a', 2_000, 'x');

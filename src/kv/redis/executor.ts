@@ -105,7 +105,8 @@ export class RedisExecutor {
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
     const reply = isChanged ? NULL_ARRAY : execute(db, request);
     this.#entryWork += db.work.used + COST.command;
-    this.spentMs += db.work.used / UNITS_PER_MS;
+    // Work above the limit was refused before it was done.
+    this.spentMs += Math.min(db.work.used, limits.redisWorkMax) / UNITS_PER_MS;
     const isAborted = reply instanceof Aborted;
     const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
     if (!txn.fitsReply(value.length)) return failed('deferred');
@@ -252,8 +253,9 @@ function attempt(db: Database, args: readonly string[]): Reply {
   try {
     return dispatch(db, args);
   } catch (error) {
-    if (error instanceof RedisError) return error;
-    throw error;
+    if (!(error instanceof RedisError)) throw error;
+    db.work.charge(COST.error);
+    return error;
   }
 }
 

@@ -165,7 +165,7 @@ export class Stream {
 
   entry(id: StreamId): Entry {
     const value = this.#entries.get(encodeId(id));
-    return { id, fields: value === undefined ? null : fieldsOf(value) };
+    return { id, fields: value === undefined ? null : this.#fieldsOf(value) };
   }
 
   range(first: StreamId, last: StreamId, count: number, isReverse = false): Entry[] {
@@ -173,11 +173,9 @@ export class Stream {
     const length = Math.min(count, to - from);
     const start = isReverse ? to - length : from;
     const found: Entry[] = [];
-    this.#entries.scan(start, start + length, isReverse, (key, value) => {
-      const fields = fieldsOf(value);
-      this.#collection.work.charge(50 + 10 * fields.length);
-      found.push({ id: decodeId(key), fields });
-    });
+    this.#entries.scan(start, start + length, isReverse, (key, value) =>
+      found.push({ id: decodeId(key), fields: this.#fieldsOf(value) }),
+    );
     return found;
   }
 
@@ -335,6 +333,13 @@ export class Stream {
     return true;
   }
 
+  #fieldsOf(value: string): string[] {
+    const reader = new Reader(value);
+    const fields = reader.list(() => reader.text());
+    this.#collection.work.charge(50 + 10 * fields.length);
+    return fields;
+  }
+
   #consumerSpan({ number }: Group): [from: number, to: number] {
     return [
       this.#consumers.rank(prefixOf({ number })),
@@ -345,11 +350,6 @@ export class Stream {
 
 const prefixOf = ({ number }: { readonly number: number }): string =>
   sortable32(Math.floor(number / 0x1_0000_0000)).slice(2) + sortable32(number);
-
-function fieldsOf(value: string): string[] {
-  const reader = new Reader(value);
-  return reader.list(() => reader.text());
-}
 
 function decodeGroup(name: string, value: string): Group {
   const reader = new Reader(value);

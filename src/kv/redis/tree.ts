@@ -176,6 +176,7 @@ export class Tree {
 
   /** Descends to the first entry whose key is at least this one, or to the end of the leaf where it belongs. */
   #seekKey(key: string): Step[] {
+    this.#pages.work.charge(costOfComparing(key.length));
     return this.#descend(({ isLeaf, keys }) => {
       let low = isLeaf ? 0 : 1;
       for (let high = keys.length; low < high;) {

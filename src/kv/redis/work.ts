@@ -22,6 +22,10 @@ export const costOfBytes = (bytes: number): number => Math.floor(bytes / 4);
 /** The cost of comparing this many bytes. */
 export const costOfComparing = (bytes: number): number => bytes >>> 5;
 
+/** The cost of sorting this many elements of this total size. It must not depend on the comparisons that V8 happens to make. */
+export const costOfSorting = (count: number, bytes = 0): number =>
+  5 * COST.element * count + Math.floor(bytes / 64) * (32 - Math.clz32(count));
+
 /** Ends a whole request, including a MULTI block or a script, and discards its writes. The message is the error reply. */
 export class Aborted extends Error {}
 

@@ -1,10 +1,12 @@
 /** Commands for sets: dictionaries whose values are empty. */
+import { createHash } from 'node:crypto';
 import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } from '../arguments.ts';
 import { Dictionary } from '../collection.ts';
 import { ALL_KEYS, countedKeys, KEY, read, STORE_KEYS, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { parseInt64 } from '../numbers.ts';
 import { set, type Reply } from '../reply.ts';
+import { costOfBytes, costOfSorting } from '../work.ts';
 import { sample, scanDictionary } from './scanning.ts';
 
 export const setCommands: readonly Command[] = [
@@ -48,7 +50,11 @@ const has = (members: Dictionary, member: string): boolean => members.get(member
 export function membersOf(dictionary: Dictionary, entries = dictionary.entries()): string[] {
   const members = entries.map(([member]) => member);
   if (dictionary.isHashed || members.some((member) => parseInt64(member) === null)) return members;
-  return members.sort((a, b) => (BigInt(a) < BigInt(b) ? -1 : 1));
+  dictionary.collection.work.charge(costOfSorting(members.length));
+  return members
+    .map(BigInt)
+    .sort((a, b) => (a < b ? -1 : 1))
+    .map(String);
 }
 
 function add(db: Database, key: string, members: readonly string[]): number {
@@ -95,8 +101,21 @@ function intersection(sets: readonly Dictionary[]): string[] {
   return membersOf(smallest).filter((member) => others.every((other) => has(other, member)));
 }
 
+/** V8 hashes a longer string by its length alone, so a Map of such strings takes quadratic time. */
+const V8_HASHED_MAX = 16_383;
+
+/** What stands for a member in a Map. A digest starts with a character that is not a byte, so no member equals it. */
+export function mapKeyOf({ collection }: Dictionary, member: string): string {
+  if (member.length <= V8_HASHED_MAX) return member;
+  collection.work.charge(costOfBytes(member.length));
+  return `\u0100${createHash('sha256').update(Buffer.from(member, 'latin1')).digest('base64')}`;
+}
+
 function union(sets: readonly Dictionary[]): string[] {
-  return [...new Set(sets.flatMap((members) => membersOf(members)))];
+  const found = new Map<string, string>();
+  for (const members of sets)
+    for (const member of membersOf(members)) found.set(mapKeyOf(members, member), member);
+  return [...found.values()];
 }
 
 function difference([first, ...others]: readonly Dictionary[]): string[] {

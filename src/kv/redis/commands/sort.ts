@@ -5,7 +5,7 @@ import { KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { parseDouble } from '../numbers.ts';
 import type { Reply } from '../reply.ts';
-import { COST } from '../work.ts';
+import { COST, costOfBytes, costOfSorting } from '../work.ts';
 import { hashAt } from './hashes.ts';
 import { listAt, valuesOf } from './lists.ts';
 import { membersOf, setAt } from './sets.ts';
@@ -46,6 +46,7 @@ function optionsOf(args: Args, mayStore: boolean) {
 
 /** Replaces the first `*` of a pattern with the element, and reads that string or, after `->`, that field of a hash. */
 function lookUp(db: Database, pattern: string, element: string): string | null {
+  db.work.charge(costOfBytes(pattern.length + Math.min(element.length, limits.keyBytesCeiling)));
   const star = pattern.indexOf('*');
   if (star < 0) return pattern === '#' ? element : null;
   const arrow = pattern.indexOf('->', star);
@@ -68,10 +69,10 @@ function elementsOf(db: Database, key: string): string[] {
 const compare = <T extends number | string>(a: T, b: T): number => (a < b ? -1 : Number(a > b));
 
 function ordered(db: Database, elements: string[], by: string | null, isAlpha: boolean): string[] {
-  db.work.charge(5 * COST.element * elements.length);
   const weighted = elements.map((element) => {
     const text = by === null ? element : lookUp(db, by, element);
     if (isAlpha) return { element, score: text === null ? 0 : 1, text: text ?? '' };
+    db.work.charge(costOfBytes(text?.length ?? 0));
     const score = text === null || text === '' ? 0 : parseDouble(text.replace(/^[ \t-\r]+/, ''));
     return {
       element,
@@ -79,6 +80,8 @@ function ordered(db: Database, elements: string[], by: string | null, isAlpha: b
       text: element,
     };
   });
+  const bytes = weighted.reduce((sum, { text }) => sum + text.length, 0);
+  db.work.charge(costOfSorting(weighted.length, bytes));
   weighted.sort((a, b) => compare(a.score, b.score) || compare(a.text, b.text));
   return weighted.map(({ element }) => element);
 }

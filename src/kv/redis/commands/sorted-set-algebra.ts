@@ -4,8 +4,8 @@ import { Dictionary } from '../collection.ts';
 import { countedKeys, KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { decodeScore, type Scored } from '../sorted-set.ts';
-import { COST } from '../work.ts';
-import { countShared } from './sets.ts';
+import { costOfSorting } from '../work.ts';
+import { countShared, mapKeyOf } from './sets.ts';
 import { byScore, scoredReply, storeSorted } from './sorted-sets.ts';
 
 interface Input {
@@ -86,19 +86,20 @@ const bySize = (inputs: Query['inputs']): Query['inputs'] =>
   inputs.toSorted((a, b) => a.members.size - b.members.size) as [Input, ...Input[]];
 
 function sorted(db: Database, members: Scored[]): Scored[] {
-  db.work.charge(5 * COST.element * members.length);
+  db.work.charge(costOfSorting(members.length));
   return members.sort(byScore);
 }
 
 function union({ inputs, aggregate }: Query): Scored[] {
-  const scores = new Map<string, number>();
+  const scores = new Map<string, Scored>();
   for (const input of bySize(inputs)) {
     for (const [member, score] of scoresOf(input)) {
-      const before = scores.get(member);
-      scores.set(member, before === undefined ? score : aggregate(before, score));
+      const key = mapKeyOf(input.members, member);
+      const before = scores.get(key)?.[1];
+      scores.set(key, [member, before === undefined ? score : aggregate(before, score)]);
     }
   }
-  return [...scores];
+  return [...scores.values()];
 }
 
 function intersection({ inputs, aggregate }: Query): Scored[] {
