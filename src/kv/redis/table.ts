@@ -65,6 +65,14 @@ export function unknownCommand([name = '', ...args]: readonly string[]): RedisEr
   return new RedisError(`ERR unknown command '${name.slice(0, 128)}', with args beginning with: ${shown}`);
 }
 
+/** Whether a request runs or stores a script. */
+export const usesScripts = ({ commands }: RedisRequest): boolean =>
+  commands.some((args) => SCRIPT_COMMANDS.has(findCommand(args)));
+
+const SCRIPT_COMMANDS = new Set<unknown>(
+  commandGroups['scripting']?.filter(({ access }) => access === 'logged'),
+);
+
 /** A key that a command names, with its database's prefix. */
 export interface NamedKey {
   readonly command: string;

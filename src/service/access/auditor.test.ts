@@ -128,3 +128,33 @@ test('each key that a Redis request uses is audited once, whether the request na
     'app did keys redis/0/a {"right":"read"}',
   ]);
 });
+
+const redis = (...args: string[]): WriteOp => ({
+  op: 'redis',
+  request: { database: 0, resp: 2, commands: [args] },
+});
+
+test('the channels to which a script publishes are audited', async () => {
+  const store = new GuardedStore(nodeClock);
+  const script = redis('eval', `return redis.pcall('publish', 'c', 'x')`, '0');
+  const ada = await enter(store, 'ada', 'secret');
+  await write(store, ada, script);
+  await write(store, await enter(store, 'app', 'pässword'), script);
+  await write(store, ada, redis('publish', 'c', 'x'));
+  assert.deepEqual(store.audited, [
+    'ada did eval redis/channels/c {"right":"write"}',
+    'app may not eval redis/channels/c {"right":"write"}',
+    'ada did publish redis/channels/c',
+  ]);
+});
+
+test('a user without any permission can neither run nor store a script', async () => {
+  const store = new GuardedStore(nodeClock);
+  store.change({ action: 'set-user', user: 'app', roles: [] });
+  const app = await enter(store, 'app', 'pässword');
+  const check = (op: WriteOp) => store.service.check(app, { type: 'write', ops: [op] })?.code;
+  for (const name of ['EVAL', 'eval_ro', 'evalsha', 'evalsha_ro'])
+    assert.equal(check(redis(name, 'return 1', '0')), 'PERMISSION_DENIED', name);
+  assert.equal(check(redis('script', 'load', 'return 1')), 'PERMISSION_DENIED');
+  assert.equal(check(redis('ping')), undefined);
+});

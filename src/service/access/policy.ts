@@ -7,7 +7,7 @@ import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
 import { isKeyOp, SHARED_OWNER, type Op, type StateOp } from '../../kv/ops.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
-import { namedKeys } from '../../kv/redis/table.ts';
+import { namedKeys, usesScripts } from '../../kv/redis/table.ts';
 import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Auditor } from './auditor.ts';
@@ -172,7 +172,8 @@ function missingForRedis(request: RedisRequest, permissions: Permissions): strin
     if (!permissions.may(right, key)) return onKey(right, key);
     if (!permissions.may('read', key)) return onKey('read', key);
   }
-  return null;
+  // A script need not name a key, but it runs on every replica and can evict the scripts of other users.
+  return !permissions.mayAny('read') && usesScripts(request) ? 'use scripts' : null;
 }
 
 /** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */

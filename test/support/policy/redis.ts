@@ -35,7 +35,7 @@ function generatedRow({ name, arity, access, keys }: Command): Row {
   // The keys of other commands follow their count.
   const countedAt = args.findIndex((_arg, at) => at > 1 && keys.find?.(args.with(at, 'KEY')).includes('KEY'));
   if (countedAt > 0) args[countedAt] = 'KEY';
-  if (!args.includes('KEY')) return ['login', [], args.join(' '), EXECUTED];
+  if (!args.includes('KEY')) return [access === 'logged' ? 'some' : 'login', [], args.join(' '), EXECUTED];
   return [access === 'write' ? 'write' : 'read', ['key'], args.join(' '), EXECUTED];
 }
 

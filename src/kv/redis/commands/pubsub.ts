@@ -16,7 +16,10 @@ function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args
   const { state, permissions, user, stampMs } = db.context;
   if (channel.length > limits.redisChannelBytesMax)
     fail(`a channel name exceeds the limit of ${limits.redisChannelBytesMax} bytes`);
-  if (permissions?.may('write', channelKey(channel)) === false)
+  const key = channelKey(channel);
+  const isAllowed = permissions?.may('write', key) !== false;
+  db.accesses?.push({ right: 'write', key, isPrefix: false, isAllowed });
+  if (!isAllowed)
     throw new RedisError(`NOPERM User ${user} has no permissions to access the '${channel}' channel`);
   db.work.charge(COST.key + 4 * costOfBytes(payload.length));
   const message = { kind, channel, payload, key: null };
