@@ -128,22 +128,25 @@ export class Database {
   require(right: 'read' | 'write', key: string): void {
     const bytesMax = limits.keyBytesCeiling - this.prefix.length;
     if (key.length > bytesMax) fail(`a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
-    const { permissions, user } = this.context;
+    const { permissions } = this.context;
     const isAllowed = permissions?.may(right, this.prefix + key) !== false;
     this.accesses?.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
-    if (!isAllowed) throw new RedisError(`NOPERM User ${user} has no permissions to access the '${key}' key`);
+    if (!isAllowed) throw this.denial(`the '${key}' key`);
   }
 
   /** Throws unless the user has the permission on the whole database. */
   requireAll(right: 'read' | 'write'): void {
-    const { permissions, user } = this.context;
+    const { permissions } = this.context;
     const { start, end } = rangeOf(this.prefix);
     const isAllowed = permissions?.mayRange(right, start, end) !== false;
     this.accesses?.push({ right, key: start, isPrefix: true, isAllowed });
-    if (!isAllowed)
-      throw new RedisError(
-        `NOPERM User ${user} has no permissions to access all keys of database ${this.index}`,
-      );
+    if (!isAllowed) throw this.denial(`all keys of database ${this.index}`);
+  }
+
+  /** The error for a missing permission. Unlike all other text here, the user's name is Unicode. */
+  denial(target: string): RedisError {
+    const user = textOf(Buffer.from(this.context.user));
+    return new RedisError(`NOPERM User ${user} has no permissions to access ${target}`);
   }
 
   typeOf(key: string): KeyType | null {

@@ -251,6 +251,10 @@ test('the state machine checks the permissions of every key that a command reach
     'type secret:2',
   ])
     assertError(call(line), /^NOPERM/);
+  // The low bytes of these two characters are CR and LF.
+  redis.user = 'čĊ';
+  for (const line of ['get shared', 'dbsize', 'publish c x'])
+    assertError(call(line), /^NOPERM User \xc4\x8d\xc4\x8a has no permissions/);
 });
 
 test('other protocols see the type and length of a collection, and cannot corrupt it', () => {

@@ -4,7 +4,7 @@ import { fail, type Args } from '../arguments.ts';
 import { logged, NO_KEYS, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { CHANNEL, channelKey, normalizeEvents, SHARD_CHANNEL, type Message, type PubSub } from '../pubsub.ts';
-import { RedisError, type Reply } from '../reply.ts';
+import type { Reply } from '../reply.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 export const pubsubCommands: readonly Command[] = [
@@ -13,14 +13,13 @@ export const pubsubCommands: readonly Command[] = [
 ];
 
 function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args): Reply {
-  const { state, permissions, user, stampMs } = db.context;
+  const { state, permissions, stampMs } = db.context;
   if (channel.length > limits.redisChannelBytesMax)
     fail(`a channel name exceeds the limit of ${limits.redisChannelBytesMax} bytes`);
   const key = channelKey(channel);
   const isAllowed = permissions?.may('write', key) !== false;
   db.accesses?.push({ right: 'write', key, isPrefix: false, isAllowed });
-  if (!isAllowed)
-    throw new RedisError(`NOPERM User ${user} has no permissions to access the '${channel}' channel`);
+  if (!isAllowed) throw db.denial(`the '${channel}' channel`);
   db.work.charge(COST.key + 4 * costOfBytes(payload.length));
   const message = { kind, channel, payload, key: null };
   db.afterCommit.push(() => state.pubsub.onMessage(message));
