@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -26,6 +26,32 @@ test('waitingBytes counts appended data until it is written, or its file is remo
     const closed = new Promise<void>((resolve) => files.close(resolve));
     assert.equal(files.waitingBytes, 0);
     await closed;
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test('a hold keeps the files that existed when it began, and no later ones', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
+  try {
+    const files = filesIn(directory);
+    const stored = (): string[] => ['one', 'two', 'three'].filter((name) => existsSync(join(directory, 'files', name)));
+    files.open('one', 0)?.append(chunk);
+    const first = files.hold(assert.ifError);
+    files.open('two', 0)?.append(chunk);
+    files.remove('one');
+    const second = files.hold(assert.ifError);
+    files.open('three', 0)?.append(chunk);
+    files.remove('two');
+    files.remove('three');
+    assert.deepEqual(stored(), ['one', 'two']);
+    assert.deepEqual(first.read('one', 0, chunk.length), chunk);
+    first.release();
+    assert.deepEqual(stored(), ['two']);
+    assert.deepEqual(second.read('two', 0, chunk.length), chunk);
+    second.release();
+    assert.deepEqual(stored(), []);
+    await new Promise<void>((resolve) => files.close(resolve));
   } finally {
     rmSync(directory, { recursive: true });
   }

@@ -73,7 +73,8 @@ export class VfsFiles implements StateFiles {
   readonly #files = new Map<string, WrittenFile>();
   /** Removed files that a snapshot may still be reading. */
   readonly #removed = new Map<string, WrittenFile | undefined>();
-  #holds = 0;
+  /** The files of each hold. A hold keeps no later file, or a slow reader would let the disk fill up. */
+  readonly #holds = new Set<ReadonlyMap<string, WrittenFile>>();
   /** True if the directory has new entries that are not durable yet. */
   #hasNewNames = false;
   /** The directory is missing, or its creation is not known to be durable. */
@@ -139,13 +140,12 @@ export class VfsFiles implements StateFiles {
 
   /** Keeps the current files readable until the hold is released. Damage is reported to `onDamage` before it is thrown. */
   hold(onDamage: (error: Error) => void): HeldFiles {
-    this.#holds++;
-    let isHeld = true;
     const files = new Map(this.#files);
+    this.#holds.add(files);
     const sizes = [...files].map(([name, { bytes, checksum }]) => ({ name, bytes, checksum: checksum?.() }));
     sizes.sort((a, b) => (a.name < b.name ? -1 : 1));
     const read: HeldFiles['read'] = (name, offset, length) => {
-      assert(isHeld, 'files are read only while they are held');
+      assert(this.#holds.has(files), 'files are read only while they are held');
       return files.get(name)?.read(offset, length) ?? new Uint8Array(0);
     };
     return {
@@ -167,10 +167,7 @@ export class VfsFiles implements StateFiles {
         return undefined;
       },
       release: () => {
-        if (!isHeld) return;
-        isHeld = false;
-        this.#holds--;
-        this.#free();
+        if (this.#holds.delete(files)) this.#free();
       },
     };
   }
@@ -221,8 +218,9 @@ export class VfsFiles implements StateFiles {
   }
 
   #free(): void {
-    if (this.#holds > 0) return;
     for (const [name, file] of this.#removed) {
+      if ([...this.#holds].some((held) => held.has(name))) continue;
+      this.#removed.delete(name);
       file?.close();
       try {
         const free = this.#vfs.detach(`${this.#path}/${name}`);
@@ -233,7 +231,6 @@ export class VfsFiles implements StateFiles {
         // start.
       }
     }
-    this.#removed.clear();
   }
 }
 
