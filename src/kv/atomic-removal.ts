@@ -9,6 +9,7 @@ import { assert } from '../base/assert.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from './leases.ts';
 import type { KvOptions } from './options.ts';
+import { removedBytes } from './redis/pages.ts';
 import type { KeyRange } from './transactions/transaction.ts';
 
 /** A log entry can use this many full allowances. */
@@ -143,7 +144,7 @@ export class AtomicRemoval {
     const records = new Map<string, Uint8Array>();
     for (const key of keys) {
       const record = key === null ? undefined : this.#keys.stored(key);
-      if (!allowance.take(record?.length ?? 0)) return null;
+      if (!allowance.take(record === undefined ? 0 : removedBytes(record))) return null;
       if (key === null) continue;
       assert(record !== undefined, 'the indexes match the records');
       records.set(key, record);

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { limits } from '../base/limits.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
+import { rangeOf } from './access/permissions.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from './change-event.ts';
 import type { History } from './history/history.ts';
@@ -19,9 +20,10 @@ import {
   recordLease,
   recordVersion,
 } from './records.ts';
+import { REDIS_PREFIX } from './redis/request.ts';
 import type { RedisState } from './redis/state.ts';
 import type { StateHash } from './state-hash.ts';
-import { onlyKeyOf, type KeyRange } from './transactions/transaction.ts';
+import { intersectionOf, onlyKeyOf, type KeyRange } from './transactions/transaction.ts';
 
 const RECORDS = prefixRange(namespaces.record);
 
@@ -52,6 +54,7 @@ interface KeySpaceParts {
   readonly leases: Leases;
   readonly quotas: Quotas;
   readonly redis: RedisState;
+  readonly release: () => number;
   readonly onChange: (version: number, key: string) => void;
 }
 
@@ -72,6 +75,7 @@ export class KeySpace {
   readonly #leases: Leases;
   readonly #quotas: Quotas;
   readonly #redis: RedisState;
+  readonly #release: KeySpaceParts['release'];
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   readonly expiry: ExpiryIndex;
@@ -94,7 +98,7 @@ export class KeySpace {
   #lastKey = '';
   #lastRecordKey = recordKey('');
 
-  constructor({ storage, hash, changes, history, leases, quotas, redis, onChange }: KeySpaceParts) {
+  constructor({ storage, hash, changes, history, leases, quotas, redis, release, onChange }: KeySpaceParts) {
     this.#storage = storage;
     this.#hash = hash;
     this.#changes = changes;
@@ -102,6 +106,7 @@ export class KeySpace {
     this.#leases = leases;
     this.#quotas = quotas;
     this.#redis = redis;
+    this.#release = release;
     this.#onChange = onChange;
     this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax);
     this.expiry = new ExpiryIndex(storage);
@@ -219,9 +224,28 @@ export class KeySpace {
     return undefined;
   }
 
-  *visibleIn(range: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
-    for (const entry of this.storedIn(range)) if (this.isVisible(entry[1], entry[0])) yield entry;
+  /** Passes the hidden records to `onHidden`, so that the caller can bound its work. */
+  *visibleIn(
+    range: KeyRange,
+    onHidden: (record: Uint8Array) => void,
+  ): Generator<[key: string, record: Uint8Array], undefined> {
+    for (const entry of this.storedIn(range)) {
+      if (this.isVisible(entry[1], entry[0])) yield entry;
+      else onHidden(entry[1]);
+    }
     return undefined;
+  }
+
+  /** False if the range has no flushed or deleted records. */
+  mayHaveDeletedIn(range: KeyRange): boolean {
+    return (
+      this.#flushedCount > 0 || this.tombstones.list.some((each) => intersectionOf(each, range) !== null)
+    );
+  }
+
+  /** Starts maintaining the Redis state if necessary. This scans the Redis keys, so it happens before there are many. */
+  turnOnRedis(): void {
+    if (!this.#redis.isOn) this.#redis.turnOn(this.state, this.unflushedIn(rangeOf(REDIS_PREFIX)));
   }
 
   /** Pins the currently visible keys. The pin ends if another state is installed. */
@@ -434,6 +458,8 @@ export class KeySpace {
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);
+    if (!this.#redis.isOn && old === undefined && key.startsWith(REDIS_PREFIX) && this.#release() >= 3)
+      this.turnOnRedis();
     if (this.#redis.isOn && this.#redis.replaced(key, old, record)) this.hasNewDeadlines = true;
     // Write last, because the storage may overwrite `old` in place.
     if (record === undefined) this.#storage.delete(this.#recordKey(key));

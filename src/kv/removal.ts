@@ -6,6 +6,7 @@ import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
 import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from './records.ts';
+import { removedBytes } from './redis/pages.ts';
 
 /** The saved state of a `Removal`. */
 export interface RemovalState {
@@ -161,7 +162,7 @@ export class Removal {
 
   #end(key: string, record: Uint8Array, budget: Budget): void {
     budget.keys--;
-    budget.bytes -= record.length;
+    budget.bytes -= removedBytes(record);
     this.#keys.removeGone(key, record);
   }
 
@@ -206,7 +207,7 @@ export class Removal {
         break;
       }
       budget.keys--;
-      budget.bytes -= record.length;
+      budget.bytes -= removedBytes(record);
       if (isHidden(record)) hidden.push([storageKey.slice(1), record]);
     }
     for (const [key, record] of hidden) this.#keys.removeGone(key, record);

@@ -2,7 +2,6 @@ import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import { limits } from '../base/limits.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from './access/access.ts';
-import { rangeOf } from './access/permissions.ts';
 import { isSavedAccess } from './access/saved-access.ts';
 import { decodeBlock, type BackupEntry } from './backup-block.ts';
 import type { ManagingCommand, RestoreCommand } from './commands.ts';
@@ -24,7 +23,6 @@ import {
 } from './records.ts';
 import { quotaOf, type Quotas } from './quotas.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from './redis/pages.ts';
-import { REDIS_PREFIX } from './redis/request.ts';
 import type { RedisState } from './redis/state.ts';
 import type { Removal } from './removal.ts';
 import type { Reply, RestoreReply } from './replies.ts';
@@ -238,7 +236,7 @@ export class Restore {
   /** Returns the store of pages, in which this collection id is now taken. */
   #pages(id: number): RedisState['pages'] {
     const { keys, redis } = this.#parts;
-    if (!redis.isOn) redis.turnOn(keys.state, keys.unflushedIn(rangeOf(REDIS_PREFIX)));
+    keys.turnOnRedis();
     redis.pages.lastId = Math.max(redis.pages.lastId, id);
     return redis.pages;
   }

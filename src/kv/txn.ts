@@ -16,6 +16,7 @@ import type { KvOptions } from './options.ts';
 import type { Quotas, RecordChange } from './quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from './range-tombstones.ts';
 import { permanentRecord, transientRecords, type RecordOptions } from './records.ts';
+import { removedBytes } from './redis/pages.ts';
 import type { RedisRequest } from './redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from './removal.ts';
@@ -218,9 +219,13 @@ export class Txn {
       return true;
     };
     for (const [key, record] of this.#keys.storedIn(range)) {
-      if (allowance?.take(record.length) === false) return false;
-      if (!this.#keys.isVisible(record, key)) continue;
-      if ((allowance === null && ++this.#scannedKeys > SCANNED_KEYS_MAX) || !visitPending(key)) return false;
+      if (allowance?.take(removedBytes(record)) === false) return false;
+      const isVisible = this.#keys.isVisible(record, key);
+      // Before release 3, hidden records did not count.
+      const isCounted = allowance === null && (isVisible || this.#release >= 3);
+      if (isCounted && ++this.#scannedKeys > SCANNED_KEYS_MAX) return false;
+      if (!isVisible) continue;
+      if (!visitPending(key)) return false;
       if (!written.has(key) && !this.#isHidden(key) && !visit(key, record)) return false;
     }
     return visitPending(null);

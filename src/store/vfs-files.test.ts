@@ -35,7 +35,8 @@ test('a hold keeps the files that existed when it began, and no later ones', asy
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
   try {
     const files = filesIn(directory);
-    const stored = (): string[] => ['one', 'two', 'three'].filter((name) => existsSync(join(directory, 'files', name)));
+    const stored = (): string[] =>
+      ['one', 'two', 'three'].filter((name) => existsSync(join(directory, 'files', name)));
     files.open('one', 0)?.append(chunk);
     const first = files.hold(assert.ifError);
     files.open('two', 0)?.append(chunk);

@@ -75,6 +75,7 @@ export class SavedCollections implements Disposable {
     const context = {
       ...{ state: this.#state, stampMs, epochMs: Date.parse(takenAt) - stampMs, valueBytesMax: Infinity },
       ...{ permissions: null, user: '', seed: 0, record: () => record, scan: () => [], dispatch },
+      mayHaveDeletedIn: () => false,
     };
     return async (database, commands) => {
       const db = new Database({ ...context, work: new Work(() => undefined) }, database, 2);

@@ -50,8 +50,13 @@ export interface Context {
   readonly seed: number;
   /** The record of a key that has not expired. */
   record(key: string): Uint8Array | undefined;
-  /** The keys in a range that have not expired, in order. */
-  scan(range: KeyRange): Iterable<readonly [key: string, record: Uint8Array]>;
+  /** The keys in a range that have not expired, in order. `onHidden` gets the other stored records. */
+  scan(
+    range: KeyRange,
+    onHidden: (record: Uint8Array) => void,
+  ): Iterable<readonly [key: string, record: Uint8Array]>;
+  /** True if a scan of the range may have to skip the records of a large deletion. */
+  mayHaveDeletedIn(range: KeyRange): boolean;
   /** Checks and runs a command. Throws a `RedisError`. */
   dispatch(db: Database, args: readonly string[]): Reply;
 }
@@ -230,9 +235,9 @@ export class Database {
 
   /** Deletes all keys of the selected database. */
   flush(): void {
-    const { prefix } = this;
+    const { prefix, size } = this;
     const keys: string[] = [];
-    if (this.size > FLUSHED_SINGLY_MAX) {
+    if (size > FLUSHED_SINGLY_MAX || (size > 0 && this.context.mayHaveDeletedIn(rangeOf(prefix)))) {
       if (!this.flushed.includes(prefix)) this.flushed.push(prefix);
       for (const key of this.slots.keys()) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
     } else this.scan('', '', (key) => keys.push(key) > 0);
@@ -291,7 +296,7 @@ export class Database {
     let size = isFlushed ? 0 : this.context.state.keyCount(this.index);
     if (size === null) {
       size = 0;
-      for (const _ of this.context.scan(rangeOf(this.prefix))) size++;
+      for (const _ of this.#stored(rangeOf(this.prefix))) size++;
       this.work.charge(COST.element * size);
     }
     for (const [key, { record, type }] of this.slots)
@@ -318,6 +323,12 @@ export class Database {
     return NULL_ARRAY;
   }
 
+  /** Scans the stored keys of this database, and charges for the hidden records among them. */
+  #stored(range: KeyRange): Iterable<readonly [key: string, record: Uint8Array]> {
+    if (this.context.state.keyCount(this.index) === 0) return [];
+    return this.context.scan(range, ({ length }) => this.work.charge(COST.key + (costOfBytes(length) >>> 3)));
+  }
+
   *#keysIn(range: KeyRange): Generator<readonly [string, KeyType], undefined> {
     const isFlushed = this.isFlushed(range.start);
     const created: [string, KeyType][] = [];
@@ -326,7 +337,7 @@ export class Database {
         created.push([key, type]);
     this.work.charge(SLOT_COST * this.slots.size + costOfSorting(created.length));
     created.sort(([a], [b]) => (a < b ? 1 : -1));
-    for (const [key, record] of isFlushed ? [] : this.context.scan(range)) {
+    for (const [key, record] of isFlushed ? [] : this.#stored(range)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
         yield created.pop() as [string, KeyType];
       const slot = this.slots.get(key);

@@ -25,7 +25,6 @@ import { Database, type Context, type Slot } from './database.ts';
 import { bytesOf, Malformed } from './encoding.ts';
 import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
-  REDIS_PREFIX,
   type Blocked,
   type KeyAccess,
   type RedisRequest,
@@ -87,7 +86,7 @@ export class RedisExecutor {
   run(request: RedisRequest): OpResult {
     const { txn, keys, state, access } = this.#parts;
     if (this.#entryWork > ENTRY_WORK_MAX) return failed('deferred');
-    if (!state.isOn) state.turnOn(keys.state, keys.unflushedIn(rangeOf(REDIS_PREFIX)));
+    keys.turnOnRedis();
     const { origin = NO_ORIGIN, watched, commands } = request;
     if (isServerCommand(commands[0]))
       return runServerCommand(state.pubsub, commands[0], txn.stampMs)
@@ -152,11 +151,13 @@ export class RedisExecutor {
   /** Each lookup in the storage lets the replica send a heartbeat that is due. */
   readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
   readonly #visible: Context['record'] = (key) => this.#parts.keys.visible(key);
-  readonly #scanVisible: Context['scan'] = (range) => this.#parts.keys.visibleIn(range);
+  readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
+  readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
+    this.#parts.keys.mayHaveDeletedIn(range);
   readonly #current: Context['record'] = (key) => this.#parts.txn.removeIfExpired(key);
-  readonly #scanCurrent: Context['scan'] = (range) => {
+  readonly #scanCurrent: Context['scan'] = (range, onHidden) => {
     this.#parts.txn.hideExpired();
-    return this.#scanVisible(range);
+    return this.#scanVisible(range, onHidden);
   };
 
   #open(
@@ -178,6 +179,7 @@ export class RedisExecutor {
       seed,
       record,
       scan,
+      mayHaveDeletedIn: this.#mayHaveDeletedIn,
       dispatch,
     };
     return new Database(context, database, resp);

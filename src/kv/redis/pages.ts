@@ -10,12 +10,19 @@ import { KvraftError } from '../../base/errors.ts';
 import type { RangeOptions, SavedState, StateKey, StateStorage } from '../../store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
+import { collectionId, contentBytes } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
 
 const CRC_BYTES = 4;
 /** Removing this much takes about as long as the write that caused it. */
 const REMOVED_AT_ONCE_BYTES = 64 * 1024;
 const REMOVED_PER_BATCH = { pages: 1_000, bytes: 4 * 1024 * 1024 } as const;
+
+/** The bytes that the removal of a record reads, including the pages that are removed with it. */
+export function removedBytes(record: Uint8Array): number {
+  const pageBytes = collectionId(record) === 0 ? 0 : contentBytes(record);
+  return record.length + (pageBytes > REMOVED_AT_ONCE_BYTES ? 0 : pageBytes);
+}
 
 export const pageKey = (id: number, page: number): StateKey =>
   namespaces.page + sortableNumber(id) + sortableNumber(page);

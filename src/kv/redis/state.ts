@@ -1,6 +1,6 @@
 /**
- * What the state machine keeps for Redis besides the keys. Nothing is kept, counted or hashed until the first Redis request reaches the
- * log, so a cluster that does not use the port pays for one test per write.
+ * What the state machine keeps for Redis besides the keys. Nothing is kept, counted or hashed until the first Redis request or key
+ * reaches the log, so a cluster that does not use the port pays almost nothing.
  */
 import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
 import type { KeyRange } from '../access/access-change.ts';

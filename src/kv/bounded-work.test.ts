@@ -1,0 +1,136 @@
+/** One log entry must not read an amount of data that grows with the store. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { RangeOptions } from '../store/store.ts';
+import { StateBackup } from './backup.ts';
+import { heldAt } from './backup.test-support.ts';
+import { checkSaved, Client, expire, open, type Opened, run, set } from './kv.test-support.ts';
+import type { Op } from './ops.ts';
+import { assertError, Redis } from './redis/redis.test-support.ts';
+import type { Transaction } from './transactions/transaction.ts';
+
+/** Returns the number of entries that the storage's scans yield during an action. */
+function scannedBy({ storage }: Opened, action: () => void): number {
+  const range = storage.range.bind(storage);
+  let count = 0;
+  storage.range = function* (options: RangeOptions) {
+    for (const entry of range(options)) {
+      count++;
+      yield entry;
+    }
+    return undefined;
+  };
+  action();
+  storage.range = range;
+  return count;
+}
+
+const puts = (prefix: string, count: number, value = ''): Op[] =>
+  Array.from({ length: count }, (_, i) => set(prefix + i, value));
+
+const transaction = (fields: Partial<Transaction>): Op => ({
+  op: 'transaction',
+  transaction: { conditions: [], ifHeld: [], otherwise: [], ...fields },
+});
+
+const deleteAll = transaction({
+  omitsLarge: true,
+  ifHeld: [{ step: 'delete', range: { start: '', end: null }, withPrevious: false }],
+});
+
+function fill(client: Client, ops: readonly Op[]): void {
+  for (let i = 0; i < ops.length; i += 500) client.batch(1, ops.slice(i, i + 500));
+}
+
+test('the first Redis request does not scan the keys that were loaded or restored before it', () => {
+  const loaded = new Redis();
+  fill(loaded.client, puts('redis/0/', 200));
+  const restored = new Redis();
+  const { machine } = restored.opened;
+  const backup = 'ab'.repeat(16);
+  const block = new StateBackup(heldAt(loaded.opened, 1)).next(Infinity) as Uint8Array;
+  run(machine, { command: 'restore-begin', backup, attempt: 1, version: 1_000, logTimeMs: 1 }, 1);
+  run(machine, { command: 'restore-block', backup, number: 0, block }, 1);
+  run(machine, { command: 'restore-end', backup, blocks: 1 }, 1);
+  for (const redis of [loaded, restored]) {
+    assert.ok(scannedBy(redis.opened, () => assert.equal(redis.call('dbsize'), 200)) < 10);
+    checkSaved(redis.opened);
+  }
+});
+
+test('a key under the Redis prefix starts no Redis state before release 3', () => {
+  const opened = open();
+  opened.machine.upgrade(2, 0);
+  fill(new Client(opened.machine), puts('redis/0/', 1));
+  checkSaved(opened);
+  assert.equal(opened.storage.get('vredis'), undefined);
+});
+
+test('Redis commands do not scan the records that an earlier flush has left', () => {
+  for (const flush of [
+    (redis: Redis) => redis.call('flushdb'),
+    (redis: Redis) => redis.client.do(1, { op: 'flush' }),
+  ]) {
+    const redis = new Redis();
+    redis.call('set', 'first', '1');
+    fill(redis.client, puts('redis/0/', 3_000));
+    flush(redis);
+    const scanned = scannedBy(redis.opened, () => {
+      assert.deepEqual([redis.call('keys', '*'), redis.call('flushdb')], [[], 'OK']);
+      redis.call('set', 'later', '1');
+      assert.deepEqual([redis.call('flushdb'), redis.call('get', 'later')], ['OK', null]);
+    });
+    assert.ok(scanned < 10, `${scanned} records were scanned`);
+    redis.settle();
+    assert.equal(redis.opened.machine.keyCount, 0);
+    checkSaved(redis.opened);
+  }
+});
+
+test('hidden records count against the work limit of a Redis request', () => {
+  const redis = new Redis();
+  fill(redis.client, puts('redis/0/', 3_000));
+  redis.client.do(1, deleteAll);
+  redis.call('set', 'later', '1');
+  assert.deepEqual(redis.call('keys', '*'), ['later']);
+  assertError(redis.block(Array<string>(200).fill('keys *')), /work limit/);
+});
+
+test('hidden records count against the scan limit of conditions from release 3', () => {
+  const range = { start: '', end: null };
+  const conditions = Array.from({ length: 101 }, () => ({ range, by: 'changes', relation: 'equal', operand: 0 }) as const);
+  const statuses = [2, 3].map((release) => {
+    const { machine } = open();
+    machine.upgrade(release, 0);
+    const client = new Client(machine);
+    fill(client, [...puts('key-', 1_000), { op: 'flush' }]);
+    return client.do(1, transaction({ conditions })).status;
+  });
+  assert.deepEqual(statuses, ['ok', 'too-large']);
+});
+
+test('the pages that are removed with their collections count against the limits of an entry', () => {
+  const removals: ((redis: Redis, key: string) => unknown)[] = [
+    (redis, key) => redis.call('pexpire', key, 10),
+    (redis, key) => key === 'list-19' && redis.client.do(1, deleteAll),
+    (redis, key) => key === 'list-19' && redis.client.do(1, { op: 'flush' }),
+  ];
+  for (const remove of removals) {
+    const redis = new Redis({ eagerBytesMax: 50_000, expiredBytesMax: 50_000, purgedBytesMax: 50_000 });
+    let pages = 0;
+    for (let i = 0; i < 20; i++) {
+      redis.call('rpush', `list-${i}`, ...Array<string>(40).fill('x'.repeat(1_000)));
+      pages = redis.pageCount;
+      remove(redis, `list-${i}`);
+    }
+    redis.nowMs = 100;
+    expire(redis.opened.machine, redis.nowMs);
+    assert.ok(
+      redis.pageCount > pages / 2 && redis.pageCount < pages,
+      `${redis.pageCount} of ${pages} pages remain`,
+    );
+    redis.settle();
+    assert.equal(redis.pageCount, 0);
+    checkSaved(redis.opened);
+  }
+});
