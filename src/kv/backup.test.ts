@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { HeldState } from '../store/store.ts';
+import { compress, decompress } from '../wire/backup/format.ts';
 import { decodeBlock } from './backup-block.ts';
 import { heldAt } from './backup.test-support.ts';
 import { StateBackup } from './backup.ts';
@@ -53,4 +54,16 @@ test('a leased key in a backup expires when its lease would have', () => {
     ['kheld', '1', 10_000],
     ['kheld-shortly', '2', 500],
   ]);
+});
+
+test('a backup skips many hidden records over several blocks, which can be empty', async () => {
+  const opened = open();
+  const client = new Client(opened.machine);
+  for (let i = 0; i < 20; i++) client.do(1, set(`flushed-${i}`, 'x'.repeat(500_000)));
+  client.batch(1, [{ op: 'flush' }, set('live', '1')]);
+  const held = heldAt(opened, 1);
+  const block = new StateBackup(held).next(Infinity);
+  assert.equal(block?.length, 0);
+  assert.deepEqual(decodeBlock(await decompress(await compress(block))), []);
+  assert.deepEqual(backedUp(held), [['klive', '1', 0]]);
 });

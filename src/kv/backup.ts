@@ -11,6 +11,13 @@ import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from './state-header.ts';
 import { withValues } from './values/saved-values.ts';
 
+/** One block skips at most this many bytes of hidden records, each counting at least the minimum, so that it does not stall the server. */
+const SKIPPED_BYTES_MAX = 4 * 1024 * 1024;
+const SKIPPED_RECORD_BYTES_MIN = 512;
+
+/** An entry of the backup, or the size of a hidden record that was skipped. */
+type Step = BackupEntry | number;
+
 /** The metadata of a backup, which precedes its first block. */
 export interface BackupFacts {
   /** The version of the last change in the backup. */
@@ -25,7 +32,7 @@ export interface BackupFacts {
 export class StateBackup {
   readonly facts: BackupFacts;
   readonly #held: HeldState;
-  readonly #entries: Iterator<BackupEntry>;
+  readonly #entries: Iterator<Step>;
 
   /** TTLs count from the log time `stampMs`. Throws `RESTORING` if the state is itself a partly restored backup. */
   constructor(held: HeldState, stampMs = held.position.stampMs) {
@@ -37,15 +44,19 @@ export class StateBackup {
     this.#entries = takenEntries(state, stampMs);
   }
 
-  /** Returns the next block of about `blockBytes`, or null after the last. Throws `SNAPSHOT_EXPIRED`. */
+  /** Returns the next block of about `blockBytes`, or null after the last. A block can be empty. Throws `SNAPSHOT_EXPIRED`. */
   next(blockBytes: number): Buffer | null {
     return this.#held.read(() => {
       const entries: BackupEntry[] = [];
-      for (let bytes = 0; bytes < blockBytes;) {
+      for (let bytes = 0, skipped = 0; bytes < blockBytes;) {
+        if (skipped >= SKIPPED_BYTES_MAX) return encodeBlock(entries);
         const step = this.#entries.next();
         if (step.done === true) break;
-        entries.push(step.value);
-        bytes += entryBytes(step.value);
+        if (typeof step.value === 'number') skipped += Math.max(step.value, SKIPPED_RECORD_BYTES_MIN);
+        else {
+          entries.push(step.value);
+          bytes += entryBytes(step.value);
+        }
       }
       return entries.length === 0 ? null : encodeBlock(entries);
     });
@@ -61,13 +72,16 @@ export class StateBackup {
  * restore. Sessions, leases and changes belong to the clients of one cluster, and the replica's own entries
  * describe its members.
  */
-function* takenEntries(state: SavedState, stampMs: number): Generator<BackupEntry, undefined> {
+function* takenEntries(state: SavedState, stampMs: number): Generator<Step, undefined> {
   const { flushedThrough } = loadHeader(state);
   const tombstones = savedTombstones(state);
   for (const entry of state.range(prefixRange(namespaces.record))) {
-    if (isHiddenBy(tombstones, entry[0].slice(1), entry[1])) continue;
-    const live = liveRecord(state, entry, flushedThrough, stampMs);
-    if (live === null) continue;
+    const isDeleted = isHiddenBy(tombstones, entry[0].slice(1), entry[1]);
+    const live = isDeleted ? null : liveRecord(state, entry, flushedThrough, stampMs);
+    if (live === null) {
+      yield entry[1].length;
+      continue;
+    }
     const id = collectionId(live[1]);
     if (id !== 0) yield* state.range(pagesOf(id));
     yield live;

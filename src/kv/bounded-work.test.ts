@@ -98,7 +98,10 @@ test('hidden records count against the work limit of a Redis request', () => {
 
 test('hidden records count against the scan limit of conditions from release 3', () => {
   const range = { start: '', end: null };
-  const conditions = Array.from({ length: 101 }, () => ({ range, by: 'changes', relation: 'equal', operand: 0 }) as const);
+  const conditions = Array.from(
+    { length: 101 },
+    () => ({ range, by: 'changes', relation: 'equal', operand: 0 }) as const,
+  );
   const statuses = [2, 3].map((release) => {
     const { machine } = open();
     machine.upgrade(release, 0);
