@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { KvraftError } from '../../../base/errors.ts';
 import { addressText } from '../../../client/address.ts';
 import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { clientFiles } from '../../../server/config-security.ts';
 import { readConfig } from '../../../server/config.ts';
 import { findCredentials } from '../../client/credentials.ts';
 import { findConfig } from '../../client/servers.ts';
@@ -136,8 +137,8 @@ async function kvraftConnection(
   const config = file === null ? null : readConfig(file, { environment: process.env });
   const { KVRAFT_CA, KVRAFT_CERT, KVRAFT_KEY } = process.env;
   const files =
-    config === null ? { ca: KVRAFT_CA, cert: KVRAFT_CERT, key: KVRAFT_KEY } : { ca: config.tls?.ca };
-  const { ca = files.ca, cert = files.cert, key = files.key } = options;
+    config === null ? { ca: KVRAFT_CA, cert: KVRAFT_CERT, key: KVRAFT_KEY } : config.tls && clientFiles(config.tls);
+  const { ca = files?.ca, cert = files?.cert, key = files?.key } = options;
   const ports = (config?.servers ?? []).flatMap(({ hostname, listeners }) =>
     listeners
       .filter(({ protocol }) => protocol === 'etcd')
