@@ -308,24 +308,37 @@ test('an export and an import work with TLS and users on both sides', { skip }, 
   assert.match(await move('import', '--once'), /^copied 1 key .* already had the same value/);
 });
 
-test('an export and an import present the configured certificate if kvraft requires one', { skip }, async (t) => {
-  const files = await (await Authority.create(newDirectory(t))).issue('kvraft', { hosts: ['127.0.0.1'] });
-  const [EtcdPort = 0] = await freePorts(1);
-  const etcd = await newEtcd(t);
-  await using cluster = await ProcessCluster.create(1, { tls: { ...files, clientCertAuth: true } }, () => ({ EtcdPort }));
-  cluster.tls = await openTls(files);
-  cluster.startAll();
-  await cluster.leader();
-  const move = async (command: string, option: string): Promise<void> => {
-    const { code, stderr } = await run(command, 'etcd', `127.0.0.1:${etcd.port}`, '--config', cluster.configFile, option);
-    assert.equal(code, 0, stderr);
-  };
-  await etcd.ctl('put a 1');
-  await move('import', '--once');
-  await etcd.ctl('del a');
-  await move('export', '--no-users');
-  assert.equal(await etcd.ctl('get a'), 'a\n1\n');
-});
+test(
+  'an export and an import present the configured certificate if kvraft requires one',
+  { skip },
+  async (t) => {
+    const files = await (await Authority.create(newDirectory(t))).issue('kvraft', { hosts: ['127.0.0.1'] });
+    const [EtcdPort = 0] = await freePorts(1);
+    const etcd = await newEtcd(t);
+    await using cluster = await ProcessCluster.create(1, { tls: { ...files, clientCertAuth: true } }, () => ({
+      EtcdPort,
+    }));
+    cluster.tls = await openTls(files);
+    cluster.startAll();
+    await cluster.leader();
+    const move = async (command: string, option: string): Promise<void> => {
+      const { code, stderr } = await run(
+        command,
+        'etcd',
+        `127.0.0.1:${etcd.port}`,
+        '--config',
+        cluster.configFile,
+        option,
+      );
+      assert.equal(code, 0, stderr);
+    };
+    await etcd.ctl('put a 1');
+    await move('import', '--once');
+    await etcd.ctl('del a');
+    await move('export', '--no-users');
+    assert.equal(await etcd.ctl('get a'), 'a\n1\n');
+  },
+);
 
 test('a single argument is always a file, even if it is named like a command', async (t) => {
   const { kvraft, config } = await newKvraft(t);

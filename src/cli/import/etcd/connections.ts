@@ -137,7 +137,9 @@ async function kvraftConnection(
   const config = file === null ? null : readConfig(file, { environment: process.env });
   const { KVRAFT_CA, KVRAFT_CERT, KVRAFT_KEY } = process.env;
   const files =
-    config === null ? { ca: KVRAFT_CA, cert: KVRAFT_CERT, key: KVRAFT_KEY } : config.tls && clientFiles(config.tls);
+    config === null
+      ? { ca: KVRAFT_CA, cert: KVRAFT_CERT, key: KVRAFT_KEY }
+      : config.tls && clientFiles(config.tls);
   const { ca = files?.ca, cert = files?.cert, key = files?.key } = options;
   const ports = (config?.servers ?? []).flatMap(({ hostname, listeners }) =>
     listeners
