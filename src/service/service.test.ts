@@ -97,6 +97,11 @@ test('every method of a view that returns data requires authentication', () => {
     leaseIds: (view) => view.leaseIds(),
     leaseKeys: (view) => view.leaseKeys(1),
     accessPage: (view) => view.accessPage(''),
+    redis: (view) => view.redis({ database: 0, resp: 2, commands: [['keys', '*']] }),
+    redisEvents: (view) => view.redisEvents,
+    redisSubscribers: (view) => view.redisSubscribers('c', []),
+    redisTopics: (view) => view.redisTopics('c'),
+    watchedKey: (view) => view.watchedKey('redis/0/a'),
   };
   const withoutData = ['constructor', 'metadata', 'versionAt'];
   assert.deepEqual(
