@@ -93,7 +93,9 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   opened(): void {
     const { leader, redis } = this.#setup.service;
     redis.clients.connected.add(this);
-    this.#unregister = leader.onLost(this.principal.guard, () => this.#end());
+    // Waiting for the next tick would leave time to answer a health check, or to name this server as the master.
+    if (leader.isLost) this.#end();
+    else this.#unregister = leader.onLost(this.principal.guard, () => this.#end());
   }
 
   // The ClientConnection interface.
