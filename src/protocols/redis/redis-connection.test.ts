@@ -199,6 +199,23 @@ test('a server without a majority closes its connections instead of failing a wr
   cluster.partition([(leader + 1) % 3, (leader + 2) % 3]);
   writer.send('INCR n');
   assert.deepEqual([await writer.next(), await blocked.next(), await idle.next()], [CLOSED, CLOSED, CLOSED]);
+  // A quick reply would send Sentinel clients and load balancers back to this server.
+  for (let attempt = 0; attempt < 10; attempt++) {
+    await (await open(leader)).expect(['SENTINEL get-master-addr-by-name kvraft', CLOSED]);
+    await (await open(leader)).expect(['PING', CLOSED]);
+  }
+});
+
+test('a failover is announced to the pattern that node-redis subscribes to', async (t) => {
+  const { open, portOf, cluster } = await redisStage(t, 3);
+  const leader = await cluster.leader();
+  const follower = await open((leader + 1) % 3);
+  await follower.expect(['SENTINEL master kvraft', /flags/], ['PSUBSCRIBE [-+]sdown', /:1$/]);
+  cluster.crash(leader);
+  assert.match(
+    await follower.next(),
+    new RegExp(`pmessage .* \\+sdown \\$\\d+ master kvraft 127.0.0.1 ${await portOf(leader)}$`),
+  );
 });
 
 test('ioredis finds a live server through Sentinel, and a failover is announced', async (t) => {

@@ -20,8 +20,8 @@ const BACKLOG_BYTES_MAX = 64 * 1_024 * 1_024;
 const MESSAGE_OVERHEAD_BYTES = 128;
 const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
 
-/** The channel on which a server announces a failover to Sentinel clients. It needs no permission. */
-export const FAILOVER_CHANNEL = '+switch-master';
+/** The channels on which a server announces a failover to Sentinel clients. They need no permission. */
+export const FAILOVER_CHANNELS: readonly string[] = ['+sdown', '+switch-master'];
 
 export interface Subscriber {
   readonly principal: Principal;
@@ -228,7 +228,7 @@ export class Subscriptions {
   /** A pattern skips the channels that the user cannot read. A subscriber that has lost its login or its channel is closed. */
   #deliverTo(subscribers: Iterable<Subscriber> | undefined, message: Message, pattern: string | null): void {
     const { channel, key } = message;
-    const guardedBy = channel === FAILOVER_CHANNEL ? null : channelKey(channel);
+    const guardedBy = FAILOVER_CHANNELS.includes(channel) ? null : channelKey(channel);
     const deliver = (subscriber: Subscriber): void => {
       const { principal } = subscriber;
       const isReadable = guardedBy === null || principal.can('read', guardedBy);

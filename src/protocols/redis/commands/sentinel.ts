@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { Timer } from '../../../base/clock.ts';
 import { CHANNEL } from '../../../kv/redis/pubsub.ts';
 import { map, NULL_ARRAY, type Reply } from '../../../kv/redis/reply.ts';
-import { FAILOVER_CHANNEL } from '../../../service/redis/subscriptions.ts';
+import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
 import type { Answer, PortCommand, RedisAddress, RedisClient, RedisSetup } from '../redis-client.ts';
 import { error } from '../wire/resp-replies.ts';
 
@@ -64,23 +64,27 @@ export const sentinelCommands: readonly PortCommand[] = [
 ];
 
 /**
- * Publishes `+switch-master` to this server's subscribers when a former leader stops responding. A change of the leader alone
- * is not announced, because clients would drop working connections and send their commands twice.
+ * Notifies this server's subscribers when a former leader stops responding: node-redis listens for `+sdown`, and ioredis for
+ * `+switch-master`. A change of the leader alone is not announced, because clients would drop working connections and send
+ * their commands twice.
  */
 export function announceFailovers(setup: RedisSetup): Timer {
   const { cluster, clock, service, masters } = setup;
   const { subscriptions } = service.redis;
+  const publish = (channel: string, payload: string): void =>
+    subscriptions.publishLocally({ kind: CHANNEL, channel, payload, key: null });
   const check = (): void => {
     timer = clock.setTimer(CHECK_EVERY_MS, check);
     if (cluster.leader() === null) return;
     const master = masterOf(setup);
-    if (!subscriptions.hasSubscribers(FAILOVER_CHANNEL)) return;
+    if (!FAILOVER_CHANNELS.some((channel) => subscriptions.hasSubscribers(channel))) return;
     for (const { id, host, port } of masters.values()) {
       if (id === master.id || id === cluster.own().id) continue;
       cluster.probe(id, (isUp) => {
         if (isUp || !masters.delete(id)) return;
-        const payload = `${cluster.masterName} ${host} ${port} ${master.host} ${master.port}`;
-        subscriptions.publishLocally({ kind: CHANNEL, channel: FAILOVER_CHANNEL, payload, key: null });
+        const former = `${cluster.masterName} ${host} ${port}`;
+        publish('+sdown', `master ${former}`);
+        publish('+switch-master', `${former} ${master.host} ${master.port}`);
       });
     }
   };

@@ -12,7 +12,7 @@ import {
 } from '../../../kv/redis/pubsub.ts';
 import { encodeReply, type Reply, type RespVersion } from '../../../kv/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
-import { FAILOVER_CHANNEL } from '../../../service/redis/subscriptions.ts';
+import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
 import type { Answer, PortCommand, RedisClient } from '../redis-client.ts';
 import { Confirmations, error, matching, push } from '../wire/resp-replies.ts';
 
@@ -51,7 +51,7 @@ function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
       right: 'read',
       action: 'subscribe',
     };
-  const channels = names.filter((name) => name !== FAILOVER_CHANNEL);
+  const channels = names.filter((name) => !FAILOVER_CHANNELS.includes(name));
   return channels.length === 0
     ? AUTHENTICATED
     : { type: 'keys', keys: channels.map(channelKey), action: 'subscribe' };
