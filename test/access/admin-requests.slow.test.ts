@@ -117,9 +117,10 @@ test('HTTP and etcd validate, plan and audit member changes in the same way', as
 
   const ports = await freePorts(2);
   const ids: string[] = [];
-  for (const [at, port] of [...ports.entries(), ...ports.entries()])
-    ids.push(JSON.parse((await add(`http://127.0.0.${at + 2}:${port}`)).text).member.ID);
-  assert.deepEqual(ids, ['2', '3', '2', '3'], 'a repeated request adds no further server');
+  const urls = ports.map((port, at) => `http://127.0.0.${at + 2}:${port}`);
+  for (const url of urls) ids.push(JSON.parse((await add(url)).text).member.ID);
+  assert.deepEqual(ids, ['2', '3']);
+  for (const url of urls) assert.match((await add(url)).text, /Peer URLs already exists/);
   assert.deepEqual(await expected(), [1, 2]);
   assert.equal((await send('root', `${etcd}/v3/cluster/member/remove`, { ID: '2' })).status, 200);
   assert.equal(

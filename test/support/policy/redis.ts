@@ -63,6 +63,11 @@ const keyRows: Readonly<Record<string, Row>> = {
   incrby: ['write', ['key', 'grows'], `incrby KEY ${DELTA}`],
   'rpush, new list': ['write', [...STORES, 'absent'], 'rpush KEY VALUE'],
   'blpop, waiting': ['write', ['key', 'absent'], 'blpop KEY 0.001'],
+  // A key that expired during the run would take its version at different points in two stores.
+  expire: ['write', ['key'], 'expire KEY 3600'],
+  pexpire: ['write', ['key'], 'pexpire KEY 3600000'],
+  setex: ['write', STORES, 'setex KEY 3600 VALUE'],
+  psetex: ['write', STORES, 'psetex KEY 3600000 VALUE'],
   move: ['write', ['key'], 'move KEY 0', EXECUTED],
   sort: ['read', ['key'], 'sort KEY', EXECUTED],
   'sort, store': ['write', ['key'], 'sort KEY store KEY', EXECUTED],
