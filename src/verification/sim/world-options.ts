@@ -188,8 +188,8 @@ export function drawWorld(seed: number): WorldOptions {
   const newcomers = prng.chance(0.25) ? 1 + prng.below(2) : 0;
   const etcdClients = prng.chance(0.4) ? 1 + prng.below(3) : 0;
   const hasSecondMachines = moves !== false && prng.chance(0.5);
-  // Often small, so that most commands are split across entries.
-  const sliceBytes = pick(60, 400, 200_000);
+  // Often small, so that most commands are split across entries. An entry must fit into a segment.
+  const sliceBytes = Math.min(pick(60, 400, 200_000), world.segmentBytes / 2);
   return {
     ...world,
     ...drawRedis(seed),
