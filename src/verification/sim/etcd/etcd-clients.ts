@@ -11,6 +11,7 @@ import {
   answersOf,
   checkHistory,
   HistoryRecorder,
+  mayChange,
   transactionOf,
   type Invocation,
   type OperationResult,
@@ -27,18 +28,33 @@ import { bytesOf, drawTransaction, found, textOf, txnOf, txnResult } from './req
 
 const CHECK_STEPS_MAX = 500_000;
 const PREFIX = 'etcd-';
-const KEYS = ['a', 'b', 'c'].map((name) => PREFIX + name);
-const LEASED_KEYS = ['1', '2', '3', '4'].map((name) => `${PREFIX}leased-${name}`);
-const ALL = { key: bytesOf(PREFIX), range_end: bytesOf(`${PREFIX}\xff`) };
 
 /** The maximum extra delay before a client's next request after a failure. */
 const FAILED_MS_MAX = 20;
 /**
- * After this many unknown outcomes in a row, a client backs off. Each one can double the checker's work, so a long
- * outage would leave the history undecided.
+ * The clients write to new keys after this many writes with an unknown outcome. Each one multiplies the checker's work, so a
+ * long outage would otherwise leave the history undecided.
  */
-const UNKNOWN_STREAK_MAX = 3;
-const BACKOFF_MS = 1_000;
+const UNKNOWN_MAX = 4;
+
+/** Keys with a common prefix. No request spans two groups, so the checker searches each group separately. */
+interface KeyGroup {
+  readonly keys: readonly string[];
+  readonly leasedKeys: readonly string[];
+  readonly range: { readonly key: Uint8Array; readonly range_end: Uint8Array };
+  /** The number of writes with an unknown outcome. */
+  unknownCount: number;
+}
+
+function createGroup(number: number): KeyGroup {
+  const prefix = `${PREFIX}${number}-`;
+  return {
+    keys: ['a', 'b', 'c'].map((name) => prefix + name),
+    leasedKeys: ['1', '2', '3', '4'].map((name) => `${prefix}leased-${name}`),
+    range: { key: bytesOf(prefix), range_end: bytesOf(`${prefix}\xff`) },
+    unknownCount: 0,
+  };
+}
 
 /** One client, which sends one request at a time. */
 interface Actor {
@@ -46,8 +62,6 @@ interface Actor {
   readonly prng: Prng;
   values: number;
   hasFailed: boolean;
-  /** Unknown outcomes since the last success. */
-  unknownStreak: number;
 }
 
 /** A request as it appears in the history, and the function that sends it. */
@@ -68,6 +82,7 @@ export class EtcdClients {
   readonly #caller: EtcdCaller;
   readonly #recorder: HistoryRecorder;
   readonly #watchers: readonly EtcdWatcher[];
+  readonly #groups = [createGroup(0)];
   /** The last record of each key that any client saw. */
   readonly #seen = new Map<string, SeenRecord>();
   readonly #confirmed: ConfirmedVersion[] = [];
@@ -94,7 +109,7 @@ export class EtcdClients {
     this.#recorder = new HistoryRecorder(() => scheduler.nowMs, { model: 'versioned' });
     this.#watchers = Array.from({ length: world.etcdClients }, (_, at) => {
       const own = createPrng(prng.uint32());
-      this.#next({ name: `e${at}`, prng: own, values: 0, hasFailed: false, unknownStreak: 0 });
+      this.#next({ name: `e${at}`, prng: own, values: 0, hasFailed: false });
       return new EtcdWatcher({
         ...{ name: `e${at}.watch`, prefix: PREFIX, caller: this.#caller, scheduler, transcript, past },
         prng: createPrng(own.uint32()),
@@ -114,7 +129,7 @@ export class EtcdClients {
   }
 
   check(): string | null {
-    const lasting = { keys: KEYS, checkAppend: () => null };
+    const lasting = { keys: this.#groups.flatMap(({ keys }) => keys), checkAppend: () => null };
     for (const { log } of this.#watchers) {
       const wrong = log.check(this.#confirmed, lasting);
       if (wrong !== null) return `${wrong} (etcd client)`;
@@ -133,12 +148,18 @@ export class EtcdClients {
     return this.#revisions[prng.below(this.#revisions.length)] as number;
   }
 
+  /** Returns the group that receives writes. */
+  #currentGroup(): KeyGroup {
+    const groups = this.#groups;
+    if ((groups.at(-1) as KeyGroup).unknownCount >= UNKNOWN_MAX) groups.push(createGroup(groups.length));
+    return groups.at(-1) as KeyGroup;
+  }
+
   #next(actor: Actor): void {
     if (!this.#working) return;
     const { prng } = actor;
     const waitMs = prng.float() * (this.#world.thinkMsMax * 2 + (actor.hasFailed ? FAILED_MS_MAX : 0));
-    const backoffMs = Math.max(0, actor.unknownStreak - UNKNOWN_STREAK_MAX + 1) * BACKOFF_MS;
-    this.#scheduler.schedule(0.1 + waitMs + backoffMs, () => {
+    this.#scheduler.schedule(0.1 + waitMs, () => {
       if (!this.#working) return;
       if (prng.chance(0.03)) this.#compact(actor);
       // Before release 3, the end of a lease is not atomic.
@@ -170,7 +191,7 @@ export class EtcdClients {
   /** Attaches a few keys to a new lease, and revokes it or lets it expire. Only the watchers check these keys. */
   #lease(actor: Actor): void {
     const { name, prng } = actor;
-    const keys = LEASED_KEYS.filter(() => prng.chance(0.6));
+    const keys = this.#currentGroup().leasedKeys.filter(() => prng.chance(0.6));
     const ttlMs = 20 + prng.below(300);
     const isRevoked = prng.chance(0.5);
     this.#pending++;
@@ -203,7 +224,8 @@ export class EtcdClients {
 
   #operate(actor: Actor): void {
     const { name, prng } = actor;
-    const { asked, send } = this.#draw(actor);
+    const group = this.#currentGroup();
+    const { asked, send } = this.#draw(actor, group);
     const call = this.#recorder.call(name, asked);
     this.#pending++;
     this.#transcript.add(`${name} sends a ${asked.kind}`);
@@ -212,12 +234,11 @@ export class EtcdClients {
       actor.hasFailed = typeof ending === 'string';
       if (typeof ending !== 'string') {
         this.counts.ok++;
-        actor.unknownStreak = 0;
         this.#answered(asked, ending);
         call.ok(ending);
       } else if (ending === 'unknown') {
         this.counts.unknown++;
-        actor.unknownStreak++;
+        if (mayChange(asked)) group.unknownCount++;
         call.unknown();
       } else {
         this.counts.failed++;
@@ -238,9 +259,9 @@ export class EtcdClients {
     }
   }
 
-  #draw(actor: Actor): Request {
+  #draw(actor: Actor, group: KeyGroup): Request {
     const { prng } = actor;
-    const key = KEYS[prng.below(KEYS.length)] as string;
+    const key = group.keys[prng.below(group.keys.length)] as string;
     const value = `${actor.name}.${++actor.values};`;
     switch (prng.below(8)) {
       case 0:
@@ -252,17 +273,18 @@ export class EtcdClients {
       case 3:
         return get(key);
       case 4:
-        return getAll();
+        // Includes earlier groups, to check what an outage has left in them.
+        return getAll(this.#groups[prng.below(this.#groups.length)] as KeyGroup);
       case 5:
-        return removeAll();
+        return removeAll(group);
       default:
-        return this.#transaction(actor);
+        return this.#transaction(actor, group);
     }
   }
 
-  #transaction(actor: Actor): Request {
+  #transaction(actor: Actor, { keys }: KeyGroup): Request {
     const asked = drawTransaction(actor.prng, {
-      keys: KEYS,
+      keys,
       seen: (key) => this.#seen.get(key),
       value: () => `${actor.name}.${++actor.values};`,
     });
@@ -325,11 +347,11 @@ function remove(key: string): Request {
   };
 }
 
-function removeAll(): Request {
-  const request = filled(DeleteRangeRequest, { ...ALL, prev_kv: true });
+function removeAll({ keys, range }: KeyGroup): Request {
+  const request = filled(DeleteRangeRequest, { ...range, prev_kv: true });
   return {
     asked: transactionOf({
-      ifHeld: KEYS.flatMap((key): Invocation[] => [
+      ifHeld: keys.flatMap((key): Invocation[] => [
         { kind: 'getm', key },
         { kind: 'delete', key },
       ]),
@@ -339,7 +361,7 @@ function removeAll(): Request {
         request,
         call((response) => {
           const version = revisionIn(response);
-          const results = eachKey(response.prev_kvs).flatMap((before): OperationResult[] => [
+          const results = eachKey(keys, response.prev_kvs).flatMap((before): OperationResult[] => [
             before,
             before.status === 'ok' ? { status: 'ok', version } : before,
           ]);
@@ -361,13 +383,13 @@ function get(key: string): Request {
   };
 }
 
-function getAll(): Request {
+function getAll({ keys, range }: KeyGroup): Request {
   return {
-    asked: transactionOf({ ifHeld: KEYS.map((key): Invocation => ({ kind: 'getm', key })) }),
+    asked: transactionOf({ ifHeld: keys.map((key): Invocation => ({ kind: 'getm', key })) }),
     send: ({ kv }, call) =>
       kv.Range(
-        filled(RangeRequest, ALL),
-        call((response) => did(...eachKey(response.kvs))),
+        filled(RangeRequest, range),
+        call((response) => did(...eachKey(keys, response.kvs))),
       ),
   };
 }
@@ -380,6 +402,6 @@ const did = (...results: readonly OperationResult[]): OperationResult => ({
 
 type KeyValues = NonNullable<Parameters<typeof found>[0]>;
 
-/** Returns the read result for each of `KEYS`. */
-const eachKey = (kvs: readonly KeyValues[] = []): OperationResult[] =>
-  KEYS.map((key) => found(kvs.find((kv) => textOf(kv.key) === key)));
+/** Returns the read result for each key. */
+const eachKey = (keys: readonly string[], kvs: readonly KeyValues[] = []): OperationResult[] =>
+  keys.map((key) => found(kvs.find((kv) => textOf(kv.key) === key)));
