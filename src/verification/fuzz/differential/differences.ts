@@ -105,6 +105,7 @@ export const differences = {
   'A request with several faults': (each) =>
     (each.user !== undefined &&
       (outcomes(each, ACCESS_ERROR, OTHER_ERROR) || outcomes(each, OTHER_ERROR, ACCESS_ERROR))) ||
+    (each.method === 'UserAdd' && !each.request['name'] && outcomes(each, DENIED, /user name is empty/)) ||
     (each.path === 'cancel_reason' &&
       each.results.every((result) => 'canceled' in result) &&
       each.results.filter((result) => ACCESS_ERROR.test(text(result, 'cancel_reason'))).length === 1) ||
