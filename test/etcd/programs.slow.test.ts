@@ -5,9 +5,12 @@ import { test } from 'node:test';
 import { root } from '../support/root.ts';
 import { programFile, programNames, whyWithout } from '../support/programs.ts';
 
+/** For the programs whose `--help` fails. */
+const HARMLESS_OPTIONS: Readonly<Record<string, string>> = { nginx: '-h', 'redis-server': '--version' };
+
 for (const name of programNames) {
   test(`${name} is installed and runs`, { skip: whyWithout(name) }, () => {
-    execFileSync(programFile(name), [name === 'nginx' ? '-h' : '--help'], { stdio: 'ignore' });
+    execFileSync(programFile(name), [HARMLESS_OPTIONS[name] ?? '--help'], { stdio: 'ignore' });
   });
 }
 
