@@ -11,5 +11,5 @@ test('a server survives malformed requests to every route, method and command', 
   const failure = await fuzz(fuzzer, { inputs: targets.length * (full ? 10 : 1), seed: 1 });
   assert.equal(failure?.error, undefined, `seed ${failure?.seed}: ${String(failure?.error)}`);
   const protocols = new Set(targets.map(({ name }) => name.split(' ')[0]));
-  assert.deepEqual([...protocols], ['http', 'grpc', 'json', 'text', 'memcached', 'rpc', 'logport']);
+  assert.deepEqual([...protocols], ['http', 'grpc', 'json', 'text', 'memcached', 'redis', 'rpc', 'logport']);
 });
