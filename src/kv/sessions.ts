@@ -159,7 +159,7 @@ export class Sessions {
     );
     const share = this.#hash.shareOfReply(id, number, results);
     const bytes = resultsBytes(results);
-    session.replies.set(number, { results: results.map(lasting), bytes, share, saved: false });
+    session.replies.set(number, { results: lasting(results), bytes, share, saved: false });
     session.replyBytes += bytes;
     this.#hash.add(share);
     this.#markDirty(session);
@@ -293,15 +293,25 @@ export class Sessions {
 }
 
 /**
- * Copies the result's value into its own buffer. A view or a pooled buffer would retain all the memory around
+ * Copies the values of a batch's results into one buffer of their own. A view or a pooled buffer would retain all the memory around
  * it until the client acknowledges the reply.
  */
-function lasting(result: OpResult): OpResult {
-  if (result.value === undefined) return result.accesses === undefined ? result : failed(result.status);
-  const value = Buffer.allocUnsafeSlow(result.value.length);
-  value.set(result.value);
-  const { outcome: _decoded, blocked: _blocked, accesses: _accesses, ...stored } = result;
-  return { ...stored, value };
+function lasting(results: readonly OpResult[]): OpResult[] {
+  let bytes = 0;
+  for (const { value } of results) bytes += value?.length ?? 0;
+  let memory: Buffer | undefined;
+  let at = 0;
+  return results.map((result) => {
+    const { status, version, flags, expiresAtMs, marks } = result;
+    if (result.value === undefined) return result.accesses === undefined ? result : failed(status);
+    memory ??= Buffer.allocUnsafeSlow(bytes);
+    const value = memory.subarray(at, (at += result.value.length));
+    value.set(result.value);
+    // The common case avoids a spread, which would cost more than the rest.
+    if (flags !== undefined && expiresAtMs === undefined && marks === undefined) return { status, version, value, flags };
+    const { outcome: _decoded, blocked: _blocked, accesses: _accesses, ...stored } = result;
+    return { ...stored, value };
+  });
 }
 
 function newState({ id, lastActivityMs, lowest, owner }: HashedSession): State {

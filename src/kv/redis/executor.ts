@@ -212,9 +212,11 @@ export class RedisExecutor {
         continue;
       }
       const isString = typeof value === 'string';
-      const view = { version: txn.version + 1, flags, expiresAtMs, lease };
-      const content = isString ? { value: bytesOf(value) } : { value: value.encode(), type: value.type };
-      txn.put(key, encodeRecord(Object.assign(view, content), old, txn.recordOptions));
+      const version = txn.version + 1;
+      const view = isString
+        ? { version, flags, expiresAtMs, lease, marks: 0, value: bytesOf(value) }
+        : { version, flags, expiresAtMs, lease, marks: 0, value: value.encode(), type: value.type };
+      txn.put(key, encodeRecord(view, old, txn.recordOptions));
       if (!isString && value.id !== 0 && (old === undefined || collectionId(old) !== value.id))
         state.movedIds.add(value.id);
     }
