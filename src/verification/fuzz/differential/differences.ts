@@ -196,6 +196,9 @@ export const differences = {
     (each.user !== undefined &&
       keysIn(each).some(isEmptyRange) &&
       (outcomes(each, DENIED, OK) || outcomes(each, OK, DENIED))) ||
+    (each.method === 'RoleRevokePermission' &&
+      outcomes(each, /not granted/, OK) &&
+      text(each.request, 'range_end') === `${text(each.request, 'key')}\0`) ||
     (each.method === 'RoleGrantPermission' &&
       (outcomes(each, ANY, /too many bytes in a prefix/) ||
         (outcomes(each, /invalid auth management/, /^$|role name not found/) &&
