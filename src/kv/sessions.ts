@@ -308,7 +308,8 @@ function lasting(results: readonly OpResult[]): OpResult[] {
     const value = memory.subarray(at, (at += result.value.length));
     value.set(result.value);
     // The common case avoids a spread, which would cost more than the rest.
-    if (flags !== undefined && expiresAtMs === undefined && marks === undefined) return { status, version, value, flags };
+    if (flags !== undefined && expiresAtMs === undefined && marks === undefined)
+      return { status, version, value, flags };
     const { outcome: _decoded, blocked: _blocked, accesses: _accesses, ...stored } = result;
     return { ...stored, value };
   });
