@@ -1,6 +1,7 @@
 /** Reads the arguments of Redis commands, with the errors that Redis gives. */
 import { parseDouble, parseInt64, parseInteger } from './numbers.ts';
 import { RedisError } from './reply.ts';
+import { DATABASES } from './request.ts';
 
 /** A command's name and arguments. The arity has been checked, so the first few are typed as present. */
 export type Args = readonly [string, string, string, string, string, string, ...string[]];
@@ -44,6 +45,13 @@ export const signedCount = (text: string | undefined): number =>
 
 export const float = (text: string | undefined, message = NOT_A_FLOAT): number =>
   parseDouble(text ?? syntaxError()) ?? fail(message);
+
+export function databaseIndex(text: string | undefined): number {
+  const index = integer(text);
+  if (index < -(2 ** 31) || index >= 2 ** 31)
+    fail('value is out of range, value must between -2147483648 and 2147483647');
+  return index < 0 || index >= DATABASES ? fail('DB index is out of range') : index;
+}
 
 /** Converts the timeout of a blocking command from seconds to milliseconds. 0 means no timeout. */
 export function timeoutMs(text: string | undefined): number {

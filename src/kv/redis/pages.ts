@@ -12,6 +12,7 @@ import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '..
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
+import { bytesOf, textOf } from './encoding.ts';
 
 const CRC_BYTES = 4;
 /** Removing this much takes about as long as the write that caused it. */
@@ -90,7 +91,7 @@ export class PageStore {
     const limit = Math.min(this.discardedCount, budget.pages);
     for (const [key, cursor] of [...this.#storage.range({ ...prefixRange(namespaces.discarded), limit })]) {
       const id = parseSortableNumber(key, 1);
-      const next = this.#remove(id, Buffer.from(cursor).toString('latin1'), budget);
+      const next = this.#remove(id, textOf(cursor), budget);
       this.#list(id, next);
       if (next !== null) return;
     }
@@ -114,7 +115,7 @@ export class PageStore {
 
   #list(id: number, next: StateKey | null): void {
     const key = discardedKey(id);
-    const bytes = next === null ? undefined : Buffer.from(next, 'latin1');
+    const bytes = next === null ? undefined : bytesOf(next);
     const existed = this.#hash.replaceEntry(this.#storage, key, bytes);
     this.discardedCount += Number(next !== null) - Number(existed);
   }

@@ -1,10 +1,9 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../base/limits.ts';
-import { arityError, option } from '../../kv/redis/arguments.ts';
+import { arityError, databaseIndex, option } from '../../kv/redis/arguments.ts';
 import { hasArity, type Command } from '../../kv/redis/command.ts';
-import { parseInteger } from '../../kv/redis/numbers.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../kv/redis/reply.ts';
-import { DATABASES, databasePrefix } from '../../kv/redis/request.ts';
+import { databasePrefix } from '../../kv/redis/request.ts';
 import { commands as dataCommands, findCommand, unknownCommand } from '../../kv/redis/table.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
@@ -21,7 +20,7 @@ import {
   type Transaction,
 } from './redis-client.ts';
 import { commandBytes, RespFault } from './wire/resp-parser.ts';
-import { Encoded, error, NOT_AN_INTEGER, replyEnd } from './wire/resp-replies.ts';
+import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
 
 /** An encoded reply, a request for the state machine, or a port command that runs once all earlier steps have completed. */
 export type Step = string | DataRequest | (() => Answer);
@@ -143,13 +142,13 @@ function ping(client: RedisClient, args: Args): Reply {
 }
 
 function select(client: RedisClient, [, index = '']: Args): Reply {
-  const database = parseInteger(index);
-  if (database === null) return NOT_AN_INTEGER;
-  if (database < -(2 ** 31) || database >= 2 ** 31)
-    return error('ERR value is out of range, value must between -2147483648 and 2147483647');
-  if (database < 0 || database >= DATABASES) return error('ERR DB index is out of range');
-  client.db = database;
-  return OK;
+  try {
+    client.db = databaseIndex(index);
+    return OK;
+  } catch (refusal) {
+    if (refusal instanceof RedisError) return refusal;
+    throw refusal;
+  }
 }
 
 function multi(client: RedisClient): Reply {

@@ -1,5 +1,15 @@
 /** Commands for keys of any type, for whole databases, and the few without keys that blocks and scripts may call. */
-import { arityError, choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
+import {
+  arityError,
+  choice,
+  databaseIndex,
+  fail,
+  int64,
+  integer,
+  option,
+  syntaxError,
+  type Args,
+} from '../arguments.ts';
 import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { literalPrefix } from '../glob.ts';
@@ -54,13 +64,6 @@ function del(db: Database, [, ...keys]: Args): Reply {
 
 function exists(db: Database, [, ...keys]: Args): Reply {
   return keys.filter((key) => db.typeOf(key) !== null).length;
-}
-
-export function databaseIndex(text: string | undefined): number {
-  const index = integer(text);
-  if (index < -(2 ** 31) || index >= 2 ** 31)
-    fail('value is out of range, value must between -2147483648 and 2147483647');
-  return index < 0 || index >= DATABASES ? fail('DB index is out of range') : index;
 }
 
 function select(db: Database, [, index]: Args): Reply {

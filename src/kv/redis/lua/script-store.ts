@@ -10,6 +10,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Database } from '../database.ts';
+import { bytesOf } from '../encoding.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 const MIB = 1024 * 1024;
@@ -36,11 +37,10 @@ export interface StoredScript {
   readonly digest: string;
 }
 
-export const sha1Of = (text: string): string =>
-  createHash('sha1').update(Buffer.from(text, 'latin1')).digest('hex');
+export const sha1Of = (text: string): string => createHash('sha1').update(bytesOf(text)).digest('hex');
 
 export const digestOf = (source: string): string =>
-  createHash('sha256').update(Buffer.from(source, 'latin1')).digest('base64');
+  createHash('sha256').update(bytesOf(source)).digest('base64');
 
 function setRow(db: Database, name: string, text: string | undefined): void {
   db.work.charge(COST.page + costOfBytes(text?.length ?? 0));
