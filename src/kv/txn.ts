@@ -60,7 +60,7 @@ interface Write extends RecordChange {
   readonly step: number;
 }
 
-type Visitor = (key: string, record: Uint8Array) => boolean;
+type ScanCallback = (key: string, record: Uint8Array) => boolean;
 
 export class Txn {
   readonly options: KvOptions;
@@ -197,16 +197,16 @@ export class Txn {
    * Visits the keys of a range in order. Returns false if `visit` returned false or the scan budget ran out. `visit` must not
    * write.
    */
-  scan(range: KeyRange, visit: Visitor): boolean {
+  scan(range: KeyRange, visit: ScanCallback): boolean {
     return this.#scan(range, visit, null);
   }
 
   /** Like `scan`, but also returns false once the range turns out to be too large to delete or return at once. */
-  scanIfSmall(range: KeyRange, visit: Visitor): boolean {
+  scanIfSmall(range: KeyRange, visit: ScanCallback): boolean {
     return this.#scan(range, visit, this.#state.atomicRemoval.allowance());
   }
 
-  #scan(range: KeyRange, visit: Visitor, allowance: Allowance | null): boolean {
+  #scan(range: KeyRange, visit: ScanCallback, allowance: Allowance | null): boolean {
     const written = this.#lastWrites();
     const pending = [...written.values()].filter(({ key }) => isInRange(range, key));
     pending.sort((a, b) => (a.key < b.key ? 1 : -1));

@@ -13,7 +13,7 @@ export type LeaderView = Omit<LeaderContact, 'pass'>;
 
 /**
  * Detects that this server has had no leader for longer than an election takes: it is cut off, was removed, or the
- * cluster has no majority. It then learns of no changes, which a waiting client cannot tell from an idle store.
+ * cluster has no majority. It then learns of no changes, which a waiting client cannot distinguish from an idle store.
  */
 export class LeaderContact {
   readonly #node: { readonly hearsLeader: boolean };

@@ -314,7 +314,7 @@ export class Stream {
     return reader && { id, consumer: reader.text(), atMs: reader.number(), count: reader.number() };
   }
 
-  /** Makes an entry pending for a consumer, whoever had it before. */
+  /** Makes an entry pending for a consumer, even if another consumer had it. */
   deliver(group: Group, consumer: Consumer, id: StreamId, atMs: number, count: number): void {
     this.acknowledge(group, id);
     this.#pending.set(

@@ -53,7 +53,7 @@ export function kvAnswers(
       if (outcome === undefined)
         return call.fail(new EtcdError('invalidArgument', `the cluster rejected the transaction: ${status}`));
       if (!hasEarlierRanges && isComplete(outcome)) return done(outcome, version);
-      // The usual errors would tell the client that nothing was written.
+      // The usual errors would report that nothing was written.
       const fail = ({ message }: Error): void =>
         call.fail(
           new EtcdError('unknown', `kvraft: the request was applied, but its response failed: ${message}`),
