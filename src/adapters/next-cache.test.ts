@@ -145,6 +145,45 @@ test('an entry created after a revalidation stays valid even if a lagging server
   assert.ok(await directives.get('behind', []));
 });
 
+// Next.js passes a revalidation to both handlers at once and responds without waiting for either.
+for (const first of ['revalidateTag', 'updateTags']) {
+  for (const durations of [undefined, { expire: 0 }, { expire: 60 }]) {
+    const tag = `${first} with ${JSON.stringify(durations)}`;
+    test(`a render between the two halves of a revalidation does not keep old data: ${tag}`, async () => {
+      let source = 'old';
+      /** A page that contains a `use cache` result, which contains a `fetch` result. Stale entries are regenerated. */
+      const render = async (): Promise<string> => {
+        const handler = one();
+        const cachedPage = await handler.get(tag);
+        if (cachedPage && cachedPage.lastModified !== 1) return (cachedPage.value as { html: string }).html;
+        await directives.refreshTags();
+        const cached = await directives.get(tag, []);
+        let text = await new Response(cached?.value).text();
+        if (cached === undefined || cached.revalidate === -1) {
+          const fetched = await handler.get(tag, { kind: 'FETCH', tags: [tag] });
+          const isFresh = fetched !== null && fetched.lastModified !== 1;
+          text = isFresh ? (fetched.value as { html: string }).html : source;
+          if (!isFresh) await handler.set(tag, page(text), { fetchCache: true, tags: [tag] });
+          await directives.set(tag, entryOf(text, tag));
+        }
+        await handler.set(tag, page(text, tag), forever);
+        return text;
+      };
+      assert.equal(await render(), 'old');
+      source = 'new';
+      const halves = [
+        () => other().revalidateTag(tag, durations),
+        () => elsewhere.updateTags([tag], durations),
+      ];
+      for (const half of first === 'revalidateTag' ? halves : halves.reverse()) {
+        await half();
+        await render();
+      }
+      assert.equal(await render(), 'new');
+    });
+  }
+}
+
 test('if the cluster is unreachable, reads miss and revalidations fail', async () => {
   const errors: Error[] = [];
   let attempts = 0;

@@ -1,9 +1,9 @@
 import { performance } from 'node:perf_hooks';
 import { nodeClock } from '../base/node-clock.ts';
-import { TaggedEntries, type ClientSource } from './tagged-entries.ts';
+import { TaggedEntries, type Cache, type ClientSource } from './tagged-entries.ts';
 
 export interface NextCacheOptions {
-  /** The key prefix. Default: `next:`. */
+  /** The key prefix, which must be the same for both handlers of an application. Default: `next:`. */
   readonly prefix?: string;
   /** The TTL of a cache entry in milliseconds, counted from its last write. Default: one week. */
   readonly ttl?: number;
@@ -23,10 +23,10 @@ const isBuilding = (): boolean => process.env['NEXT_PHASE'] === 'phase-productio
 /** The setup that both handlers share. `attempt` turns a cluster error into a cache miss. */
 function open(
   client: ClientSource,
-  kind: string,
+  cache: Cache,
   { prefix = 'next:', ttl = WEEK_MS, onError = (error) => process.emitWarning(error) }: NextCacheOptions,
 ): { entries: TaggedEntries; attempt: <T>(run: () => Promise<T>) => Promise<T | null> } {
-  const entries = new TaggedEntries(client, `${prefix}${kind}:`, ttl);
+  const entries = new TaggedEntries(client, prefix, cache, ttl);
   const attempt = async <T>(run: () => Promise<T>): Promise<T | null> => {
     if (isBuilding()) return null;
     try {

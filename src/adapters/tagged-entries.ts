@@ -13,6 +13,22 @@ export interface Found {
   readonly isStale: boolean;
 }
 
+/** The caches of Next.js: `cache` holds pages and `fetch` results, and `use-cache` the results of `use cache`. */
+export type Cache = 'cache' | 'use-cache';
+
+/**
+ * The caches that a revalidation through each cache invalidates, atomically.
+ *
+ * Next.js passes a revalidation to both caches concurrently, and their entries contain each other: a page contains
+ * `use cache` results, which contain `fetch` results. An entry that is rendered between the two writes can copy old
+ * data from the other cache. So one of the writes covers both caches. The other then has no effect beyond an extra
+ * render, and is needed for applications without `use cache`.
+ */
+const INVALIDATES: Record<Cache, readonly Cache[]> = {
+  cache: ['cache'],
+  'use-cache': ['use-cache', 'cache'],
+};
+
 interface Stored {
   readonly value: unknown;
   readonly tags: readonly string[];
@@ -29,13 +45,15 @@ interface Stored {
 export class TaggedEntries {
   readonly #source: ClientSource;
   readonly #prefix: string;
+  readonly #cache: Cache;
   readonly #ttl: number;
   #connecting: Promise<Client> | null = null;
   #seen = 0;
 
-  constructor(source: ClientSource, prefix: string, ttl: number) {
+  constructor(source: ClientSource, prefix: string, cache: Cache, ttl: number) {
     this.#source = source;
     this.#prefix = prefix;
+    this.#cache = cache;
     this.#ttl = ttl;
   }
 
@@ -81,21 +99,26 @@ export class TaggedEntries {
     await client.put(this.#key('entry', name), bytes, { ttl: Math.min(this.#ttl, ttl) });
   }
 
-  /** Invalidates the entries with any of these tags. With `staleMs`, they can still be served for that long. */
-  async revalidate(tags: readonly string[], staleMs?: number): Promise<void> {
+  /** Invalidates the entries with any of these tags. They can still be served for `staleMs`. */
+  async revalidate(tags: readonly string[], staleMs = 0): Promise<void> {
     // Revalidation markers must outlive every entry that was started before them.
     const ttl = 2 * this.#ttl;
-    const operations = tags.map((tag): BatchOperation => {
-      if (staleMs === undefined) return { op: 'put', key: this.#key('expired', tag), value: '', ttl };
-      const end = Math.min(nodeClock.wallMs() + staleMs, Number.MAX_SAFE_INTEGER);
-      return { op: 'put', key: this.#key('stale', tag), value: String(end), ttl };
-    });
+    const end = Math.min(nodeClock.wallMs() + staleMs, Number.MAX_SAFE_INTEGER);
+    const [kind, value] = staleMs > 0 ? ['stale', String(end)] : ['expired', ''];
+    const operations = tags.flatMap((tag) =>
+      INVALIDATES[this.#cache].map((cache): BatchOperation => ({
+        op: 'put',
+        key: this.#key(kind, tag, cache),
+        value,
+        ttl,
+      })),
+    );
     await writeMany(await this.#client(), operations);
   }
 
   /** Hashes the name, because names and tags can exceed the key size limit. */
-  #key(kind: string, name: string): string {
-    return `${this.#prefix}${kind}:${createHash('sha256').update(name).digest('base64url')}`;
+  #key(kind: string, name: string, cache = this.#cache): string {
+    return `${this.#prefix}${cache}:${kind}:${createHash('sha256').update(name).digest('base64url')}`;
   }
 
   #client(): Promise<Client> {
