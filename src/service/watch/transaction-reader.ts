@@ -80,7 +80,7 @@ export class TransactionReader {
     for (const change of chunk) {
       if (this.#rangesToSearch(cursor, change).length > 0) break;
       if (this.#isReported(cursor, change)) {
-        changes.push(change);
+        changes.push(this.#withEarlierState(cursor, change));
         bytes += bytesOf(change);
       }
       if (change.transaction !== change.version) continue;
@@ -107,14 +107,15 @@ export class TransactionReader {
       if (change.version > last) break;
       this.#unsearched = [...this.#rangesToSearch(cursor, change)];
       if (this.#unsearched.length > 0) break;
-      if (this.#isReported(cursor, change)) changes.push(change);
+      if (this.#isReported(cursor, change)) changes.push(this.#withEarlierState(cursor, change));
       next++;
     }
     return next;
   }
 
   /** Reads a page of the keys that the change at the cursor hid. Returns the next version. */
-  #search({ hub, next: version }: Cursor, transaction: number, changes: ChangeEvent[]): number | 'compacted' {
+  #search(cursor: Cursor, transaction: number, changes: ChangeEvent[]): number | 'compacted' {
+    const { hub, next: version } = cursor;
     const { changesMax: limit, bytesMax, wantsPrevious } = this.#options;
     const range = this.#unsearched.shift() as KeyRange;
     const page = hub.machine.hiddenBy(version, {
@@ -125,8 +126,10 @@ export class TransactionReader {
       keysOnly: !wantsPrevious,
     });
     if (page === 'compacted') return page;
-    for (const { key, record: previous } of page.entries)
-      changes.push({ type: 'delete', key, version, record: null, previous, transaction });
+    for (const { key, record: previous } of page.entries) {
+      const change = { type: 'delete', key, version, record: null, previous, transaction } as const;
+      changes.push(this.#withEarlierState(cursor, change));
+    }
     if (page.next !== null) this.#unsearched.unshift({ start: page.next, end: range.end });
     return this.#unsearched.length > 0 ? version : version + 1;
   }
@@ -159,6 +162,15 @@ export class TransactionReader {
     if (this.#hub !== null) this.#hub.heldBytes -= this.#heldBytes;
     this.#heldBytes = 0;
     this.#held = [];
+  }
+
+  /** If the same transaction wrote the previous record, replaces it with the one from before the transaction. */
+  #withEarlierState({ hub: { machine } }: Cursor, change: ChangeEvent): ChangeEvent {
+    const { key, previous, version, transaction = version } = change;
+    if (!this.#options.wantsPrevious || previous?.history?.modified !== transaction) return change;
+    const at = machine.revisions.stateAt(transaction - 1);
+    const earlier = typeof at === 'number' && at > 0 ? machine.get(key, { at, withHistory: true }) : null;
+    return { ...change, previous: earlier ?? null };
   }
 
   #rangesToSearch(cursor: Cursor, change: Change): readonly KeyRange[] {

@@ -248,10 +248,12 @@ class Run {
     }
     for (const [revision, state] of [...this.#states].sort(([a], [b]) => a - b)) {
       if (revision < after) continue;
+      const before = new Map(seen);
       while ((events[0]?.kv?.mod_revision ?? Infinity) <= revision) {
         const { type, kv, prev_kv: previous } = events.shift() ?? assert.fail();
         const key = textOf(kv?.key);
-        if (!key.startsWith(WITH_TTL)) assert.equal(previous && textOf(previous.value), seen.get(key), key);
+        const expected = seen.has(key) ? before.get(key) : undefined;
+        if (!key.startsWith(WITH_TTL)) assert.equal(previous && textOf(previous.value), expected, key);
         if (type === 'PUT') seen.set(key, textOf(kv?.value));
         else assert(seen.delete(key) || key.startsWith(WITH_TTL), `${key} is deleted once`);
       }
@@ -293,4 +295,23 @@ test('every revision is one state for reads, transactions, watches, pins and bac
       announcements += changes.filter(({ type }) => type === 'announcement').length;
   }
   assert(announcements > 5 * seeds, `only ${announcements} deletions were spread out`);
+});
+
+test('the `prev_kv` of a key that a transaction changes twice is from the previous revision', () => {
+  const put = (key: string): Draft<RequestOp> => ({ request_put: { key: bytes(key), value: bytes('new') } });
+  const remove = { request_delete_range: boundsOf('a', 'z') };
+  // With the lower limit, an announcement deletes the keys.
+  for (const eagerKeysMax of [1, 100]) {
+    const bench = new KvBench({ eagerKeysMax });
+    for (const key of 'acd') bench.write(set(key, 'old'));
+    const { responses } = bench.watch({ ...boundsOf('a', 'c'), filters: ['NOPUT'], prev_kv: true });
+    const success = [[put('a'), put('b')], [remove]].map((ops) => ({ request_txn: { success: ops } }));
+    bench.ask('Txn', { success });
+    bench.settle();
+    const events = responses.flatMap(({ events }) => events);
+    assert.deepEqual(
+      events.map(({ prev_kv: kv }) => kv && [textOf(kv.value), kv.mod_revision]),
+      [['old', 2], undefined],
+    );
+  }
 });
