@@ -30,7 +30,7 @@ const outcomes = ({ path, results }: Case, etcd: RegExp, kvraft: RegExp): boolea
   path === '' && etcd.test(errorOf(results[0]) ?? '') && kvraft.test(errorOf(results[1]) ?? '');
 
 /** The values of a field in a request and all its nested messages. */
-function nested(request: Fields, name: string): Fields[] {
+export function nested(request: Fields, name: string): Fields[] {
   const ops = [...children(request, 'success'), ...children(request, 'failure')];
   const own =
     name === 'compare'
@@ -133,12 +133,6 @@ export const differences = {
           countsIn(each.results[0]).some((count) => count > STABLE_SORT_MAX)),
     ),
 
-  'A key that a transaction changes twice': (each) => {
-    const { key, mod_revision: revision } = kvWithOtherPrevious(each);
-    const kvs = children(each.results[0], 'events').map((event) => child(event, 'kv'));
-    return kvs.filter((kv) => kv['key'] === key && kv['mod_revision'] === revision).length > 1;
-  },
-
   'Comparing lease ids': ({ path, request, results }) =>
     (path === '' || branchesOf(results[0]) !== branchesOf(results[1])) &&
     nested(request, 'compare').some(
@@ -218,6 +212,8 @@ export const differences = {
     each.user !== undefined &&
     each.method.startsWith('Lease') &&
     (outcomes(each, OK, DENIED) || outcomes(each, DENIED, OK) || each.path === 'leases'),
+
+  'Attaching a key to a lease': 'sequence-run.ts skips the requests that etcd denies for this reason',
 
   'Locks and elections': (each) => each.method === 'Campaign' && outcomes(each, OK, /session is expired/),
 

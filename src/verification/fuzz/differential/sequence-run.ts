@@ -1,6 +1,17 @@
 /** Runs one sequence on both servers. This is where the steps that are more than one request and one response are arranged. */
 import { sleep } from '../server/fuzzed-server.ts';
-import { child, children, int, isFields, revisionIn, text, type Fields, type Value } from './codec.ts';
+import {
+  child,
+  children,
+  int,
+  isFields,
+  itemsOf,
+  revisionIn,
+  text,
+  type Fields,
+  type Value,
+} from './codec.ts';
+import { nested } from './differences.ts';
 import { errorOf } from './endpoint.ts';
 import { both, ETCD, KVRAFT, type Side } from './servers.ts';
 import { ALL_KEYS, Diverged, leaseOfKey, RESPONSE_MS_MAX, type Request, type Session } from './session.ts';
@@ -18,6 +29,8 @@ const PATCH_WITH_ALL_CHECKS = 30;
 /** The methods after which kvraft checks the permissions of open calls again. */
 const CHANGES_ACCESS =
   /^(AuthEnable|AuthDisable|UserDelete|UserChangePassword|UserRevoke|RoleDelete|RoleGrant|RoleRevoke)/;
+
+const PUTS_KEYS = /^(Put|Txn|Lock|Campaign|Proclaim)$/;
 
 export class SequenceRun {
   /** False if the servers cannot be used for another sequence. */
@@ -80,6 +93,10 @@ export class SequenceRun {
     const request = this.#resolved(step);
     if (session.servers.etcdPatch < PATCH_WITH_ALL_CHECKS && needsRecentEtcd(request)) return false;
     await session.logIn(request.user);
+    if (await this.#namesForeignLease(request)) {
+      session.tolerate('Attaching a key to a lease');
+      return false;
+    }
     switch (method) {
       case 'Lock':
       case 'Campaign':
@@ -146,6 +163,23 @@ export class SequenceRun {
       this.isReusable = request['isLearner'] === true;
       await session.exchange({ method: 'MemberList', request: {} });
     }
+  }
+
+  /** Whether the request puts a key with a lease that has another key, which the user is not allowed to write. */
+  async #namesForeignLease({ method, request, user }: Request): Promise<boolean> {
+    if (user === undefined || !PUTS_KEYS.test(method)) return false;
+    const session = this.#session;
+    const puts = [request, child(request, 'leader'), ...nested(request, 'request_put')];
+    for (const ID of new Set(puts.map((put) => int(put, 'lease')))) {
+      if (ID === 0n) continue;
+      const lease = await session.ask(ETCD, { method: 'LeaseTimeToLive', request: { ID, keys: true } });
+      // etcd checks the permissions of a branch that it does not take.
+      const failure = itemsOf(lease['keys']).map((key) => ({ request_put: { key } }));
+      if (failure.length === 0) continue;
+      const probe = await session.ask(ETCD, { method: 'Txn', request: { failure }, user });
+      if (errorOf(probe)?.endsWith('permission denied') === true) return true;
+    }
+    return false;
   }
 
   /** etcd replaces a permission on the same range only if it is the first with its key, and otherwise keeps both. */
