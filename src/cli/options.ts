@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { DURATION_RULE, parseDuration as readDuration } from '../base/parse-duration.ts';
+import { DURATION_RULE, parseDuration as readDuration } from '../base/input/parse-duration.ts';
 import { parseListen, type ListenerConfig } from '../server/config-listeners.ts';
 import { textDialectNames } from '../protocols/text/wire/text-dialects.ts';
 

@@ -2,7 +2,7 @@ import { isIPv6 } from 'node:net';
 import { resolve } from 'node:path';
 import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
-import { parseDuration } from '../base/parse-duration.ts';
+import { parseDuration } from '../base/input/parse-duration.ts';
 import type { ConfigInput } from './config-input.ts';
 
 /** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */

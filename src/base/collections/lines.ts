@@ -3,7 +3,7 @@
  * `{"key":"redis/0/user:1","collection":"hash","part":1,"elements":[["name","Ada"]]}`. All parts but the last have `"more":true`.
  */
 import { KvraftError } from '../errors.ts';
-import { lineError } from '../text-lines.ts';
+import { lineError } from '../input/text.ts';
 import { redisKeyOf, toJson, type CollectionType, type RedisKey, type Send } from './commands.ts';
 import { isOvertaken, readParts, type Part } from './read.ts';
 import { CollectionWriter } from './write.ts';

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, type Command } from 'commander';
-import { BYTES_RULE, bytesText, parseBytes } from '../../base/parse-bytes.ts';
+import { BYTES_RULE, bytesText, parseBytes } from '../../base/input/parse-bytes.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { jsonBytes, lineText } from '../client/output.ts';

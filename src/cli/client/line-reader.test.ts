@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { limits } from '../../base/limits.ts';
 import { createPrng } from '../../base/prng.ts';
-import type { Line } from '../../base/text-lines.ts';
+import type { Line } from '../../base/input/text.ts';
 import { readLines } from './line-reader.ts';
 import type { SourceFile } from './source-file.ts';
 

@@ -1,8 +1,8 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { CollectionLine } from '../../base/collections/lines.ts';
-import { parseLine, type LineBytes } from '../../base/load-line.ts';
-import { decodeLines, HEAD_BYTES, type Line } from '../../base/text-lines.ts';
+import { parseLine, type LineBytes } from '../../base/input/load-line.ts';
+import { decodeLines, HEAD_BYTES, type Line } from '../../base/input/text.ts';
 import type { BatchOperation } from '../../client/index.ts';
 import type { SourceFile } from './source-file.ts';
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { CollectionLoader, PartOrder, type CollectionLine } from '../../base/collections/lines.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { Line } from '../../base/text-lines.ts';
+import type { Line } from '../../base/input/text.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { REDIS_PREFIX } from '../../kv/redis/request.ts';

@@ -1,8 +1,8 @@
 /** The JSON Lines format that `kvraft export` writes and `kvraft load` reads (see docs/command-line.md). */
 import type { CollectionType } from '../../../base/collections/commands.ts';
 import type { CollectionLine } from '../../../base/collections/lines.ts';
-import { parseLine } from '../../../base/load-line.ts';
-import { decodeLines, HEAD_BYTES, lineError, type Line } from '../../../base/text-lines.ts';
+import { parseLine } from '../../../base/input/load-line.ts';
+import { decodeLines, HEAD_BYTES, lineError, type Line } from '../../../base/input/text.ts';
 import { bytesOfKey, escapedOfBytes, toBase64 } from './key-text.ts';
 
 /** A value in the HTTP API's JSON, as text or base64. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { decodeLines, HEAD_BYTES, type Line } from './text-lines.ts';
+import { decodeLines, HEAD_BYTES, type Line } from './text.ts';
 
 const utf16le = (text: string): Buffer => Buffer.from(text, 'utf16le');
 const utf16be = (text: string): Buffer => utf16le(text).swap16();

@@ -2,8 +2,8 @@
  * Splits a text file into lines and decodes them strictly, for `kvraft load` and for the console's import. A file is UTF-8, or UTF-16 if
  * it starts with that byte order mark. Invalid bytes are an error and are never replaced. This module also runs in the browser.
  */
-import { KvraftError } from './errors.ts';
-import { limits } from './limits.ts';
+import { KvraftError } from '../errors.ts';
+import { limits } from '../limits.ts';
 
 /**
  * The line length limit: enough for the largest value with each byte escaped as six characters (`\u0000`), plus a key

@@ -3,12 +3,12 @@
  * it. `op` is `put` (the default), `append` or `delete`, `ttl` is in milliseconds, and `flags` are those of memcached clients. Binary
  * data is in `keyBase64` and `valueBase64`. `version` is ignored. `collections/lines.ts` describes the lines of Redis collections. This module also runs in the browser.
  */
-import { collectionTypes, fromJson, redisKeyOf } from './collections/commands.ts';
-import type { CollectionLine } from './collections/lines.ts';
-import { isRowOf } from './collections/write.ts';
-import { describe } from './describe.ts';
-import { messageOf } from './errors.ts';
-import { lineError, type Line } from './text-lines.ts';
+import { collectionTypes, fromJson, redisKeyOf } from '../collections/commands.ts';
+import type { CollectionLine } from '../collections/lines.ts';
+import { isRowOf } from '../collections/write.ts';
+import { describe } from '../describe.ts';
+import { messageOf } from '../errors.ts';
+import { lineError, type Line } from './text.ts';
 
 /** Well-formed text or valid base64. */
 export type LineBytes = string | { readonly base64: string };
