@@ -37,7 +37,7 @@ export function askDescription(
               resolve({ ...(JSON.parse(reply.value) as ServerDescription), clientAddresses });
             else
               reject(
-                reply.kind === 'error' && reply.error.code !== 'INVALID_ARGUMENT'
+                reply.kind === 'error' && reply.error.code !== 'UNSUPPORTED_VERSION'
                   ? reply.error
                   : tooOld(address),
               );

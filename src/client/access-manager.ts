@@ -233,7 +233,7 @@ async function pageFrom(sender: Sender, after: string, options: CallOptions): Pr
     return await sender.ask({ type: 'access', after }, parseReply.access, options);
   } catch (error) {
     // A release 1 server does not know this request type.
-    const isOld = error instanceof KvraftError && error.code === 'INVALID_ARGUMENT';
+    const isOld = error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION';
     throw (isOld && tooNew([{ op: 'access', change: null }], 1)) || error;
   }
 }

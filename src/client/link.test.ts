@@ -7,6 +7,7 @@ import { encodeReply, parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
 import { encodeRequest } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { StreamHandler } from './dial.ts';
+import type { LinkReply } from './pending-requests.ts';
 import { Link } from './link.ts';
 
 /** A link under test, with its stream, the events it reported and the bytes it wrote. */
@@ -67,6 +68,28 @@ test('keysOnly is omitted from range requests to a release 1 server', async () =
     const id = link.send({ ...range, keysOnly: true }, parseReply.range, () => undefined);
     await setImmediate();
     assert.deepEqual(written.at(-1), encodeRequest(id, { ...range, keysOnly: features !== 0 }));
+  }
+});
+
+test('a request that the server is too old for fails with UNSUPPORTED_VERSION', async () => {
+  const get = { type: 'get', stale: false, keys: ['k'] } as const;
+  const history = { type: 'history', key: 'k', before: 0, changesMax: 1 } as const;
+  for (const [features, request, message, code] of [
+    [0, history, 'there is no request of type 25', 'UNSUPPORTED_VERSION'],
+    [allFeatures, history, 'unknown request type 25', 'UNSUPPORTED_VERSION'],
+    [0, { ...get, past: { version: 1 } }, 'too many fields', 'UNSUPPORTED_VERSION'],
+    [0, { type: 'watch', prefix: '', from: 0, previous: true }, 'too many fields', 'UNSUPPORTED_VERSION'],
+    [0, get, 'a key is empty', 'INVALID_ARGUMENT'],
+    [allFeatures, { ...get, past: { version: 9 } }, 'no such version', 'INVALID_ARGUMENT'],
+  ] as const) {
+    const { link, stream } = new Opened();
+    stream?.received(welcome(features));
+    const reply = await new Promise<LinkReply<unknown>>((resolve) => {
+      const id = link.send(request, parseReply.done, resolve);
+      const error = { code: 'INVALID_ARGUMENT', message, retryable: false, leaderId: null };
+      stream?.received(encodeReply.error(id, { ...error, outcome: 'not-applied' }));
+    });
+    assert.equal(reply.kind === 'error' && reply.error.code, code, message);
   }
 });
 

@@ -121,7 +121,7 @@ export class Link {
         const value = parse(fields);
         return () => done({ kind: 'ok', value });
       },
-      fail: (reply) => done(reply.kind === 'error' ? this.#refused(reply.error) : reply),
+      fail: (reply) => done(reply.kind === 'error' ? this.#refused(request, reply.error) : reply),
     });
   }
 
@@ -134,7 +134,11 @@ export class Link {
   }
 
   /** If the server no longer accepts the client's login, logs in again and makes the error retryable. */
-  #refused(error: KvraftError): LinkReply<never> {
+  #refused(request: RpcRequest, error: KvraftError): LinkReply<never> {
+    if (isTooNew(request, error, this.welcome)) {
+      const message = `${this.#name} runs a version of kvraft that is too old for this request: upgrade the servers`;
+      return { kind: 'error', error: new KvraftError('UNSUPPORTED_VERSION', message, { cause: error }) };
+    }
     if (error.code !== 'UNAUTHENTICATED' || this.#login === null) return { kind: 'error', error };
     this.#login.begin(() => undefined);
     return { kind: 'error', error: retryable(error) };
@@ -339,6 +343,18 @@ export class Link {
 
 const retryable = ({ code, message, outcome, cause }: KvraftError): KvraftError =>
   new KvraftError(code, message, { retryable: true, outcome, cause });
+
+/** The messages with which servers of all releases reject a request type or an operation that they do not know. */
+const UNKNOWN_TO_SERVER =
+  /(there is no request of type|unknown request type) \d+$|(an operation that is none|invalid operation)$/;
+
+/** A server reports what was added after its release as a malformed request. Release 1 announces no features. */
+const isTooNew = (request: RpcRequest, { code, message }: KvraftError, { features }: RpcWelcome): boolean =>
+  code === 'INVALID_ARGUMENT' &&
+  (UNKNOWN_TO_SERVER.test(message) ||
+    (features === 0 &&
+      (('past' in request && request.past !== undefined) ||
+        ('previous' in request && request.previous !== undefined))));
 
 /** Maps error codes from newer servers, which this client does not know, to `INTERNAL`. */
 const known = (code: string): ErrorCode => (knownCodes.has(code) ? (code as ErrorCode) : 'INTERNAL');

@@ -60,7 +60,7 @@ function ofOldServers(cluster: FakeCluster): ClientCore {
   const call = core.call.bind(core);
   core.call = (request, done) => {
     if (request.request.type !== 'turn') return call(request, done);
-    const error = new KvraftError('INVALID_ARGUMENT', 'there is no request of type 14');
+    const error = new KvraftError('UNSUPPORTED_VERSION', 'the server is too old');
     cluster.process.clock.defer(() => done({ ok: false, error }, null));
     return { deadlineMs: Infinity, end: () => undefined };
   };

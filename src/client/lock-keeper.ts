@@ -235,7 +235,7 @@ class LockWait {
     this.#call({ type: 'turn', key: this.#key }, parseReply.done, (outcome) => {
       if (outcome.ok) done(null);
       // kvraft 0.1 servers have no wait queue, so fall back to a watch, which wakes all waiters.
-      else if (outcome.error.code === 'INVALID_ARGUMENT')
+      else if (outcome.error.code === 'UNSUPPORTED_VERSION')
         this.#watch(Math.max(version + 1, this.#next), done);
       else done(outcome.error);
     });

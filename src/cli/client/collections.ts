@@ -39,17 +39,10 @@ export function redisOf(client: Client, signal: AbortSignal): RedisAccess {
     };
   const send: Send = async (database, commands) => {
     const request = { type: 'redis', request: requestOf(database, commands) } as const;
-    const reply = await sender.ask(request, parseReply.redis, { signal }).catch(explained);
+    const reply = await sender.ask(request, parseReply.redis, { signal });
     return reply === null ? writeWith(sender)(database, commands) : answersOf(reply);
   };
   return { send, write: writeWith(new Sender(KvClient.partsOf(KvClient.bringingBack(client)))) };
-}
-
-function explained(error: unknown): never {
-  if (!(error instanceof KvraftError && error.message.includes('unknown request type'))) throw error;
-  throw new KvraftError('UNSUPPORTED_VERSION', 'Redis commands require servers of release 3', {
-    cause: error,
-  });
 }
 
 function answersOf(reply: Uint8Array): readonly Answer[] {
