@@ -203,8 +203,13 @@ test('no client is lost while the threads copy a port', async (t) => {
 
 test('the thread that opened a port keeps serving it while the helper process fails', async (t) => {
   const warnings: string[] = [];
-  const copy = t.mock.method(PortCopies.prototype, 'copy');
-  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  let onInfo = (_message: string): void => undefined;
+  const recovery = new Promise<string>((resolve) => (onInfo = resolve));
+  const logger = {
+    ...silentLogger,
+    warn: (_: object, message: string) => void warnings.push(message),
+    info: (_: object, message: string) => onInfo(message),
+  };
   const threads = new ClientThreads({
     ...common,
     count: 2,
@@ -218,10 +223,9 @@ test('the thread that opened a port keeps serving it while the helper process fa
   const { execPath } = process;
   process.execPath = '/no/such/node';
   await threads.share().finally(() => (process.execPath = execPath));
-  assert.match(warnings.join(), /cannot listen on a port that other threads serve, and will retry: .*ENOENT/);
+  assert.match(warnings.join(), /^port \d+ is served without client thread 1, which will retry .*ENOENT/);
   for (const socket of await manyServed(listener.port)) socket.destroy();
-  while (copy.mock.callCount() < 2) await turn();
-  await copy.mock.calls[1]?.result;
+  assert.equal(await recovery, `client thread 1 now serves port ${listener.port}`);
 });
 
 test('startup continues when a thread dies during it', async (t) => {

@@ -140,12 +140,13 @@ export class ClientThreads {
           number,
           listen.reusesPort ? listen : { ...listen, descriptors: this.#descriptorsOf(number) },
         );
+        if (retryMs > RETRY_MS) logger.info({}, `client thread ${thread.number} now serves port ${listen.port}`);
       } catch (error) {
         if (this.#descriptorsOf(number) === undefined) throw error;
         if (this.#isStopping || !this.#threads.has(thread)) return;
         logger.warn(
           {},
-          `a client thread cannot listen on a port that other threads serve, and will retry: ${messageOf(error)}`,
+          `port ${listen.port} is served without client thread ${thread.number}, which will retry in ${retryMs} ms: ${messageOf(error)}`,
         );
         thread.retry?.cancel();
         thread.retry = clock.setTimer(retryMs, () => void this.#join(thread, 2 * retryMs));
