@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLogger } from '../base/logger.ts';
+import { ManualClock } from '../net/transport.test-support.ts';
+import type { ReadOutcome } from '../replica/replicator.ts';
 import { parseConfig } from './config.ts';
-import { describeReach, warningsOf, type Reach } from './reach.ts';
+import { describeReach, logReach, serverPortWarnings, type Reach } from './reach.ts';
 
 const SECRET = 'x'.repeat(32);
 const tls = { cert: 'a.pem', key: 'a.key', ca: 'ca.pem' };
@@ -32,11 +35,40 @@ test('one log line describes who can connect to a server, how, and with what acc
 
 test('an unauthenticated peer port causes a warning unless it is bound to loopback', () => {
   const open = /any process that can reach port 9000 can act as a server .* clusterSecretFile/;
-  assert.match(warningsOf(reachOf({})).join(), open);
-  assert.match(warningsOf(reachOf({ bind: '*' }, true, 'localhost')).join(), open);
+  assert.match(serverPortWarnings(reachOf({})).join(), open);
+  assert.match(serverPortWarnings(reachOf({ bind: '*' }, true, 'localhost')).join(), open);
   const notYet = reachOf({ clusterSecret: SECRET, clusterSecretRequired: false });
-  assert.match(warningsOf(notYet).join(), /until "clusterSecretRequired": false is removed/);
+  assert.match(serverPortWarnings(notYet).join(), /until "clusterSecretRequired": false is removed/);
   const closed = [{ clusterSecret: SECRET }, { tls }, { bind: 'localhost' }, { bind: '127.0.0.1' }];
-  for (const fields of closed) assert.deepEqual(warningsOf(reachOf(fields)), []);
-  assert.deepEqual(warningsOf(reachOf({}, false, 'localhost')), []);
+  for (const fields of closed) assert.deepEqual(serverPortWarnings(reachOf(fields)), []);
+  assert.deepEqual(serverPortWarnings(reachOf({}, false, 'localhost')), []);
+});
+
+test('a server logs whether clients must authenticate only when it has caught up', () => {
+  const clock = new ManualClock();
+  const lines: string[] = [];
+  const note = (_: object, message: string): void => void lines.push(message);
+  const barriers: ((outcome: ReadOutcome) => void)[] = [];
+  let leader: number | null = null;
+  let hasUsers = false;
+  logReach({
+    replica: {
+      leaderServer: () => leader,
+      readBarrier: (_deadlineMs, done) => void barriers.push(done),
+      status: () => ({ commitIndex: 1, lastApplied: 1 }),
+    },
+    isBlank: false,
+    clock,
+    logger: { ...silentLogger, info: note, warn: note },
+    reach: () => ({ ...reachOf({ clusterSecret: SECRET }, hasUsers), isOpenByDefault: true }),
+  });
+  clock.advance(1_000);
+  leader = 1;
+  clock.advance(1_000);
+  barriers.pop()?.({ ok: false } as ReadOutcome);
+  clock.advance(1_000);
+  assert.equal(lines.length, 0);
+  hasUsers = true;
+  barriers.pop()?.({ ok: true } as ReadOutcome);
+  assert.match(lines.join('\n'), /^reachable .* must authenticate$/);
 });

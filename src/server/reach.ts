@@ -1,5 +1,7 @@
+import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import { isLoopback } from '../net/server-address.ts';
+import type { Replica } from '../replica/replica.ts';
 import { listenerName, type ListenerConfig } from './config-listeners.ts';
 import type { TlsConfig, SecretConfig } from './config-security.ts';
 
@@ -17,9 +19,48 @@ export interface Reach {
   readonly hasUsers: boolean;
 }
 
-export function logReach(reach: Reach, logger: Logger): void {
-  logger.info({}, describeReach(reach));
-  for (const warning of warningsOf(reach)) logger.warn({}, warning);
+interface StartingServer {
+  readonly replica: Pick<Replica<unknown>, 'leaderServer' | 'readBarrier'> & {
+    status(): { readonly commitIndex: number; readonly lastApplied: number };
+  };
+  /** True if the server starts without data under its original identity, so that its cluster is new too. */
+  readonly isBlank: boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly reach: () => Reach;
+}
+
+const POLL_MS = 200;
+const BARRIER_MS_MAX = 10_000;
+
+/**
+ * Logs who can connect to a server. Whether clients must authenticate is part of the replicated state, so that is logged
+ * only when the server has caught up with its cluster. Returns a function that cancels the wait.
+ */
+export function logReach({ replica, isBlank, clock, logger, reach }: StartingServer): () => void {
+  for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
+  let isCancelled = false;
+  const log = (): void => {
+    logger.info({}, describeReach(reach()));
+    for (const warning of clientPortWarnings(reach())) logger.warn({}, warning);
+  };
+  const retry = (): void => void (timer = clock.setTimer(POLL_MS, check));
+  const check = (): void => {
+    if (replica.leaderServer() === null) return retry();
+    // A new cluster needs no read barrier, which would appear in its metrics as a request.
+    if (isBlank) {
+      const { commitIndex, lastApplied } = replica.status();
+      return commitIndex > 0 && lastApplied >= commitIndex ? log() : retry();
+    }
+    replica.readBarrier(clock.monotonicMs() + BARRIER_MS_MAX, ({ ok }) => {
+      if (!isCancelled) (ok ? log : retry)();
+    });
+  };
+  let timer = clock.setTimer(POLL_MS, check);
+  return () => {
+    isCancelled = true;
+    timer.cancel();
+  };
 }
 
 /** One log line that states who can connect to each port, with which credentials, and with what access. */
@@ -40,11 +81,10 @@ function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
   return proofs.length === 0 ? 'without authentication' : proofs.join(' and ');
 }
 
-/** Warnings about unprotected ports, each with a remedy. Access from the same machine causes no warning. */
-export function warningsOf(reach: Reach): string[] {
-  const { isOpenByDefault, tls, hasUsers } = reach;
+/** The warning about unprotected client ports, if one applies. */
+function clientPortWarnings({ isOpenByDefault, tls, hasUsers }: Reach): string[] {
   const isMeant = !isOpenByDefault || tls?.clientCertAuth === true || hasUsers;
-  return [...(isMeant ? [] : [openToClients]), ...serverPortWarnings(reach)];
+  return isMeant ? [] : [openToClients];
 }
 
 const openToClients =

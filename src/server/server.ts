@@ -38,7 +38,7 @@ import { Admin } from './admin/admin.ts';
 import { checkOpenFiles, clientCapacity } from './open-files.ts';
 import { randomPrng } from '../base/random-prng.ts';
 import { KnownAddresses } from './members/known-addresses.ts';
-import { logReach } from './reach.ts';
+import { logReach, type Reach } from './reach.ts';
 import { AddressProbe } from './members/address-probe.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from './configured-address.ts';
@@ -242,6 +242,7 @@ class Server implements OpenServer {
   /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
   #isStopping = false;
+  #cancelReachLog: (() => void) | null = null;
   /** Null under the primary-backup engine. */
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
@@ -370,7 +371,8 @@ class Server implements OpenServer {
     replica.start();
     const { config, logger } = this.#setup;
     const { tls, secret } = config;
-    logReach({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn }, logger);
+    const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn });
+    this.#cancelReachLog = logReach({ replica, isBlank: this.isBlank, clock: nodeClock, logger, reach });
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');
@@ -472,6 +474,7 @@ class Server implements OpenServer {
 
   async stop(): Promise<void> {
     this.#addressProbe?.stop();
+    this.#cancelReachLog?.();
     this.admin.diagnostics.stop();
     await handOver(this.#open.replica);
     this.#isStopping = true;

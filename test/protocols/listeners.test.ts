@@ -117,8 +117,8 @@ test('a server without a host name or bind setting warns that it is open to the 
   await using cluster = await ProcessCluster.create(1, {}, () => ({ Hostname: undefined }));
   cluster.startAll();
   const log = await until(
-    'the server is listening',
-    async () => /^.*"listening".*$/ms.exec(cluster.logs.get(0) ?? '')?.[0],
+    'the server has logged a warning about clients',
+    async () => /^.*"level":40.*any client.*$/m.exec(cluster.logs.get(0) ?? '')?.[0],
   );
   assert.match(log, /any client that can reach this machine can read and write all keys: set /);
 });

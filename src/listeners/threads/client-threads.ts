@@ -140,7 +140,8 @@ export class ClientThreads {
           number,
           listen.reusesPort ? listen : { ...listen, descriptors: this.#descriptorsOf(number) },
         );
-        if (retryMs > RETRY_MS) logger.info({}, `client thread ${thread.number} now serves port ${listen.port}`);
+        if (retryMs > RETRY_MS)
+          logger.info({}, `client thread ${thread.number} now serves port ${listen.port}`);
       } catch (error) {
         if (this.#descriptorsOf(number) === undefined) throw error;
         if (this.#isStopping || !this.#threads.has(thread)) return;
