@@ -13,8 +13,8 @@ export class FileSpace {
 
   /** The bytes of current values and of uncompacted history. The rest is freed as new changes arrive. */
   get bytesInUse(): number {
-    const { position, bytes } = this.#history.uncompacted;
-    return bytes + this.#values.bytesInUse(position);
+    const { position, bytes, removedValueBytes } = this.#history.uncompacted;
+    return bytes + this.#values.bytesInUse(position) - removedValueBytes;
   }
 
   /** Starts freeing unused space now. The work is done by checkpoints, until `isDefragmenting` becomes false. */

@@ -4,6 +4,7 @@ import type { StateKey } from '../../store/store.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { CheckedFile } from './checked-file.ts';
 import { Buffers, entryType, type EntryType, isAnnounced } from './entry-log.ts';
+import { LateRemovals } from './late-removals.ts';
 import { encodeMark, type Moment, MOMENT_BYTES, Moments, type MutableMoment, pass } from './moment.ts';
 import { getSaved, nameOf, putSaved } from './saved-history.ts';
 import {
@@ -62,8 +63,7 @@ export class History {
   #found: Moment = INITIAL_MOMENT;
   /** Caches the log time of the change that follows `version`, which determines the next compaction by age. */
   #first = { version: -1, stampMs: 0 };
-  /** The latest run of removals of hidden keys: the version before it, and its last version and end position. */
-  readonly #removals = { after: 0, last: -1, end: 0 };
+  readonly #removals = new LateRemovals();
   /** The history before this version has been compacted. The state hash covers this number. */
   compactedTo = 0;
   /** Incremented whenever the history is replaced, which invalidates all earlier moments. */
@@ -126,17 +126,20 @@ export class History {
   }
 
   /**
-   * The position at which the uncompacted entries start, and their size without the values in value files. The removals
-   * that follow a large delete count as compacted with it, because no remaining version has these keys.
+   * The position at which the uncompacted entries start, and their size without the values in value files. The `LateRemovals` of a
+   * compacted deletion are left out; `removedValueBytes` is the size of their values in value files.
    */
-  get uncompacted(): { readonly position: number; readonly bytes: number } {
-    if (!this.isOn) return { position: 0, bytes: 0 };
+  get uncompacted(): { position: number; bytes: number; removedValueBytes: number } {
+    if (!this.isOn) return { position: 0, bytes: 0, removedValueBytes: 0 };
     const version = Math.min(this.compactedTo, this.#now.version);
-    const compacted = version < this.firstChange ? this.start : this.after(version).position;
-    const position = Math.max(compacted, this.#removals.after <= version ? this.#removals.end : 0);
+    const position = version < this.firstChange ? this.start : this.after(version).position;
     const at = this.#indexOf(position);
-    const bytes = this.#segments.slice(at).reduce((sum, { fileBytes }) => sum + fileBytes, 0);
-    return { position, bytes: bytes - (position - this.#at(at).first.position) };
+    const skipped = position - this.#at(at).first.position;
+    const bytes = this.#segments.slice(at).reduce((sum, { fileBytes }) => sum + fileBytes, -skipped);
+    const { entryBytes, retainedBytes: removedValueBytes } = this.#removals.measure(position, version);
+    // The files also hold indexes, in which the removals have about the same share.
+    const share = entryBytes === 0 ? 0 : entryBytes / (this.#now.position - position);
+    return { position, bytes: Math.round(bytes * (1 - share)), removedValueBytes };
   }
 
   /** Starts a new, empty history at this state. */
@@ -160,13 +163,9 @@ export class History {
       now.transaction !== this.transaction
     )
       this.#append(entryType.mark, '', encodeMark(this));
-    const code = entryType[type];
-    this.#append(code, key, before ?? null);
-    if (!isAnnounced(code)) return;
-    const removals = this.#removals;
-    if (removals.last !== now.version - 1) removals.after = now.version - 1;
-    removals.last = now.version;
-    removals.end = now.position;
+    this.#append(entryType[type], key, before ?? null);
+    if (type === 'flush' || (type === 'announcement' && before !== undefined))
+      this.#removals.hiddenAt = now.version;
   }
 
   /** Discards the history before this version. A future version is ignored. */
@@ -183,6 +182,7 @@ export class History {
       if (this.#firstSegmentEnd >= this.compactedTo || this.#at(1).first.position > kept) return;
       this.#sealedBytes -= this.#segments.shift()?.bytes ?? 0;
       this.#storage.files.remove(nameOf(this.#number++));
+      this.#removals.dropBefore(this.start);
     }
   }
 
@@ -309,7 +309,7 @@ export class History {
     this.epoch++;
     this.#found = INITIAL_MOMENT;
     this.#segments.length = 0;
-    Object.assign(this.#removals, { last: -1, end: 0 });
+    this.#removals.reset(state.version);
     const saved = getSaved(this.#storage);
     if (saved === null) return this.#restart(state);
     const { number, parts, last } = saved;
@@ -360,6 +360,7 @@ export class History {
     this.#number += this.#segments.length;
     this.#segments.length = 0;
     this.#sealedBytes = 0;
+    this.#removals.reset(version);
     this.#removeOthers();
     this.#beginSegment();
   }
@@ -410,7 +411,11 @@ export class History {
       segment = this.#beginSegment();
       this.dropCompacted();
     }
+    const { position } = this.#now;
+    const { retainedBytes } = segment;
     segment.append(type, key, value, this.#now);
+    if (isAnnounced(type) || type === entryType.purge)
+      this.#removals.add(position, segment.end - position, segment.retainedBytes - retainedBytes);
     pass(this.#now, type, value ?? NOTHING, segment.end);
   }
 

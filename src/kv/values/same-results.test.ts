@@ -105,3 +105,31 @@ test('the removals that follow a large delete are not in use once the delete is 
   run(machine, { command: 'compact', version }, machine.stampMs);
   assert.ok(machine.space.bytesInUse < 1_000);
 });
+
+test('writes between those removals count as in use, and the removals do not', () => {
+  const VALUE_BYTES = 100_000;
+  for (const removeAll of [deleteFrom(''), { op: 'flush' } as const]) {
+    // The values are in value files, or in the history's own files.
+    for (const separatedBytesMin of [1_000, Infinity]) {
+      const { machine } = open({ eagerKeysMax: 1, purgedRecordsMax: 1, separatedBytesMin });
+      machine.upgrade(RELEASE, 0);
+      const client = new Client(machine);
+      const valuesInUse = (): number => Math.round(machine.space.bytesInUse / VALUE_BYTES);
+      for (const key of keys) client.do(1, set(key, 'x'.repeat(VALUE_BYTES)));
+      machine.save();
+      client.do(1, removeAll);
+      const { version } = machine;
+      for (let i = 1; i <= 2 * keys.length; i++) {
+        expire(machine, 100 * i);
+        client.do(100 * i, set('small', i === 3 ? 'x'.repeat(VALUE_BYTES) : '1'));
+      }
+      assert.equal(valuesInUse(), keys.length + 1);
+      for (const compactedTo of [version, version + 2]) {
+        run(machine, { command: 'compact', version: compactedTo }, machine.stampMs);
+        assert.equal(valuesInUse(), 1);
+      }
+      run(machine, { command: 'compact', version: machine.version }, machine.stampMs);
+      assert.equal(machine.space.bytesInUse, 0);
+    }
+  }
+});
