@@ -7,6 +7,7 @@ import type { Txn } from '../txn.ts';
 import { satisfies, selectKeys } from './select-keys.ts';
 import {
   comparedBy,
+  isInRange,
   onlyKeyOf,
   type Comparison,
   type FoundKey,
@@ -36,7 +37,7 @@ export function runTransaction(txn: Txn, { transaction }: TransactionOp): OpResu
   txn.begin(omitsLarge ? 'large' : 'whole', putKeys, isGrouped);
   if (isTooLarge) return txn.abort(failed('too-large'));
   try {
-    const runner = new StepRunner(txn, omitsLarge);
+    const runner = new StepRunner(txn, omitsLarge, putKeys);
     const outcome = runner.run(branch);
     const value = encodeResult(outcome);
     // The reply size is checked here because its error takes precedence over an exceeded quota.
@@ -100,14 +101,18 @@ const foundKey = (key: string, record: Uint8Array): FoundKey => ({
 class StepRunner {
   readonly #txn: Txn;
   readonly #omitsLarge: boolean;
+  /** The keys of all put steps in order, and how many of these steps have run. */
+  readonly #putKeys: readonly string[];
+  #puts = 0;
   /** Bytes of the keys and values in the results. */
   #resultBytes = 0;
   /** The keys in the results that this transaction wrote. */
   readonly #own: { created: number; modified: number }[] = [];
 
-  constructor(txn: Txn, omitsLarge: boolean) {
+  constructor(txn: Txn, omitsLarge: boolean, putKeys: readonly string[]) {
     this.#txn = txn;
     this.#omitsLarge = omitsLarge;
+    this.#putKeys = putKeys;
   }
 
   run({ held, steps }: Branch): TransactionResult {
@@ -150,6 +155,9 @@ class StepRunner {
   #delete({ range, withPrevious }: Extract<Step, { step: 'delete' }>): StepResult | null {
     const found = this.#keysIn(range);
     if (found === null) {
+      // A later put would replace the hidden record, and watches that report removals would miss its deletion.
+      for (const key of this.#putKeys.slice(this.#puts))
+        if (isInRange(range, key) && this.#txn.get(key) !== undefined) this.#txn.delete(key);
       this.#txn.hideRange(range);
       return null;
     }
@@ -160,6 +168,7 @@ class StepRunner {
   }
 
   #put({ key, value, lease, withPrevious }: Extract<Step, { step: 'put' }>): StepResult | null {
+    this.#puts++;
     const old = this.#txn.get(key);
     if (old === undefined && (value === null || lease === null)) throw new Abort('not-found');
     if (value === null && isCollection(old as Uint8Array)) throw new Abort('wrong-type');

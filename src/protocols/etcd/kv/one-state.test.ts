@@ -7,6 +7,7 @@ import { heldAt } from '../../../kv/backup.test-support.ts';
 import { StateBackup } from '../../../kv/backup.ts';
 import { bytes, set } from '../../../kv/kv.test-support.ts';
 import { isInRange, type KeyRange } from '../../../kv/transactions/transaction.ts';
+import { readChanges, type ChangePage } from '../../../service/watch/pages.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import type { RequestOp } from '../wire/messages/kv.ts';
@@ -33,8 +34,48 @@ const sorted = (pairs: Iterable<readonly [string, string]>): Pairs =>
 const inRange = (pairs: Pairs, range: KeyRange): Pairs => pairs.filter(([key]) => isInRange(range, key));
 const withoutTtl = (pairs: Pairs): Pairs => pairs.filter(([key]) => !key.startsWith(WITH_TTL));
 
+/** The values that each key has had, with null for a deletion. */
+class Timelines extends Map<string, (string | null)[]> {
+  add(key: string, value: string | null): void {
+    this.set(key, [...(this.get(key) ?? []), value]);
+  }
+}
+
+/** A watcher of the RPC and HTTP APIs, which gets the removals instead of an announcement. It reconnects after every page. */
+class Follower {
+  readonly seen = new Timelines();
+  from = 1;
+
+  /** Resumes from the position that the server reported, or else from the last event. */
+  poll(bench: KvBench, usesPosition: boolean): void {
+    const pages: ChangePage[] = [];
+    const watch = bench.service.watch.open<ChangePage>(
+      { principal: bench.service.self, ranges: [ALL], from: this.from, wantsProgress: true },
+      {
+        read: (cursor) => readChanges(cursor, { changesMax: 5, bytesMax: Infinity }),
+        hasCapacity: () => true,
+        blocked: () => assert.fail(),
+        deliver: (page) => pages.push(page),
+        fail: (error) => assert.fail(error),
+      },
+    );
+    assert(!(watch instanceof Error));
+    bench.settle(() => pages.length > 0);
+    watch.close();
+    for (const { type, key, record, version } of pages[0]?.changes ?? []) {
+      assert(version >= this.from, 'each event has a version of its own, in order');
+      this.from = version + 1;
+      if (type !== 'flush') this.seen.add(key, record && textOf(record.value));
+      else for (const [key, values] of this.seen) if (values.at(-1) !== null) this.seen.add(key, null);
+    }
+    if (usesPosition) this.from = watch.next;
+  }
+}
+
 class Run {
   readonly bench = new KvBench(OPTIONS);
+  readonly #timelines = new Timelines();
+  readonly #follower = new Follower();
   readonly #prng: Prng;
   readonly #keys = new Map<string, { value: string; lease: number; endMs: number }>();
   /** The log time at which each lease ends. */
@@ -64,12 +105,13 @@ class Run {
     else if (choice < 88) this.#pass(prng.below(40));
     else if (choice < 89) {
       bench.write({ op: 'flush' });
-      this.#keys.clear();
+      for (const key of this.#keys.keys()) this.#delete(key);
     } else if (choice < 91) {
       bench.restart();
       this.#pins.length = 0;
     } else if (choice < 94) this.#pins.push({ pin: bench.opened.machine.pin(), state: this.#state });
     else this.#watch();
+    if (prng.chance(0.1)) for (let i = prng.below(12); i >= 0; i--) this.#follower.poll(bench, prng.chance(0.5));
     this.#check();
   }
 
@@ -96,12 +138,23 @@ class Run {
       );
     }
     for (const watch of this.#watches) this.#replay(watch);
-    this.#replayRemovals();
+    while (this.#follower.from <= machine.version) this.#follower.poll(bench, true);
+    assert.deepEqual(this.#follower.seen, this.#timelines, 'a key is deleted before it is written again');
     bench.restart();
   }
 
   get #state(): Pairs {
     return sorted([...this.#keys].map(([key, { value }]) => [key, value]));
+  }
+
+  #set(key: string, value: string, lease = 0, endMs = Infinity): void {
+    this.#keys.set(key, { value, lease, endMs });
+    this.#timelines.add(key, value);
+  }
+
+  #delete(key: string): void {
+    this.#keys.delete(key);
+    this.#timelines.add(key, null);
   }
 
   #pick<T>(items: Iterable<T>): T | undefined {
@@ -129,7 +182,7 @@ class Run {
   ): void {
     const value = this.#value();
     assert.equal(this.bench.write(set(key, value, { lease, ttlMs }))[0]?.status, 'ok');
-    this.#keys.set(key, { value, lease, endMs: ttlMs === 0 ? Infinity : this.bench.stampMs + ttlMs });
+    this.#set(key, value, lease, ttlMs === 0 ? Infinity : this.bench.stampMs + ttlMs);
     this.#record(this.bench.revision);
   }
 
@@ -145,7 +198,7 @@ class Run {
     const { stampMs } = this.bench;
     for (const [lease, endMs] of this.#leases) if (endMs <= stampMs) this.#leases.delete(lease);
     for (const [key, { lease, endMs }] of this.#keys)
-      if (endMs <= stampMs || (lease !== 0 && !this.#leases.has(lease))) this.#keys.delete(key);
+      if (endMs <= stampMs || (lease !== 0 && !this.#leases.has(lease))) this.#delete(key);
   }
 
   /** Either an expire command or a write is the first to see the new time. */
@@ -181,12 +234,12 @@ class Run {
       if (kind === 'get') success.push({ request_range: boundsOf(range.start, range.end) });
       else if (kind === 'delete') {
         success.push({ request_delete_range: { ...boundsOf(range.start, range.end), prev_kv } });
-        for (const [key] of before) this.#keys.delete(key);
+        for (const [key] of before) this.#delete(key);
       } else {
         const value = this.#value();
         success.push({ request_put: { key: bytes(key), value: bytes(value), prev_kv } });
         written.add(key);
-        this.#keys.set(key, { value, lease: 0, endMs: Infinity });
+        this.#set(key, value);
       }
     }
     const { header, responses } = this.bench.ask('Txn', { success });
@@ -264,19 +317,6 @@ class Run {
       );
     }
     assert.deepEqual(sorted(seen), inRange(this.#state, range));
-  }
-
-  /** The watches of the other protocols get each removal instead of the announcements. */
-  #replayRemovals(): void {
-    const changes = this.bench.opened.machine.changes(1, Infinity);
-    assert(changes !== 'compacted');
-    const seen = new Map<string, string>();
-    for (const { type, key, record } of changes) {
-      if (type === 'flush') seen.clear();
-      else if (record !== null) seen.set(key, textOf(record.value));
-      else if (type !== 'announcement') assert(seen.delete(key), 'a removed key existed');
-    }
-    assert.deepEqual(sorted(seen), this.#state);
   }
 }
 
