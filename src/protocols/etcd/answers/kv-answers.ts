@@ -130,7 +130,11 @@ export function kvAnswers(
         if (error) call.fail(error);
         else answerTxn(call, result, version);
       };
-      transact(request, safe, call, done, true);
+      // The permissions are needed for both branches as they were sent.
+      const ops = [{ op: 'transaction', transaction } as const];
+      ifAllowed(backend, { type: 'write', ops, isStep: true }, call, () =>
+        transact(request, safe, call, done, true),
+      );
     });
   };
 

@@ -76,3 +76,16 @@ test('a lock whose other candidates the user cannot read is denied before it wri
   );
   assert.equal(store.machine.version, version);
 });
+
+test('a transaction needs the permissions of a branch that names a future revision', async (t) => {
+  const { store, client, app } = await open(t);
+  const request = {
+    success: [{ request_put: { key: bytesOf('app/k') } }],
+    failure: [
+      { request_range: { key: bytesOf('app/k'), revision: 99 } },
+      { request_delete_range: { key: bytesOf('secret') } },
+    ],
+  };
+  await assert.rejects(client.ask(KV, 'Txn', request, app), /permission denied/);
+  assert.equal(store.valueOf('app/k'), '3');
+});
