@@ -9,6 +9,7 @@ import { full } from '../support/full.ts';
 import { freePorts } from '../support/ports.ts';
 import { programFile, whyWithout } from '../support/programs.ts';
 import { RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { rareSequences } from './rare-sequences.ts';
 
 const skip = whyWithout('etcd');
 
@@ -32,6 +33,13 @@ test(
     );
   },
 );
+
+test('sequences that only long runs draw have no unlisted difference', { skip }, async (t) => {
+  const tester = new DifferentialTester({ etcd: programFile('etcd'), findPorts: freePorts });
+  t.after(() => tester.close());
+  for (const [name, steps] of Object.entries(rareSequences))
+    assert.deepEqual(await tester.compare({ isFresh: false, steps }), [], name);
+});
 
 /** The tester's findings for faults that release 2 is known to have. */
 const FAULTS = [

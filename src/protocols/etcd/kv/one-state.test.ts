@@ -111,7 +111,8 @@ class Run {
       this.#pins.length = 0;
     } else if (choice < 94) this.#pins.push({ pin: bench.opened.machine.pin(), state: this.#state });
     else this.#watch();
-    if (prng.chance(0.1)) for (let i = prng.below(12); i >= 0; i--) this.#follower.poll(bench, prng.chance(0.5));
+    if (prng.chance(0.1))
+      for (let i = prng.below(12); i >= 0; i--) this.#follower.poll(bench, prng.chance(0.5));
     this.#check();
   }
 
@@ -354,4 +355,15 @@ test('the `prev_kv` of a key that a transaction changes twice is from the previo
       [['old', 2], undefined],
     );
   }
+});
+
+test('a transaction that keeps the value of a key that it has deleted fails as a whole', () => {
+  const bench = new KvBench();
+  bench.write(set('a', 'old'));
+  const success = [
+    { request_delete_range: boundsOf('', null) },
+    { request_put: { key: bytes('a'), ignore_value: true } },
+  ];
+  assert.throws(() => bench.ask('Txn', { success }), /key not found/);
+  assert.equal(bench.revision, 2);
 });

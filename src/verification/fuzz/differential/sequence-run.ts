@@ -11,7 +11,7 @@ import {
   type Fields,
   type Value,
 } from './codec.ts';
-import { nested } from './differences.ts';
+import { keepsDeletedKey, nested, type Difference } from './differences.ts';
 import { errorOf } from './endpoint.ts';
 import { both, ETCD, KVRAFT, type Side } from './servers.ts';
 import { ALL_KEYS, Diverged, leaseOfKey, RESPONSE_MS_MAX, type Request, type Session } from './session.ts';
@@ -93,8 +93,9 @@ export class SequenceRun {
     const request = this.#resolved(step);
     if (session.servers.etcdPatch < PATCH_WITH_ALL_CHECKS && needsRecentEtcd(request)) return false;
     await session.logIn(request.user);
-    if (await this.#namesForeignLease(request)) {
-      session.tolerate('Attaching a key to a lease');
+    const difference = await this.#reasonToSkip(request);
+    if (difference !== null) {
+      session.tolerate(difference);
       return false;
     }
     switch (method) {
@@ -163,6 +164,13 @@ export class SequenceRun {
       this.isReusable = request['isLearner'] === true;
       await session.exchange({ method: 'MemberList', request: {} });
     }
+  }
+
+  /** The listed difference that prevents a comparison of this request, if there is one. */
+  async #reasonToSkip(request: Request): Promise<Difference | null> {
+    if (request.method === 'Txn' && keepsDeletedKey(request.request))
+      return 'Keeping the value or lease of a deleted key';
+    return (await this.#namesForeignLease(request)) ? 'Attaching a key to a lease' : null;
   }
 
   /** Whether the request puts a key with a lease that has another key, which the user is not allowed to write. */

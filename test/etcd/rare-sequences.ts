@@ -1,0 +1,57 @@
+/** Shrunk sequences in which long runs of the differential tester have found a difference. The seeds of CI do not draw them. */
+import { ALL_KEYS } from '#dist/verification/fuzz/differential/session.js';
+import { PASSWORD, Ref, ROOT, type Drawn, type Step } from '#dist/verification/fuzz/differential/steps.js';
+
+const step = (method: string, request: Drawn = {}, user?: string): Step => ({ method, request, user });
+const nested = (...success: Drawn[]): Drawn => ({ request_txn: { success } });
+
+/** Enables authentication. Alice can read and write the keys from `b` on. */
+const USERS = [
+  ...[ROOT, 'alice'].map((name) => step('UserAdd', { name, password: PASSWORD })),
+  step('RoleAdd', { name: 'writer' }),
+  step('RoleGrantPermission', { name: 'writer', perm: { permType: 'READWRITE', key: 'b', range_end: '\0' } }),
+  step('UserGrantRole', { user: ROOT, role: ROOT }),
+  step('UserGrantRole', { user: 'alice', role: 'writer' }),
+  step('AuthEnable'),
+];
+const LEASE = 0x7000_0001n;
+
+export const rareSequences: Readonly<Record<string, readonly Step[]>> = {
+  'prev_kv of a key that is put and deleted': [
+    step('Put', { key: 'a' }),
+    step('Watch', { create_request: { ...ALL_KEYS, prev_kv: true } }),
+    step('Txn', {
+      success: [
+        nested({ request_put: { key: 'a' } }, { request_put: { key: 'b' } }),
+        nested({ request_delete_range: { key: 'a', range_end: 'c' } }),
+      ],
+    }),
+  ],
+  'a lease with a key that the user cannot write': [
+    ...USERS,
+    step('LeaseGrant', { ID: LEASE, TTL: 600n }),
+    step('Put', { key: 'a', lease: LEASE }),
+    step('Lock', { name: 'lock', lease: LEASE }, 'alice'),
+    step('Put', { key: 'b', lease: LEASE }, 'alice'),
+  ],
+  'keeping the lease of a deleted key': [
+    step('Put', { key: 'a' }),
+    step('Txn', {
+      success: [{ request_delete_range: ALL_KEYS }, { request_put: { key: 'a', ignore_lease: true } }],
+    }),
+  ],
+  'a denied branch with a compacted revision': [
+    ...USERS,
+    step(
+      'Txn',
+      {
+        success: [{ request_put: { key: 'b' } }],
+        failure: [
+          { request_range: { key: 'b', revision: new Ref('compacted', -1) } },
+          { request_put: { key: 'a' } },
+        ],
+      },
+      'alice',
+    ),
+  ],
+};
