@@ -10,6 +10,22 @@ const options = { skip: noBrowser };
 const press = (page: Page, name: string | RegExp): Promise<void> =>
   page.getByRole('button', { name, exact: true }).click();
 
+/** Holds back the page's matching GET requests until `release`. `held` resolves at the first one. */
+async function holdRequests(page: Page, url: RegExp): Promise<{ held: Promise<void>; release: () => void }> {
+  let hold = (): void => undefined;
+  let release = hold;
+  const held = new Promise<void>((resolve) => (hold = resolve));
+  const released = new Promise<void>((resolve) => (release = resolve));
+  await page.route(url, async (route) => {
+    if (route.request().method() === 'GET') {
+      hold();
+      await released;
+    }
+    await route.continue();
+  });
+  return { held, release };
+}
+
 test('unsaved text is discarded only after confirmation', options, async () => {
   await using fixture = await ConsoleFixture.open(1);
   const { client } = fixture;
@@ -60,18 +76,42 @@ test('buttons still work while the page reloads a changed key', options, async (
   await page.getByText('History', { exact: true }).click();
   const button = page.getByRole('button', { name: 'Restore' });
   await button.waitFor();
-  let isReading = false;
-  await page.route(/\/v1\/keys\/\?key=motd/, (route) => {
-    if (route.request().method() !== 'GET') return route.continue();
-    isReading = true;
-    return undefined;
-  });
-  await until('the page reads the key', async () => {
-    await client.put('motd', 'the third');
-    return isReading;
-  });
+  const reads = await holdRequests(page, /\/v1\/keys\/\?key=motd/);
+  await client.put('motd', 'the third');
+  await reads.held;
+  // The page reads one at a time, so it cannot know about a change that is made now.
+  await client.put('motd', 'the fourth');
   await button.first().click();
-  await page.getByText('the key was changed by another client').waitFor();
+  const refusal = page.getByText('the key was changed by another client');
+  await refusal.waitFor();
+
+  reads.release();
+  await client.put('motd', 'the fifth');
+  await page.getByRole('tabpanel').getByText('the fifth').waitFor();
+  assert.ok(await refusal.isVisible(), 'reloading the key does not hide the error');
+});
+
+test('a change is not missed while the page connects to the change stream', options, async () => {
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
+  await client.put('motd', 'the first');
+  const page = await fixture.page(0);
+  // Requests of a shared worker cannot be intercepted.
+  await page.evaluate('delete globalThis.SharedWorker');
+  const streams = await holdRequests(page, /\/v1\/changes/);
+  await page.goto(`${fixture.address(0)}#/keys?key=motd`);
+  await seen(page, 'the first');
+  await streams.held;
+  await client.put('motd', 'the second');
+  streams.release();
+  await seen(page, 'the second');
+
+  // A change during an edit is shown once the edit is cancelled.
+  await press(page, 'Edit');
+  await client.put('motd', 'the third');
+  await seen(page, 'This key has changed since you started editing.');
+  await press(page, 'Cancel');
+  await seen(page, 'the third');
 });
 
 test('earlier values can be restored, and lists show changes by other clients', options, async () => {
@@ -115,6 +155,7 @@ test('earlier values can be restored, and lists show changes by other clients', 
   await page.keyboard.press('Backspace');
   await page.getByRole('row', { name: 'b/1' }).waitFor();
   await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  await page.getByRole('row', { name: 'Server 0' }).waitFor();
   await page.keyboard.press('/');
   await until('the search has the focus', () =>
     page.evaluate("document.activeElement?.matches('.search input') === true"),

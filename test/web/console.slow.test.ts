@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
+import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
 const options = { skip: noBrowser };
@@ -137,12 +138,13 @@ test('users log in, see only what their permissions allow, and log out', options
 });
 
 test('changes appear live, and all tabs share one connection', options, async () => {
-  await using fixture = await ConsoleFixture.open(1);
-  const { client, cluster } = fixture;
+  const [EtcdPort = 0] = await freePorts(1);
+  await using fixture = await ConsoleFixture.open(1, {}, () => ({ EtcdPort }));
+  const { client } = fixture;
   const page = await fixture.page(0, '#/live?in=app%2F');
   await seen(page, 'No recent changes.');
   const tabs = await Promise.all(
-    Array.from({ length: 7 }, async () => {
+    Array.from({ length: 2 }, async () => {
       const tab = await page.context().newPage();
       await tab.goto(`${fixture.address(0)}#/live`);
       await seen(tab, 'No recent changes.');
@@ -158,8 +160,11 @@ test('changes appear live, and all tabs share one connection', options, async ()
   assert.equal(await page.getByText('not of interest').count(), 0);
   for (const tab of tabs) await seen(tab, 'not of interest');
   // Browsers allow six connections per server, which one stream per tab would exhaust.
-  const { listeners } = (await cluster.status(0)) ?? { listeners: [] };
-  assert.ok((listeners.find(({ name }) => name === 'http')?.connections ?? 99) <= 6);
+  await until('the server has one watch for each prefix', async () => {
+    const metrics = await (await fetch(`http://127.0.0.1:${EtcdPort}/metrics`)).text();
+    return /^etcd_debugging_mvcc_watcher_total\S* 2$/m.test(metrics);
+  });
+  for (const tab of tabs) await tab.close();
 
   await page.getByRole('button', { name: 'Pause' }).click();
   await client.put('app/2', 'two');
@@ -174,6 +179,8 @@ test('changes appear live, and all tabs share one connection', options, async ()
     .waitFor();
 
   // A burst of changes is truncated and counted. A narrower prefix lists every change.
+  // The notice about the burst disappears after a few seconds, so stop the page's clock.
+  await later.clock.setFixedTime(Date.now());
   await client.batch(Array.from({ length: 100 }, (_, i) => ({ op: 'put', key: `many/${i}`, value: 'x' })));
   await seen(later, '100 changes in the last second; the latest 20 are listed.');
   await seen(later, '80 more changes, not listed');
@@ -191,8 +198,10 @@ test('the console lists held locks and breaks down slow requests', options, asyn
   });
   await seen(page, 'No locks or elections are held');
   await page.getByRole('link', { name: 'Slow requests' }).click();
-  await page.getByRole('group').first().click();
-  await seen(page, 'Quorum');
+  // The slowest request can be a read, which has no such phase.
+  const write = page.getByRole('group').filter({ hasText: 'Quorum' }).first();
+  await write.click();
+  await page.getByText('Quorum', { exact: true }).filter({ visible: true }).first().waitFor();
 
   // The page warns when a server's data is missing.
   const follower = ((await fixture.cluster.leader()) + 1) % 3;

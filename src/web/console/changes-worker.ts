@@ -16,7 +16,7 @@ addEventListener('connect', (event) => {
     const end = stream.watch({
       prefix,
       onSummary: (summary) => post({ id, summary }),
-      onState: (state) => post({ id, state }),
+      onState: (state, position) => post({ id, state, position }),
     });
     watches.set(id, end);
   });

@@ -20,6 +20,7 @@ export function Button({ kind = 'plain', icon, isBusy = false, children, onClick
       {...rest}
       class={`button is-${kind} ${isIcon ? 'is-icon' : ''}`}
       aria-busy={isBusy}
+      aria-disabled={isBusy || undefined}
       onClick={isBusy ? (event) => event.preventDefault() : onClick}
     >
       {icon !== undefined && <Icon name={icon} />}

@@ -10,4 +10,5 @@ export interface WatchRequest {
 
 /** A message from the shared worker to a tab. */
 export type WorkerMessage =
-  { readonly id: number; readonly summary: Summary } | { readonly id: number; readonly state: StreamState };
+  | { readonly id: number; readonly summary: Summary }
+  | { readonly id: number; readonly state: StreamState; readonly position: number };

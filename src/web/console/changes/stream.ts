@@ -6,7 +6,7 @@ export interface Change {
   readonly version: number;
   /** The start of the value as text. Absent if the change has no value. */
   readonly value?: string;
-  /** When the change was made, by the local clock. Absent if not requested or no longer known. */
+  /** When the change was made, by the local clock. Absent if no longer known. */
   readonly madeAt?: number;
 }
 
@@ -26,7 +26,8 @@ export type StreamState = 'waiting' | 'live' | 'lost';
 export interface Watcher {
   readonly prefix: string;
   readonly onSummary: (summary: Summary) => void;
-  readonly onState: (state: StreamState) => void;
+  /** Unless the state is `waiting`, every change after version `position` will be reported. */
+  readonly onState: (state: StreamState, position: number) => void;
 }
 
 /** A summary in the server's JSON format. */
@@ -48,33 +49,37 @@ const LISTED = 20;
 const RETRY_DELAY_MS = 2_000;
 
 interface StreamOptions {
-  /** Replays past changes from this version on, with their timestamps. */
-  readonly from?: number | null;
+  /** Replays the changes after this version. */
+  readonly after?: number | null;
   readonly listed?: number;
+  /** Called when all changes up to this version have been reported. */
+  readonly onPosition?: (version: number) => void;
 }
 
-/** Multiplexes all watchers over one server-sent event stream. */
+/**
+ * Multiplexes all watchers over one server-sent event stream. It does not use `EventSource`, which hides
+ * event IDs that come without data. Without them, changes would be lost whenever the stream reconnects.
+ */
 export class ChangeStream {
   readonly #address: string;
-  /** The query parameters that every connection uses. */
-  readonly #query: string;
+  readonly #onPosition: StreamOptions['onPosition'];
   readonly #watchers = new Set<Watcher>();
-  #source: EventSource | null = null;
+  #connection = new AbortController();
   #prefixes = '';
   #state: StreamState = 'waiting';
-  /** The version to resume from, or null to start with the next change. */
-  #from: number | null;
+  /** The version to resume after, or null to start with the next change. */
+  #position: number | null;
 
-  constructor(address: string, { from = null, listed = LISTED }: StreamOptions = {}) {
-    this.#address = address;
-    this.#from = from;
-    this.#query = `values=text&newest=${listed}&every=${SUMMARY_INTERVAL_MS}${from === null ? '' : '&ago=true'}`;
+  constructor(address: string, { after = null, listed = LISTED, onPosition }: StreamOptions = {}) {
+    this.#address = `${address}?values=text&newest=${listed}&every=${SUMMARY_INTERVAL_MS}&ago=true`;
+    this.#position = after;
+    this.#onPosition = onPosition;
   }
 
   /** Adds a watcher. Returns a function that removes it. */
   watch(watcher: Watcher): () => void {
     this.#watchers.add(watcher);
-    watcher.onState(this.#state === 'live' ? 'live' : 'waiting');
+    watcher.onState(this.#state === 'waiting' ? 'waiting' : 'live', this.#position ?? 0);
     this.#connect();
     return () => {
       this.#watchers.delete(watcher);
@@ -85,47 +90,35 @@ export class ChangeStream {
   /** Reconnects if the set of watched prefixes has changed. */
   #connect(): void {
     const prefixes = new Set([...this.#watchers].map(({ prefix }) => prefix));
-    const wanted = [...prefixes].map((prefix) => `prefix=${prefix}`).join('&');
-    if (this.#source !== null && wanted === this.#prefixes) return;
-    this.#source?.close();
-    this.#source = null;
+    const wanted = [...prefixes].map((prefix) => `&prefix=${prefix}`).join('');
+    if (wanted === this.#prefixes) return;
     this.#prefixes = wanted;
-    if (prefixes.size === 0) {
-      this.#from = null;
+    this.#connection.abort();
+    this.#connection = new AbortController();
+    if (prefixes.size > 0) return void this.#follow(this.#connection.signal);
+    this.#position = null;
+    this.#state = 'waiting';
+  }
+
+  /** Keeps a connection open until the signal aborts. */
+  async #follow(signal: AbortSignal): Promise<void> {
+    // The server's IDs can include the user's read scope, which applies only to these prefixes.
+    let lastId = this.#position === null ? '' : String(this.#position);
+    while (!signal.aborted) {
+      for await (const { id, event, data } of eventsOf(this.#address + this.#prefixes, lastId, signal)) {
+        if (id !== undefined) this.#position = Number.parseInt((lastId = id));
+        if (event === 'lost') this.#setState('lost');
+        else if (this.#state === 'waiting' && this.#position !== null) this.#setState('live');
+        if (event === 'summary') this.#report(JSON.parse(data ?? '') as SummaryJson);
+        if (id !== undefined) this.#onPosition?.(Number.parseInt(id));
+      }
+      if (signal.aborted) return;
       this.#setState('waiting');
-      return;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
     }
-    const from = this.#from === null ? '' : `&from=${this.#from}`;
-    const source = new EventSource(`${this.#address}?${this.#query}&${wanted}${from}`);
-    this.#source = source;
-    source.addEventListener('summary', (event) => this.#onSummaryEvent(event));
-    source.addEventListener('open', () => this.#setState('live'));
-    source.addEventListener('lost', (event) => {
-      this.#advance(event);
-      this.#setState('lost');
-    });
-    source.addEventListener('error', () => {
-      this.#setState('waiting');
-      // EventSource reconnects automatically, except after the server has rejected the request.
-      if (source.readyState === EventSource.CLOSED) setTimeout(() => this.#retry(source), RETRY_DELAY_MS);
-    });
   }
 
-  #retry(source: EventSource): void {
-    if (this.#source !== source) return;
-    this.#source = null;
-    this.#connect();
-  }
-
-  /** Records the stream's position, so that a new connection can resume from it. */
-  #advance({ lastEventId }: MessageEvent): void {
-    // The event ID starts with the version and may continue with the user's read scope.
-    if (lastEventId !== '') this.#from = Number.parseInt(lastEventId) + 1;
-  }
-
-  #onSummaryEvent(event: MessageEvent<string>): void {
-    this.#advance(event);
-    const { prefix, changes: count, newest } = JSON.parse(event.data) as SummaryJson;
+  #report({ prefix, changes: count, newest }: SummaryJson): void {
     const at = Date.now();
     const summary = {
       at,
@@ -142,6 +135,28 @@ export class ChangeStream {
 
   #setState(state: StreamState): void {
     this.#state = state;
-    for (const watcher of this.#watchers) watcher.onState(state);
+    for (const watcher of this.#watchers) watcher.onState(state, this.#position ?? 0);
+  }
+}
+
+type ServerEvent = Partial<Record<'id' | 'event' | 'data', string>>;
+
+/** Yields an empty event once connected, and then the server's events until the connection ends or fails. */
+async function* eventsOf(address: string, lastId: string, signal: AbortSignal): AsyncGenerator<ServerEvent> {
+  const headers = { 'X-Requested-With': 'fetch', ...(lastId !== '' && { 'Last-Event-ID': lastId }) };
+  const response = await fetch(address, { headers, signal, cache: 'no-store' }).catch(() => null);
+  if (response?.ok !== true || response.body === null || signal.aborted) return;
+  yield {};
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ''; ;) {
+    const text = (await reader.read().catch(() => null))?.value;
+    if (text === undefined) return;
+    const blocks = (rest + text).split('\n\n');
+    rest = blocks.pop() ?? '';
+    for (const block of blocks) {
+      if (signal.aborted) return;
+      const fields = block.split('\n').map((line) => line.split(/: (.*)/s, 2));
+      yield Object.fromEntries(fields) as ServerEvent;
+    }
   }
 }

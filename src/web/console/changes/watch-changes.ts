@@ -34,7 +34,7 @@ function watchByWorker(): Watch {
   worker.port.addEventListener('message', ({ data }: MessageEvent<WorkerMessage>) => {
     const watcher = watchers.get(data.id);
     if ('summary' in data) watcher?.onSummary(data.summary);
-    else watcher?.onState(data.state);
+    else watcher?.onState(data.state, data.position);
   });
   worker.port.start();
   return (watcher) => {

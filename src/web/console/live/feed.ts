@@ -1,5 +1,4 @@
-import { signal, effect, untracked } from '@preact/signals';
-import { ownState } from '../api/cluster.ts';
+import { signal } from '@preact/signals';
 import { ChangeStream, type Change, type StreamState, type Summary } from '../changes/stream.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
 
@@ -10,11 +9,11 @@ export const LINES_MAX = 500;
 const VERSIONS = 1_000;
 /** The maximum number of past changes to list. */
 const LISTED = 100;
-/** If no summary arrives within this time, there are no past changes. */
-const TIMEOUT_MS = 2_000;
+/** The server sends nothing to a user who can read none of the past changes. */
+const TIMEOUT_MS = 20_000;
 
 interface ShownChange extends Change {
-  /** When the change was made, or received if it was live. Null for a past change whose time is no longer known. */
+  /** When the change was made. Null for a past change whose time is no longer known. */
   readonly at: number | null;
 }
 
@@ -45,17 +44,24 @@ export class Feed {
 
   /** Starts watching a prefix. Returns a function that cancels the watch. */
   watch(prefix: string): () => void {
-    const ends = [
-      watchChanges({
-        prefix,
-        onSummary: (summary) => this.#receive(prefix, summary),
-        onState: (state) => (this.state.value = state),
-      }),
-      replayRecent(prefix, ({ newest }) =>
-        this.#show(newest.map((change) => ({ ...change, at: change.madeAt ?? null }))),
-      ),
-    ];
-    return () => ends.forEach((end) => end());
+    let endReplay: (() => void) | undefined;
+    const end = watchChanges({
+      prefix,
+      onSummary: (summary) => this.#receive(prefix, summary),
+      onState: (state, position) => {
+        this.state.value = state;
+        if (state !== 'live') return;
+        // The replay ends where the live changes begin, so no change falls between the two.
+        endReplay?.();
+        endReplay = replay(prefix, position, ({ newest }) =>
+          this.#add(newest.map((change) => ({ ...change, at: change.madeAt ?? null }))),
+        );
+      },
+    });
+    return () => {
+      end();
+      endReplay?.();
+    };
   }
 
   /** Returns the lines for keys with this prefix. */
@@ -78,14 +84,18 @@ export class Feed {
 
   #receive(prefix: string, summary: Summary): void {
     const { at, count, newest } = summary;
-    const lines: Line[] = newest.map((change) => ({ ...change, at }));
+    const lines: Line[] = newest.map((change) => ({ ...change, at: change.madeAt ?? at }));
     const unlisted = count - newest.length;
     this.excerpt.value = unlisted > 0 ? summary : null;
     // Most unlisted changes precede the listed ones.
     if (unlisted > 0) lines.push({ at, version: (newest[0]?.version ?? 0) - 0.5, unlisted, prefix });
-    if (!this.isPaused.peek()) return this.#show(lines);
-    this.#waiting = joined(this.#waiting, lines);
-    this.missed.value += count;
+    if (this.isPaused.peek()) this.missed.value += count;
+    this.#add(lines);
+  }
+
+  #add(lines: readonly Line[]): void {
+    if (this.isPaused.peek()) this.#waiting = joined(this.#waiting, lines);
+    else this.#show(lines);
   }
 
   #show(lines: readonly Line[]): void {
@@ -102,34 +112,22 @@ function joined(known: readonly Line[], more: readonly Line[]): readonly Line[] 
 }
 
 /**
- * Reports the most recent changes that the server still has, so that the Live view does not start empty.
+ * Reports the most recent changes up to at least version `through`, so that the Live view does not start empty.
  * Returns a function that cancels the request.
  */
-function replayRecent(prefix: string, onSummary: (summary: Summary) => void): () => void {
-  let end: (() => void) | null = null;
-  const stop = effect(() => {
-    // The cluster state may not have loaded yet.
-    const through = ownState.value?.version;
-    if (end === null && through !== undefined) end = untracked(() => receive(prefix, through, onSummary));
-  });
-  return () => {
-    stop();
-    end?.();
-  };
-}
-
-function receive(prefix: string, through: number, onSummary: (summary: Summary) => void): () => void {
+function replay(prefix: string, through: number, onSummary: (summary: Summary) => void): () => void {
   if (through === 0) return () => undefined;
-  const address = new URL('v1/changes', document.baseURI).href;
-  const stream = new ChangeStream(address, { from: Math.max(1, through - VERSIONS), listed: LISTED });
-  const end = stream.watch({
-    prefix,
-    onSummary: (summary) => {
-      end();
-      onSummary(summary);
-    },
-    onState: () => undefined,
+  const stream = new ChangeStream(new URL('v1/changes', document.baseURI).href, {
+    after: Math.max(0, through - VERSIONS),
+    listed: LISTED,
+    onPosition: (version) => version >= through && end(),
   });
+  // Watching all keys as well makes the server report its position even if no key with the prefix has changed.
+  const ends = [
+    stream.watch({ prefix, onSummary, onState: () => undefined }),
+    stream.watch({ prefix: '', onSummary: () => undefined, onState: () => undefined }),
+  ];
+  const end = (): void => ends.forEach((endWatch) => endWatch());
   setTimeout(end, TIMEOUT_MS);
   return end;
 }

@@ -153,6 +153,7 @@ function EditDialog({
       const ifVersion = action === 'Change' || type === 'list' ? version : undefined;
       const [reply] = await call(sendRedis({ ifVersion }), database, ...commands());
       if (action === 'Add' && reply === 0) throw new Error('This element already exists.');
+      await open.load();
       toast(action === 'Remove' ? 'Removed.' : 'Saved.');
       ownChanges.value++;
       onClose();
@@ -163,9 +164,9 @@ function EditDialog({
           ? 'Another client has changed this key, so nothing was written. Cancel and try again.'
           : textOfError(error),
       );
+      setBusy(false);
+      void open.load();
     }
-    setBusy(false);
-    void open.load();
   };
   return (
     <Dialog

@@ -30,14 +30,6 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
         if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) void save();
       }}
     >
-      {open.isOutdated.value && (
-        <Notice tone="warn">
-          This key has changed since you started editing.{' '}
-          <Button kind="quiet" isBusy={open.isBusy.value} onClick={() => void open.showConflict()}>
-            Show changes
-          </Button>
-        </Notice>
-      )}
       <textarea
         class="input mono"
         aria-label="Value"
@@ -48,6 +40,15 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
           open.draft.value = { ...draft, text: currentTarget.value };
         }}
       />
+      {/* The text area shrinks to make space for this, so the buttons below it do not move under the pointer. */}
+      {open.isOutdated.value && (
+        <Notice tone="warn">
+          This key has changed since you started editing.{' '}
+          <Button kind="quiet" onClick={() => open.showConflict()}>
+            Show changes
+          </Button>
+        </Notice>
+      )}
       {wasJson && !isJson(text) && <p class="field-fault">The value is no longer valid JSON.</p>}
       <div class="editor-end">
         <Field

@@ -1,4 +1,4 @@
-import { signal, type Signal } from '@preact/signals';
+import { computed, signal, type Signal } from '@preact/signals';
 import { ApiError } from '../api/request.ts';
 import { deleteKey, readEntry, readFacts, writeValue, type Entry, type Facts } from '../api/keys.ts';
 import { textOf } from './kinds.ts';
@@ -6,36 +6,49 @@ import { textOf } from './kinds.ts';
 /** Values are truncated to this size until the user loads the rest. */
 const PART_BYTES = 256 * 1_024;
 
+/** An entry with the metadata that was read after it. If the two disagree, a write based on them is a conflict. */
+export interface Snapshot extends Entry {
+  readonly facts: Facts | null;
+}
+
 /** An unsaved edit of a value. */
 export interface Draft {
   readonly text: string;
   /** The new TTL, or empty to keep the remaining TTL. */
   readonly ttl: string;
   /** The entry that the edit is based on, or null if the key did not exist. */
-  readonly seen: Entry | null;
+  readonly seen: Snapshot | null;
 }
 
 /** A concurrent write that happened after the edit began. */
 export interface Conflict {
   readonly draft: Draft;
   /** The current entry, or null if the key was deleted. */
-  readonly theirs: Entry | null;
+  readonly theirs: Snapshot | null;
 }
 
 /** The state of the key that is being viewed or edited. */
 export class OpenKey {
   readonly key: string;
   /** Undefined while loading, and null if the key does not exist. */
-  readonly entry: Signal<Entry | null | undefined> = signal(undefined);
-  readonly facts = signal<Facts | null>(null);
+  readonly entry: Signal<Snapshot | null | undefined> = signal(undefined);
+  /** Why the last read failed. */
+  readonly readFault = signal<unknown>(null);
+  /** Why the user's last action failed. It stays until the next action, even if the key is reloaded. */
   readonly fault = signal<unknown>(null);
   readonly draft = signal<Draft | null>(null);
   readonly conflict = signal<Conflict | null>(null);
   /** True if another client has changed the key since the edit began. */
-  readonly isOutdated = signal(false);
+  readonly isOutdated = computed(() => {
+    const draft = this.draft.value;
+    return draft !== null && !this.isBusy.value && this.entry.value?.version !== draft.seen?.version;
+  });
   readonly isBusy = signal(false);
   readonly #end = new AbortController();
   #mostBytes = PART_BYTES;
+  /** Reads run one at a time, so that an older response never replaces a newer one. */
+  #lastRead = Promise.resolve();
+  #isReadQueued = false;
 
   constructor(key: string) {
     this.key = key;
@@ -51,36 +64,34 @@ export class OpenKey {
   }
 
   /** Reloads in the background, without setting `isBusy`, so that buttons stay usable. */
-  async load(): Promise<void> {
-    try {
-      await this.#load();
-    } catch (error) {
-      if (!this.#end.signal.aborted) this.fault.value = error;
-    }
+  load(): Promise<void> {
+    if (this.#isReadQueued) return this.#lastRead;
+    this.#isReadQueued = true;
+    this.#lastRead = this.#lastRead.then(async () => {
+      this.#isReadQueued = false;
+      try {
+        this.entry.value = await this.#read();
+        this.readFault.value = null;
+      } catch (error) {
+        if (!this.#end.signal.aborted) this.readFault.value = error;
+      }
+    });
+    return this.#lastRead;
   }
 
   loadAll(): Promise<void> {
     this.#mostBytes = Infinity;
-    return this.#try(() => this.#load());
-  }
-
-  /** Called when the key changes, including through this page. */
-  onChanged(version: number): void {
-    const { draft } = this;
-    if (draft.value === null) void this.load();
-    else if (version > (draft.value.seen?.version ?? 0) && !this.isBusy.value) this.isOutdated.value = true;
+    return this.#try(() => this.load());
   }
 
   /** Shows the concurrent change before the user tries to save. */
-  showConflict(): Promise<void> {
-    return this.#try(async () => {
-      if (this.draft.value !== null)
-        this.conflict.value = { draft: this.draft.value, theirs: await this.#read() };
-    });
+  showConflict(): void {
+    const draft = this.draft.value;
+    if (draft !== null) this.conflict.value = { draft, theirs: this.entry.value ?? null };
   }
 
   edit(): void {
-    this.isOutdated.value = false;
+    this.fault.value = null;
     const entry = this.entry.value ?? null;
     const text = entry === null ? '' : (textOf(entry.bytes, true) ?? '');
     this.draft.value = { text, ttl: '', seen: entry };
@@ -89,7 +100,7 @@ export class OpenKey {
   /** Resolves to true if the draft was saved. Sets `conflict` if the key was changed concurrently. */
   async save(): Promise<boolean> {
     const draft = this.draft.value;
-    if (draft === null) return false;
+    if (draft === null || this.isBusy.value) return false;
     return this.#write(draft.text, draft);
   }
 
@@ -107,10 +118,8 @@ export class OpenKey {
   settle(text: string | null): void {
     const conflict = this.conflict.value;
     if (conflict === null) return;
-    this.entry.value = conflict.theirs;
     this.draft.value = text === null ? null : { ...conflict.draft, text, seen: conflict.theirs };
     this.conflict.value = null;
-    this.isOutdated.value = false;
   }
 
   /** Resolves to true if the key was deleted. */
@@ -119,7 +128,7 @@ export class OpenKey {
     let isGone = false;
     await this.#try(async () => {
       if (entry != null) await deleteKey(this.key, entry.version);
-      this.entry.value = null;
+      await this.load();
       isGone = true;
     });
     return isGone;
@@ -132,32 +141,28 @@ export class OpenKey {
         await writeValue(this.key, value, {
           version: draft.seen?.version ?? null,
           ttl: ttlOf(draft),
-          lease: this.facts.value?.lease ?? null,
+          lease: draft.seen?.facts?.lease ?? null,
         });
         isWritten = true;
-        this.draft.value = null;
       } catch (error) {
         if (!(error instanceof ApiError) || error.status !== 412) throw error;
-        if (typeof value === 'string') this.conflict.value = { draft, theirs: await this.#read() };
-        else
+        if (typeof value !== 'string')
           throw new ApiError(412, {
             message: 'the key was changed by another client',
             outcome: 'not-applied',
           });
       }
-      this.entry.value = await this.#read();
+      // The editor stays open until the new version is shown, so that the next edit cannot start from the old one.
+      await this.load();
+      if (isWritten) this.draft.value = null;
+      else if (this.readFault.value === null) this.showConflict();
     });
     return isWritten;
   }
 
-  async #load(): Promise<void> {
-    this.fault.value = null;
-    this.entry.value = await this.#read();
-    this.facts.value = await readFacts(this.key, this.#end.signal);
-  }
-
-  #read(): Promise<Entry | null> {
-    return readEntry(this.key, this.#mostBytes, this.#end.signal);
+  async #read(): Promise<Snapshot | null> {
+    const entry = await readEntry(this.key, this.#mostBytes, this.#end.signal);
+    return entry && { ...entry, facts: await readFacts(this.key, this.#end.signal) };
   }
 
   async #try(task: () => Promise<void>): Promise<void> {

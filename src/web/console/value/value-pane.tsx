@@ -2,7 +2,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
 import { Badge, Button, Dialog, Icon, Notice, toast, Tabs } from '../../ui/index.ts';
 import { isLeaderless } from '../api/cluster.ts';
-import { urlOfKey, type Entry, type Facts } from '../api/keys.ts';
+import { urlOfKey, type Entry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { reconnects, textOfError } from '../api/request.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
@@ -17,7 +17,7 @@ import { kinds } from './elements.ts';
 import { History } from './history.tsx';
 import { textOf, hexLines, isJson, layOut, pictureType } from './kinds.ts';
 import { MergePane } from './merge-pane.tsx';
-import { OpenKey } from './open-key.ts';
+import { OpenKey, type Snapshot } from './open-key.ts';
 import './value.css';
 
 interface ValuePaneProps {
@@ -31,24 +31,23 @@ export function ValuePane({ name, back }: ValuePaneProps) {
   const open = useMemo(() => new OpenKey(name), [name]);
   const isStale = isLeaderless.value;
   const tries = reconnects.value;
-  useEffect(() => {
-    if (open.draft.value === null) void open.load();
-  }, [open, isStale, tries]);
+  useEffect(() => void open.load(), [open, isStale, tries]);
   useEffect(
     () =>
       watchChanges({
         prefix: name,
         onSummary({ newest }) {
           const last = newest.findLast(({ key, type }) => key === name || type === 'flush');
-          if (last !== undefined) open.onChanged(last.version);
+          if (last !== undefined && last.version !== open.entry.peek()?.version) void open.load();
         },
-        onState: () => undefined,
+        // The key may have changed while it was not being watched.
+        onState: (state) => void (state !== 'waiting' && open.load()),
       }),
     [open],
   );
   useEffect(() => () => open.close(), [open]);
   const entry = open.entry.value;
-  const fault = open.fault.value;
+  const fault = open.fault.value ?? open.readFault.value;
   const conflict = open.conflict.value;
   return (
     <article class="value" aria-label={textOfKey(name)}>
@@ -64,7 +63,7 @@ export function ValuePane({ name, back }: ValuePaneProps) {
           onClick={() => void copyText(textOfKey(name))}
         />
       </header>
-      {entry != null && <FactList entry={entry} facts={open.facts.value} />}
+      {entry != null && <FactList entry={entry} />}
       {fault !== null && <Notice tone="bad">{textOfError(fault)}</Notice>}
       {entry === null && open.draft.value === null && <Missing open={open} />}
       {conflict !== null ? (
@@ -95,13 +94,8 @@ export function ValuePane({ name, back }: ValuePaneProps) {
   );
 }
 
-interface FactListProps {
-  readonly entry: Entry;
-  /** Null while loading. */
-  readonly facts: Facts | null;
-}
-
-function FactList({ entry: { version, size, bytes, collection, expiresAt, isStale }, facts }: FactListProps) {
+function FactList({ entry }: { readonly entry: Snapshot }) {
+  const { version, size, bytes, collection, expiresAt, isStale, facts } = entry;
   return (
     <dl class="facts">
       <div>
