@@ -35,7 +35,7 @@ function checkLimits(text: string): void {
 }
 
 /** The index of the quote that ends the string, or the length of the text if there is none. */
-function closingQuote(text: string, opening: number): number {
+export function closingQuote(text: string, opening: number): number {
   for (let at = text.indexOf('"', opening + 1); at !== -1; at = text.indexOf('"', at + 1)) {
     let backslashes = 0;
     while (text.charCodeAt(at - 1 - backslashes) === BACKSLASH) backslashes++;

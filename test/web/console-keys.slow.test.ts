@@ -223,4 +223,11 @@ test('the import checks the whole file first, and reads UTF-16', options, async 
   await load(Buffer.from(`\ufeff${line}`, 'utf16le'));
   await seen(page, '1 line of f.jsonl loaded');
   assert.equal((await fixture.client.get('Müller'))?.string(), 'Köln');
+  await page.getByRole('button', { name: 'Import' }).click();
+  await load(Buffer.from('{"key":"from/consul","flags":0,"value":"aGVsbG8="}'));
+  await seen(page, /f\.jsonl:1: .*Consul export; specify the format/);
+  await dialog.getByText('Consul', { exact: true }).click();
+  await load(Buffer.from('[\n{"key":"from/consul","flags":0,"value":"aGVsbG8="}\n]'));
+  await seen(page, '1 entry of f.jsonl loaded');
+  assert.equal((await fixture.client.get('from/consul'))?.string(), 'hello');
 });

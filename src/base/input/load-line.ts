@@ -1,13 +1,14 @@
 /**
  * Parses a line of a load file, for `kvraft load` and for the console's import: `{"key": "k", "value": "v"}`, as `kvraft export` writes
  * it. `op` is `put` (the default), `append` or `delete`, `ttl` is in milliseconds, and `flags` are those of memcached clients. Binary
- * data is in `keyBase64` and `valueBase64`. `version` is ignored. `collections/lines.ts` describes the lines of Redis collections. This module also runs in the browser.
+ * data is in `keyBase64` and `valueBase64`. `version` is ignored. `collections/lines.ts` describes the lines of Redis collections.
  */
 import { collectionTypes, fromJson, redisKeyOf } from '../collections/commands.ts';
 import type { CollectionLine } from '../collections/lines.ts';
 import { isRowOf } from '../collections/write.ts';
 import { describe } from '../describe.ts';
 import { messageOf } from '../errors.ts';
+import { closingQuote } from '../json.ts';
 import { lineError, type Line } from './text.ts';
 
 /** Well-formed text or valid base64. */
@@ -25,8 +26,9 @@ export type LineOperation =
   | { readonly op: 'delete'; readonly key: LineBytes }
   | CollectionLine;
 
-type Fields = Readonly<Record<string, unknown>>;
+export type Fields = Readonly<Record<string, unknown>>;
 
+const ENTRY = 'an entry looks like {"key": "k", "value": "v"}';
 const OPS = ['put', 'append', 'delete'] as const;
 /** Fields that are valid only for a `put`. */
 const PUT_FIELDS = ['ttl', 'flags'] as const;
@@ -50,19 +52,20 @@ export function parseLine(
 ): LineOperation | null {
   if (text.trim() === '') return null;
   try {
-    return parseOperation(text);
+    return operationOf(parseObject(text));
   } catch (error) {
     throw lineError(file, number, messageOf(error));
   }
 }
 
-function parseOperation(line: string): LineOperation {
-  const fields = parseObject(line);
+/** Throws an error whose message is the reason. */
+export function operationOf(fields: Fields): LineOperation {
   const isCollection = fields['collection'] !== undefined;
   if (isCollection && fields['elements'] === undefined)
     throw new Error('this line only describes a Redis collection: kvraft export writes its elements');
   for (const name of Object.keys(fields)) {
-    if (!(isCollection ? KNOWN_FOR_COLLECTION : KNOWN).has(name)) throw new Error(`unknown field "${name}"`);
+    if (!(isCollection ? KNOWN_FOR_COLLECTION : KNOWN).has(name))
+      throw new Error(`unknown field ${describe(name)}; ${ENTRY}`);
   }
   const { op = 'put', ttl, flags } = fields;
   if (!isOp(op)) throw new Error(`"op" must be one of ${OPS.join(', ')}, got ${describe(op)}`);
@@ -127,19 +130,46 @@ function itemOf(item: unknown): string {
   return fromJson(given);
 }
 
-function parseObject(line: string): Fields {
-  if (line.trimStart().startsWith('['))
-    throw new Error(
-      'a JSON array, not an object: each line must be one object; jq -c ".[]" converts an array',
-    );
+/** Throws an error whose message is the reason. */
+export function parseObject(text: string): Fields {
   let value: unknown;
   try {
-    value = JSON.parse(line);
+    value = JSON.parse(text);
   } catch (cause) {
-    throw new Error(`not JSON: ${messageOf(cause)}`, { cause });
+    throw new Error(`not JSON: ${syntaxCause(text, cause)}`, { cause });
   }
-  if (typeof value !== 'object' || value === null) throw new Error('not an object { … }');
-  return value as Fields;
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw new Error(`not an object: ${ENTRY}`);
+  const names = fieldNames(text);
+  if (names.length === Object.keys(value).length) return value as Fields;
+  const seen = new Set<unknown>();
+  const twice = names
+    .map((name): unknown => JSON.parse(name))
+    .find((name) => seen.has(name) || !seen.add(name));
+  throw new Error(`duplicate field ${describe(twice)}`);
+}
+
+function syntaxCause(text: string, error: unknown): string {
+  if (!text.trimStart().startsWith('{')) return `found ${describe(text)}, but ${ENTRY}`;
+  if (/\},\s*$/.test(text))
+    return 'a comma follows the object; remove the commas, or put all entries between [ and ]';
+  return messageOf(error);
+}
+
+/** The names of the fields of a valid object, as written. `JSON.parse` silently keeps the last of two fields with the same name. */
+function fieldNames(text: string): string[] {
+  const names: string[] = [];
+  let [depth, start, end] = [0, 0, 0];
+  for (let at = 0; at < text.length; at++) {
+    const character = text[at];
+    if (character === '"') {
+      start = at;
+      end = at = closingQuote(text, at);
+    } else if (character === '{' || character === '[') depth++;
+    else if (character === '}' || character === ']') depth--;
+    else if (character === ':' && depth === 1) names.push(text.slice(start, end + 1));
+  }
+  return names;
 }
 
 function bytes(fields: Fields, name: string): LineBytes {
@@ -164,7 +194,7 @@ function bytes(fields: Fields, name: string): LineBytes {
 }
 
 /** Padding is optional. Decoders silently drop an incomplete last byte, so the last group must not have one. */
-function isBase64(text: string): boolean {
+export function isBase64(text: string): boolean {
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) return false;
   const lastGroup = text.slice(-(text.length % 4 || 4));
   return /^(?:[^=]{4}|[^=][AQgw](?:==)?|[^=]{2}[AEIMQUYcgkosw048]=?)?$/.test(lastGroup);

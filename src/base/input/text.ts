@@ -1,6 +1,6 @@
 /**
- * Splits a text file into lines and decodes them strictly, for `kvraft load` and for the console's import. A file is UTF-8, or UTF-16 if
- * it starts with that byte order mark. Invalid bytes are an error and are never replaced. This module also runs in the browser.
+ * Decodes the text files that users provide. A file is UTF-8, or UTF-16 if it starts with that byte order mark. Errors are
+ * `INVALID_ARGUMENT` with the file name and the line number. Except for `files.ts`, this directory also runs in the browser.
  */
 import { KvraftError } from '../errors.ts';
 import { limits } from '../limits.ts';
@@ -9,7 +9,7 @@ import { limits } from '../limits.ts';
  * The line length limit: enough for the largest value with each byte escaped as six characters (`\u0000`), plus a key
  * and the other fields.
  */
-const LINE_UNITS_MAX = 7 * limits.valueBytesCeiling;
+export const LINE_UNITS_MAX = 7 * limits.valueBytesCeiling;
 const LF = 10;
 /** Enough for any byte order mark. */
 export const HEAD_BYTES = 4;
@@ -17,7 +17,7 @@ export const HEAD_BYTES = 4;
 export interface TextSource {
   /** The file's name, for error messages. */
   readonly name: string;
-  /** The first `HEAD_BYTES` of the file, or all of a shorter one. */
+  /** At least the first `HEAD_BYTES` of the file, or all of a shorter one. */
   readonly head: Uint8Array;
   /** The bytes from `offset` on. */
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -37,25 +37,67 @@ export interface Line {
   readonly endOffset: number;
 }
 
-interface Encoding {
+export interface Encoding {
   readonly label: string;
   readonly unitBytes: 1 | 2;
   /** The position of the low byte in a code unit. */
   readonly lowAt: 0 | 1;
+  /** The length of the file's byte order mark. */
+  readonly markBytes: number;
+  /** Throws for invalid bytes. It drops a byte order mark at the start of each line, so concatenated files work too. */
+  readonly decoder: { decode(bytes: Uint8Array): string };
 }
-
-const UTF_8: Encoding = { label: 'UTF-8', unitBytes: 1, lowAt: 0 };
 
 export const lineError = (name: string, number: number, reason: string): KvraftError =>
   new KvraftError('INVALID_ARGUMENT', `${name}:${number}: ${reason}`);
 
-/** Throws `INVALID_ARGUMENT` with the file name and the line number. */
+/** Why text has U+FFFD, which lenient decoders put in place of invalid bytes. */
+export const NOT_UTF_8 =
+  'is not valid UTF-8; it may have been saved or typed in another encoding, such as Windows-1252';
+export const isGarbled = (text: string): boolean => /[\ufffd\p{Surrogate}]/u.test(text);
+
+export const splitLines = (text: string): string[] => text.split(/\r\n?|\n/);
+
+/** Decodes a whole file strictly. */
+export const decodeText = (name: string, bytes: Uint8Array): string =>
+  decodePart(name, 1, bytes, encodingOf(name, bytes));
+
+/**
+ * Decodes a file in which invalid bytes can be harmless, as in a comment. They become U+FFFD, and the caller must check the parts
+ * that it uses with `isGarbled`.
+ */
+export const decodeLeniently = (name: string, bytes: Uint8Array): string =>
+  new TextDecoder(encodingOf(name, bytes).label).decode(bytes);
+
+/** Decodes a part of a file that starts on line `number`. */
+export function decodePart(name: string, number: number, bytes: Uint8Array, encoding: Encoding): string {
+  try {
+    return encoding.decoder.decode(bytes);
+  } catch {
+    let [line, from] = [number, 0];
+    for (let to; (to = findLineFeed(bytes, from, encoding)) >= 0; line++) {
+      if (!isValid(bytes.subarray(from, to), encoding)) break;
+      from = to + encoding.unitBytes;
+    }
+    const reason = 'the file is damaged or has another encoding, such as Windows-1252; convert it to UTF-8';
+    throw lineError(name, line, `invalid ${encoding.label}: ${reason}`);
+  }
+}
+
+function isValid(bytes: Uint8Array, { label }: Encoding): boolean {
+  try {
+    new TextDecoder(label, { fatal: true }).decode(bytes);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Splits a file of any size into lines, and decodes them strictly. */
 export async function* decodeLines(source: TextSource): AsyncGenerator<Line, undefined> {
   const { name } = source;
-  const encoding = encodingOf(source);
-  const { label, unitBytes } = encoding;
-  // The decoder drops a byte order mark at the start of each line, so concatenated files work too.
-  const decoder = new TextDecoder(label, { fatal: true });
+  const encoding = encodingOf(name, source.head);
+  const { unitBytes } = encoding;
   let { number, offset: endOffset } = source;
   let parts: Uint8Array[] = [];
   let partBytes = 0;
@@ -64,24 +106,13 @@ export async function* decodeLines(source: TextSource): AsyncGenerator<Line, und
     partBytes += part.length;
   };
   const take = (endingBytes: number): Line => {
-    let text: string;
-    try {
-      text = decoder.decode(concat(parts, partBytes));
-    } catch {
-      const reason = `invalid ${label}: the file is damaged or has another encoding, such as Windows-1252; convert it to UTF-8`;
-      throw lineError(name, number, reason);
-    }
+    const text = decodePart(name, number, concat(parts), encoding);
     endOffset += partBytes + endingBytes;
     parts = [];
     partBytes = 0;
     return { text: text.endsWith('\r') ? text.slice(0, -1) : text, number: number++, endOffset };
   };
-  /** The first byte of a code unit that continues in the next chunk. */
-  let rest: Uint8Array = new Uint8Array(0);
-  for await (const next of source.chunks) {
-    const bytes = rest.length === 0 ? next : concat([rest, next], rest.length + next.length);
-    const chunk = bytes.subarray(0, bytes.length - (bytes.length % unitBytes));
-    rest = bytes.subarray(chunk.length);
+  for await (const chunk of wholeUnits(source.chunks, encoding)) {
     let from = 0;
     for (let to = findLineFeed(chunk, 0, encoding); to >= 0; to = findLineFeed(chunk, from, encoding)) {
       add(chunk.subarray(from, to));
@@ -92,20 +123,64 @@ export async function* decodeLines(source: TextSource): AsyncGenerator<Line, und
     if (partBytes > LINE_UNITS_MAX * unitBytes)
       throw lineError(name, number, 'the line is longer than any entry');
   }
-  add(rest);
   if (partBytes > 0 && source.skipsPartialLine !== true) yield take(0);
   return undefined;
 }
 
-function encodingOf({ name, head: [a, b, c, d] }: TextSource): Encoding {
+/** Like `decodeLines`, for input that can be read only once. Yields each line as soon as it has arrived. */
+export async function* decodeStream(
+  name: string,
+  stream: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Line, undefined> {
+  const iterator = stream[Symbol.asyncIterator]();
+  let head: Uint8Array = new Uint8Array(0);
+  while (head.length < HEAD_BYTES && !head.includes(LF)) {
+    const next = await iterator.next();
+    if (next.done === true) break;
+    head = concat([head, next.value]);
+  }
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => iterator };
+  }
+  try {
+    return yield* decodeLines({ name, head, chunks: chunks(), offset: 0, number: 1 });
+  } finally {
+    await iterator.return?.();
+  }
+}
+
+/** Yields chunks that end between code units. If the file ends inside one, the last chunk is its first byte. */
+export async function* wholeUnits(
+  chunks: AsyncIterable<Uint8Array>,
+  { unitBytes }: Encoding,
+): AsyncGenerator<Uint8Array, undefined> {
+  let rest: Uint8Array = new Uint8Array(0);
+  for await (const next of chunks) {
+    const bytes = rest.length === 0 ? next : concat([rest, next]);
+    const end = bytes.length - (bytes.length % unitBytes);
+    rest = bytes.subarray(end);
+    yield bytes.subarray(0, end);
+  }
+  if (rest.length > 0) yield rest;
+  return undefined;
+}
+
+/** Recognizes the encoding by the first bytes of a file. Throws if it is not supported. */
+export function encodingOf(name: string, [a, b, c, d]: Uint8Array): Encoding {
+  const encoding = (label: string, unitBytes: 1 | 2, lowAt: 0 | 1, markBytes: number): Encoding => {
+    return { label, unitBytes, lowAt, markBytes, decoder: new TextDecoder(label, { fatal: true }) };
+  };
   const isLittleEndian = a === 0xff && b === 0xfe;
   if ((isLittleEndian && c === 0 && d === 0) || (a === 0 && b === 0 && c === 0xfe && d === 0xff))
     throw lineError(name, 1, 'UTF-32 is not supported; convert the file to UTF-8');
-  if (isLittleEndian) return { label: 'UTF-16LE', unitBytes: 2, lowAt: 0 };
-  if (a === 0xfe && b === 0xff) return { label: 'UTF-16BE', unitBytes: 2, lowAt: 1 };
+  if (isLittleEndian) return encoding('UTF-16LE', 2, 0, 2);
+  if (a === 0xfe && b === 0xff) return encoding('UTF-16BE', 2, 1, 2);
   if (b !== undefined && (a === 0) !== (b === 0))
     throw lineError(name, 1, 'the file looks like UTF-16 without a byte order mark; convert it to UTF-8');
-  return UTF_8;
+  if ((a === 0x1f && b === 0x8b) || (a === 0x50 && b === 0x4b && c === 3 && d === 4))
+    throw lineError(name, 1, `the file is compressed with ${a === 0x1f ? 'gzip' : 'zip'}; unpack it first`);
+  return encoding('UTF-8', 1, 0, a === 0xef && b === 0xbb && c === 0xbf ? 3 : 0);
 }
 
 /** The offset of the next line feed, or -1. In UTF-16, the byte 10 also occurs inside other characters. */
@@ -116,7 +191,8 @@ function findLineFeed(chunk: Uint8Array, from: number, { unitBytes, lowAt }: Enc
   return at < 0 ? at : at - lowAt;
 }
 
-function concat(parts: readonly Uint8Array[], length: number): Uint8Array {
+export function concat(parts: readonly Uint8Array[]): Uint8Array {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
   if (parts[0]?.length === length) return parts[0];
   const bytes = new Uint8Array(length);
   let at = 0;

@@ -1,39 +1,36 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { CollectionLine } from '../../base/collections/lines.ts';
-import { parseLine, type LineBytes } from '../../base/input/load-line.ts';
+import type { LoadSource } from '../../base/input/load-formats.ts';
+import { parseLine, type LineBytes, type LineOperation } from '../../base/input/load-line.ts';
 import { decodeLines, HEAD_BYTES, type Line } from '../../base/input/text.ts';
 import type { BatchOperation } from '../../client/index.ts';
 import type { SourceFile } from './source-file.ts';
 
-interface ReadOptions {
-  readonly onChunk?: (chunk: Buffer) => void;
-  readonly skipsPartialLine?: boolean;
-}
+export const loadSource = ({ path, name }: SourceFile): LoadSource => ({
+  name,
+  read: (start) => createReadStream(path, { start }),
+});
 
 /** Reads the lines of a file, starting at byte `offset`, where line `number` begins. */
 export async function* readLines(
-  { path, name }: SourceFile,
+  file: SourceFile,
   offset: number,
   number: number,
-  { onChunk, skipsPartialLine = false }: ReadOptions = {},
+  { skipsPartialLine = false }: { readonly skipsPartialLine?: boolean } = {},
 ): AsyncGenerator<Line, undefined> {
-  async function* read(): AsyncGenerator<Buffer> {
-    for await (const chunk of createReadStream(path, { start: offset }) as AsyncIterable<Buffer>) {
-      onChunk?.(chunk);
-      yield chunk;
-    }
-  }
-  const head = await buffer(createReadStream(path, { start: 0, end: HEAD_BYTES - 1 }));
-  return yield* decodeLines({ name, head, chunks: read(), offset, number, skipsPartialLine });
+  const { name, read } = loadSource(file);
+  const head = await buffer(createReadStream(file.path, { start: 0, end: HEAD_BYTES - 1 }));
+  return yield* decodeLines({ name, head, chunks: read(offset), offset, number, skipsPartialLine });
 }
 
 /** Converts a line to a batch operation or a part of a collection. Returns null for a blank line. */
-export function operationOf(
+export const operationOf = (
   line: Pick<Line, 'text' | 'number'>,
   file: string,
-): BatchOperation | CollectionLine | null {
-  const parsed = parseLine(line, file);
+): BatchOperation | CollectionLine | null => batchOperation(parseLine(line, file));
+
+export function batchOperation(parsed: LineOperation | null): BatchOperation | CollectionLine | null {
   if (parsed === null || parsed.op === 'collection') return parsed;
   const key = bytesOf(parsed.key);
   return parsed.op === 'delete' ? { op: 'delete', key } : { ...parsed, key, value: bytesOf(parsed.value) };

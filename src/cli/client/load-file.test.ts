@@ -114,3 +114,27 @@ test('files with a byte order mark and CRLF are loaded', async () => {
     assert.equal((await client.get('Müller'))?.string(), encoding);
   }
 });
+
+test('a load of a one-line dump resumes after the last batch that was applied', async () => {
+  const base64 = (text: string): string => Buffer.from(text).toString('base64');
+  const kvs = Array.from({ length: 1_200 }, (_, i) => ({
+    key: base64(`dump/${i}`),
+    mod_revision: 2,
+    value: base64('v'),
+  }));
+  const path = join(directory, 'dump.json');
+  writeFileSync(path, JSON.stringify({ header: {}, kvs, count: kvs.length }));
+  const run = (onProgress: (bytes: number) => void, signal: AbortSignal): Promise<LoadResult> =>
+    loadFile(client, { path, name: 'dump.json' }, { again: false, signal, onProgress });
+  const stop = new AbortController();
+  const interrupted = run((bytes) => void (bytes > 0 && stop.abort()), stop.signal);
+  await assert.rejects(interrupted, { code: 'ABORTED', message: /loaded up to byte \d+$/ });
+  await client.put('dump/499', 'changed');
+  const { lines, format } = await run(() => undefined, new AbortController().signal);
+  assert.deepEqual([lines, format], [700, 'etcd']);
+  const entries = await client.getMany(['dump/0', 'dump/499', 'dump/500', 'dump/1199']);
+  assert.deepEqual(
+    entries.map((entry) => entry?.string()),
+    ['v', 'changed', 'v', 'v'],
+  );
+});

@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
-import { CollectionLoader, PartOrder, type CollectionLine } from '../../base/collections/lines.ts';
+import { CollectionLoader, type CollectionLine } from '../../base/collections/lines.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { checkSource, type CheckedSource, type LoadFormat } from '../../base/input/load-formats.ts';
 import type { Line } from '../../base/input/text.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { REDIS_PREFIX } from '../../kv/redis/request.ts';
 import { redisOf } from './collections.ts';
-import { keyOf, operationOf, readLines } from './line-reader.ts';
+import { batchOperation, keyOf, loadSource } from './line-reader.ts';
 import { LOAD_PREFIX } from '../../wire/own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
@@ -20,13 +21,15 @@ const MARK_TTL_MS = 7 * 86_400_000;
 export interface LoadOptions {
   /** Start from the first line, even if an earlier load was interrupted. */
   readonly again: boolean;
+  /** Default: detected from the file. */
+  readonly format?: LoadFormat | undefined;
   readonly signal: AbortSignal;
   /** Receives the number of bytes loaded and the size of the file. */
   readonly onProgress: (bytes: number, total: number) => void;
 }
 
-export interface LoadResult {
-  /** The number of lines that this run applied. */
+export interface LoadResult extends Omit<CheckedSource, 'entries'> {
+  /** The number of lines that this run applied, or of entries if they are not lines. */
   readonly lines: number;
   /** The line at which this run started: 1, unless it resumed an interrupted load. */
   readonly firstLine: number;
@@ -50,7 +53,7 @@ interface Mark {
 
 const START: Mark = { offset: 0, lines: 0 };
 
-interface CheckedFile {
+interface CheckedFile extends CheckedSource {
   /** The key of the progress marker, derived from the file's content and not its name. */
   readonly markKey: string;
   readonly bytes: number;
@@ -64,13 +67,15 @@ interface CheckedFile {
  * The collections of a batch are written before it. Each replaces its key, so writing one again is harmless.
  */
 export async function loadFile(client: Client, file: SourceFile, options: LoadOptions): Promise<LoadResult> {
-  const { markKey, bytes } = await checkFile(file, options.signal);
+  const checked = await checkFile(file, options);
+  const { markKey, bytes, format, isLines, warnings } = checked;
   const entry = await client.get(markKey, { signal: options.signal });
   const known = entry === null || options.again ? START : entry.json<Mark>();
   const from = known.done === true ? START : known;
   const writer = KvClient.bringingBack(client);
   let version = entry?.version ?? null;
   let last = from;
+  let lines = 0;
   const execute = async (steps: readonly Step[]): Promise<void> => {
     const { endOffset = 0, number = 0 } = steps.at(-1)?.line ?? {};
     const mark: Mark = { offset: endOffset, lines: number };
@@ -94,22 +99,27 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
   options.onProgress(from.offset, bytes);
   try {
     const collections = new CollectionLoader(redisOf(client, options.signal).write);
-    for await (const steps of batches(file, from)) {
+    for await (const steps of batches(checked, from)) {
       await loadCollections(collections, steps, file.name);
       // The marker never points into a collection.
       const complete = steps.filter(({ operation }) => operation?.op !== 'collection' || !operation.hasMore);
       if (complete.length > 0) await execute(complete);
+      lines += steps.length;
     }
   } catch (error) {
     if (!(error instanceof KvraftError) || last.lines === 0) throw error;
     const { code, outcome, message } = error;
-    throw new KvraftError(code, `${message}; the file was loaded up to line ${last.lines}`, {
+    const place = isLines ? `line ${last.lines}` : `byte ${last.offset}`;
+    throw new KvraftError(code, `${message}; the file was loaded up to ${place}`, {
       outcome,
       cause: error,
     });
   }
   return {
-    lines: last.lines - from.lines,
+    format,
+    isLines,
+    warnings,
+    lines,
     firstLine: from.lines + 1,
     isClosed: version === null || (await isRemoved(client, markKey, version)),
   };
@@ -142,35 +152,36 @@ async function isRemoved(client: Client, markKey: string, version: number): Prom
 }
 
 /** Validates and hashes the whole file first, so that nothing is loaded from a file with an invalid line. */
-async function checkFile(file: SourceFile, signal: AbortSignal): Promise<CheckedFile> {
-  const hash = createHash('sha256');
-  let bytes = 0;
-  const onChunk = (chunk: Buffer): void => {
-    hash.update(chunk);
-    bytes += chunk.length;
-  };
-  const order = new PartOrder(file.name);
-  try {
-    for await (const line of readLines(file, 0, 1, { onChunk })) {
-      if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while validating ${file.name}`);
-      const operation = operationOf(line, file.name);
-      order.next(operation?.op === 'collection' ? operation : null, line.number);
+async function checkFile(file: SourceFile, { format, signal }: LoadOptions): Promise<CheckedFile> {
+  const source = loadSource(file);
+  async function* read(offset: number): AsyncGenerator<Uint8Array> {
+    for await (const chunk of source.read(offset)) {
+      if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while reading ${file.name}`);
+      yield chunk;
     }
-    order.end();
-  } catch (error) {
+  }
+  const checked = await checkSource({ ...source, read }, format).catch((error: unknown) => {
     if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
     throw new KvraftError(error.code, `${error.message}; nothing was loaded`, { cause: error });
+  });
+  // A load in one format must not resume a load of the same file in another.
+  const hash = createHash('sha256').update(checked.format === 'kvraft' ? '' : checked.format);
+  let bytes = 0;
+  for await (const chunk of read(0)) {
+    hash.update(chunk);
+    bytes += chunk.length;
   }
-  return { markKey: `${LOAD_PREFIX}${hash.digest('hex').slice(0, 32)}`, bytes };
+  return { ...checked, markKey: `${LOAD_PREFIX}${hash.digest('hex').slice(0, 32)}`, bytes };
 }
 
-async function* batches(file: SourceFile, from: Mark): AsyncGenerator<Step[], undefined> {
+async function* batches(file: CheckedSource, from: Mark): AsyncGenerator<Step[], undefined> {
   let steps: Step[] = [];
   let bytes = 0;
   // Collections are written concurrently and first, so a key that can hold one appears only once in a batch.
   const redisKeys = new Set<string>();
-  for await (const line of readLines(file, from.offset, from.lines + 1)) {
-    const operation = operationOf(line, file.name);
+  for await (const entry of file.entries({ endOffset: from.offset, number: from.lines })) {
+    const { line } = entry;
+    const operation = batchOperation(entry.operation);
     const key = operation === null ? '' : keyOf(operation);
     const isFull = steps.length >= BATCH_OPERATIONS_MAX || bytes + line.text.length > BATCH_BYTES_MAX;
     if (steps.length > 0 && (isFull || redisKeys.has(key))) {

@@ -44,7 +44,9 @@ test('an invalid line is rejected with the reason', () => {
   const cases: [string, RegExp][] = [
     ['{"key": "k"', /not JSON/],
     ['[]', /not an object/],
-    ['[', /^f:7: a JSON array/],
+    ['key,value', /^f:7: not JSON: found "key,value"/],
+    ['{"key": "k", "value": "v"},', /a comma follows the object/],
+    ['{"key": "a", "value": ":", "k\\u0065y": "b"}', /duplicate field "key"/],
     ['{"key": "\\ud800", "value": "v"}', /^f:7: "key" contains the unpaired surrogate \\ud800/],
     ['{"key": "k", "value": "\\ude00\\ud83d"}', /"value" contains the unpaired surrogate \\ude00/],
     ['null', /not an object/],

@@ -1,24 +1,31 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { CollectionLoader, PartOrder } from '../../../base/collections/lines.ts';
-import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
+import { CollectionLoader } from '../../../base/collections/lines.ts';
+import type { CheckedSource, LoadFormat } from '../../../base/input/load-formats.ts';
+import { Button, Choice, Dialog, Notice, toast } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
 import { sendRedis } from '../api/redis.ts';
 import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { ownChanges } from './own-changes.ts';
-import { operationsOf, type Operation } from './json-lines.ts';
+import { checkFile, operationsOf, type Operation } from './json-lines.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
 
 /** The size limits of one batch. Each batch is applied atomically. */
 const BATCH = { operations: 500, bytes: 256 * 1_024 };
 
-/** Returns the number of lines applied. Reads the file twice, so that nothing is loaded if any line is invalid. */
-async function load(file: File, signal: AbortSignal, onProgress: (lines: number) => void): Promise<number> {
-  const order = new PartOrder(file.name);
-  for await (const { line, operation } of operationsOf(file)) {
-    signal.throwIfAborted();
-    order.next(operation.op === 'collection' ? operation : null, line.number);
-  }
-  order.end();
+const FORMATS = [
+  { value: 'detect', title: 'Detect format' },
+  { value: 'kvraft', title: 'kvraft' },
+  { value: 'consul', title: 'Consul' },
+  { value: 'etcd', title: 'etcd' },
+] as const;
+
+/** Returns the number of entries applied. */
+async function load(
+  file: File,
+  source: CheckedSource,
+  signal: AbortSignal,
+  onProgress: (lines: number) => void,
+): Promise<number> {
   const collections = new CollectionLoader(sendRedis({ signal }));
   let batch: Operation[] = [];
   let lines: number[] = [];
@@ -38,7 +45,7 @@ async function load(file: File, signal: AbortSignal, onProgress: (lines: number)
     lines = [];
     bytes = 0;
   };
-  for await (const { line, operation } of operationsOf(file)) {
+  for await (const { line, operation } of operationsOf(source, file.name)) {
     if (operation.op === 'collection') {
       await send();
       await collections.apply(operation);
@@ -56,6 +63,7 @@ async function load(file: File, signal: AbortSignal, onProgress: (lines: number)
 
 export function ImportDialog({ onClose }: KeysDialogProps) {
   const [file, setFile] = useState<File | null>(null);
+  const [format, setFormat] = useState<LoadFormat | 'detect'>('detect');
   const [count, setCount] = useState<number | null>(null);
   const [fault, setFault] = useState<string | null>(null);
   const end = useRef(new AbortController());
@@ -70,7 +78,12 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
       setCount(lines);
     };
     try {
-      toast(`${counted(await load(file, end.current.signal, onProgress), 'line')} of ${file.name} loaded.`);
+      const source = await checkFile(file, format === 'detect' ? undefined : format, end.current.signal);
+      const done = await load(file, source, end.current.signal, onProgress);
+      toast(
+        `${source.isLines ? counted(done, 'line') : counted(done, 'entry', 'entries')} of ${file.name} loaded.`,
+      );
+      for (const warning of source.warnings) toast(`${warning}.`);
       onClose();
     } catch (error) {
       const isCancelled = end.current.signal.aborted;
@@ -110,7 +123,10 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
         aria-label="File"
         onChange={({ currentTarget: { files } }) => setFile(files?.[0] ?? null)}
       />
-      <p class="quiet">Existing keys are overwritten.</p>
+      <Choice label="Format" options={FORMATS} value={format} onChange={setFormat} />
+      <p class="quiet">
+        JSON arrays, Consul exports and etcd dumps also work. Existing keys are overwritten.
+      </p>
       {fault !== null && <Notice tone="bad">{fault}</Notice>}
     </Dialog>
   );

@@ -1,8 +1,9 @@
 /** The JSON Lines format that `kvraft export` writes and `kvraft load` reads (see docs/command-line.md). */
 import type { CollectionType } from '../../../base/collections/commands.ts';
 import type { CollectionLine } from '../../../base/collections/lines.ts';
-import { parseLine } from '../../../base/input/load-line.ts';
-import { decodeLines, HEAD_BYTES, lineError, type Line } from '../../../base/input/text.ts';
+import { checkSource, type CheckedSource, type LoadFormat } from '../../../base/input/load-formats.ts';
+import type { LineOperation } from '../../../base/input/load-line.ts';
+import { lineError, type Line } from '../../../base/input/text.ts';
 import { bytesOfKey, escapedOfBytes, toBase64 } from './key-text.ts';
 
 /** A value in the HTTP API's JSON, as text or base64. */
@@ -49,31 +50,38 @@ export const lineOf = ({ key, version, ttl, value, base64 }: Exported): string =
     ...(ttl !== null && { ttl: ttl * 1_000 }),
   })}\n`;
 
-/** The operations of a file, which may be larger than memory. Throws for an invalid line. */
-export async function* operationsOf(
+/** Validates a file, which may be larger than memory. Throws for an invalid entry. */
+export async function checkFile(
   file: File,
+  format: LoadFormat | undefined,
+  signal: AbortSignal,
+): Promise<CheckedSource> {
+  const source = await checkSource(
+    { name: file.name, read: (offset) => chunksOf(file.slice(offset), signal) },
+    format,
+  );
+  for await (const _ of operationsOf(source, file.name));
+  return source;
+}
+
+export async function* operationsOf(
+  source: CheckedSource,
+  file: string,
 ): AsyncGenerator<{ readonly line: Line; readonly operation: Operation | CollectionLine }> {
-  const head = new Uint8Array(await file.slice(0, HEAD_BYTES).arrayBuffer());
-  for await (const line of decodeLines({
-    name: file.name,
-    head,
-    chunks: chunksOf(file),
-    offset: 0,
-    number: 1,
-  })) {
-    const operation = operationOf(line, file.name);
-    if (operation !== null) yield { line, operation };
+  for await (const { line, operation } of source.entries())
+    if (operation !== null) yield { line, operation: operationOf(operation, line, file) };
+}
+
+async function* chunksOf(file: Blob, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  const reader = file.stream().getReader();
+  for (let step = await reader.read(); !step.done; step = await reader.read()) {
+    signal.throwIfAborted();
+    yield step.value;
   }
 }
 
-async function* chunksOf(file: Blob): AsyncGenerator<Uint8Array> {
-  const reader = file.stream().getReader();
-  for (let step = await reader.read(); !step.done; step = await reader.read()) yield step.value;
-}
-
-function operationOf(line: Line, file: string): Operation | CollectionLine | null {
-  const parsed = parseLine(line, file);
-  if (parsed === null || parsed.op === 'collection') return parsed;
+function operationOf(parsed: LineOperation, line: Line, file: string): Operation | CollectionLine {
+  if (parsed.op === 'collection') return parsed;
   const { op } = parsed;
   const key = escapedOfBytes(
     typeof parsed.key === 'string' ? new TextEncoder().encode(parsed.key) : fromBase64(parsed.key.base64),
