@@ -25,5 +25,6 @@ for (const isRevoked of [false, true]) {
     call.stream.end();
     await call.closed;
     assert.equal(call.answered.status, isRevoked ? 16 : 0);
+    assert.equal(store.machine.lastBackupMs !== null, !isRevoked, 'only a complete snapshot counts as a backup');
   });
 }

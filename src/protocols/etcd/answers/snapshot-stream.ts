@@ -10,6 +10,8 @@ import type { ValueOf } from '../wire/message.ts';
 import type { SnapshotResponse } from '../wire/messages/maintenance.ts';
 import type { StateBackup } from '../../../service/kv-service.ts';
 
+const RECORD_MS_MAX = 5_000;
+
 /** All snapshots together use one thread of the libuv pool, which also syncs the log. */
 const compressSerially = oneAtATime(compress);
 
@@ -63,12 +65,13 @@ export class SnapshotStream implements Receiver<unknown> {
     const { clock, cluster, service } = this.#backend;
     try {
       const { version, logTimeMs } = backup.facts;
+      const takenAtMs = Math.floor(clock.wallMs());
       const writer = new BackupWriter((bytes) => this.#write(bytes), compressSerially);
       await writer.begin({
         id: randomBytes(16).toString('hex'),
         clusterId: cluster.clusterId(),
         // oxlint-disable-next-line no-restricted-globals -- the clock has said the time
-        takenAt: new Date(clock.wallMs()).toISOString(),
+        takenAt: new Date(takenAtMs).toISOString(),
         ...{ version, logTimeMs, program: cluster.program },
       });
       for (;;) {
@@ -84,6 +87,7 @@ export class SnapshotStream implements Receiver<unknown> {
       }
       await writer.finish();
       await this.#give(sealOf(this.#bytes, this.#hash));
+      if (!this.#isOver) await this.#record(takenAtMs);
       if (!this.#isOver) this.#stream.end();
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
@@ -91,6 +95,15 @@ export class SnapshotStream implements Receiver<unknown> {
     } finally {
       backup.close();
     }
+  }
+
+  /** Records the time of the last backup, as `kvraft backup` does. The snapshot is valid even if this fails. */
+  #record(takenAtMs: number): Promise<unknown> {
+    const { clock, service } = this.#backend;
+    const deadlineMs = clock.monotonicMs() + RECORD_MS_MAX;
+    return new Promise((resolve) =>
+      service.submit(this.#stream.principal, { command: 'note-backup', takenAtMs }, deadlineMs, resolve),
+    );
   }
 
   #write(bytes: Uint8Array): Promise<void> {
