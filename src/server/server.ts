@@ -420,6 +420,7 @@ class Server implements OpenServer {
       release: status.release,
       upgrade: status.upgrade,
       migrating: machine.isMigrating,
+      lastBackupAt: machine.lastBackupMs,
       places: this.#directory.addresses,
       arePlacesReplicated: addressBookOf(this.#open)?.isReplicated === true,
       differences: this.#directory.differences,

@@ -62,6 +62,8 @@ export interface ServerStatus {
   readonly upgrade?: string;
   /** Whether records of an earlier release are still being migrated to the current format. */
   readonly migrating?: boolean;
+  /** When the cluster's last backup was taken, as Unix time in milliseconds, or null. Absent before version 0.3.0. */
+  readonly lastBackupAt?: number | null;
   /** The addresses of all servers, as known to this server. */
   readonly places?: readonly KnownAddress[];
   /** True if all servers use the replicated addresses; false if each uses its own configuration. */
