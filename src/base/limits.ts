@@ -65,6 +65,8 @@ export const limits = {
   rolePrefixesMax: 100,
   roleRangesMax: 1_000,
   nameCharsMax: 128,
+  /** Stored with leases, so lowering it would invalidate old log entries. */
+  clientNameCharsMax: 128,
   /** The size limit of one encoded change to a user, role or quota. */
   accessChangeBytesMax: 512 * KIB,
   /** RPC limits: the operations in a batch, those among them that return a value, and the keys in a read. */

@@ -3,7 +3,12 @@ import { KvraftError } from '../base/errors.ts';
 import type { Address } from '../net/tcp-sockets.ts';
 import { durationText, type SlowRequest, type Step, type StepName } from '../replica/traces/slow-request.ts';
 import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
-import { joinRequests, type ExplainedRequest, type SlowAnswer } from '../server/cluster/slow-requests.ts';
+import {
+  joinRequests,
+  SLOW_QUESTION,
+  type ExplainedRequest,
+  type SlowAnswer,
+} from '../server/cluster/slow-requests.ts';
 import { jsonBytes, lineText } from './client/output.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
@@ -46,8 +51,7 @@ async function ask(options: ServerOptions): Promise<readonly ServerResponse<Slow
   const members = await findMembers(options);
   const { rows } = await members.ask();
   const addresses = new Map(members.locate(rows).map(({ id, ...address }) => [id, address]));
-  const askOne = (server: number): Promise<unknown> =>
-    askAt(addresses.get(server) as Address)({ ask: 'slow' });
+  const askOne = (server: number): Promise<unknown> => askAt(addresses.get(server) as Address)(SLOW_QUESTION);
   const { responses, silent } = await askAll<SlowAnswer>([...addresses.keys()], askOne, 'requests');
   if (responses.length === 0) throw new KvraftError('UNREACHABLE', 'no server responded');
   for (const { server, why } of silent)
@@ -64,10 +68,11 @@ const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({
 });
 
 function textOf(request: ExplainedRequest): string {
-  const { at, server, kind, operation = kind, key, operations = 1, totalMs, cause } = request;
+  const { at, server, kind, operation = kind, key, operations = 1, totalMs, cause, client } = request;
   const what = key === undefined ? operation : `${operation} ${lineText(bytesOf(key))}`;
   const more = operations === 1 ? '' : ` and ${operations - 1} more`;
-  const head = `${durationText(totalMs)}: ${what}${more}, at server ${server}, ${new Date(at).toISOString()}`;
+  const from = client === undefined ? '' : `, from ${client.name}`;
+  const head = `${durationText(totalMs)}: ${what}${more}${from}, at server ${server}, ${new Date(at).toISOString()}`;
   return [
     coloured(process.stdout, 'bold', head),
     `  ${cause}`,

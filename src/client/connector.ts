@@ -15,6 +15,7 @@ export interface ConnectorOptions {
   readonly learnServers: boolean;
   /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
   readonly clusterId: string;
+  readonly name?: string | undefined;
   readonly credentials: CredentialsProvider | null;
   readonly clock: Clock;
   readonly prng: Prng;
@@ -180,8 +181,16 @@ export class Connector implements LinkHandler {
   }
 
   #dial(server: KnownServer): void {
-    const { dial, clock, credentials } = this.#options;
-    const link = new Link({ server, dial, clock, credentials, clusterId: this.#clusterId, handler: this });
+    const { dial, clock, name, credentials } = this.#options;
+    const link = new Link({
+      server,
+      dial,
+      clock,
+      name,
+      credentials,
+      clusterId: this.#clusterId,
+      handler: this,
+    });
     this.#candidate = link;
     this.#links.add(link);
   }

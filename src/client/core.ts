@@ -28,6 +28,7 @@ export interface CoreOptions extends ClientEnvironment {
   readonly learnServers: boolean;
   /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
   readonly clusterId: string;
+  readonly name?: string | undefined;
   readonly connectTimeoutMs: number;
   /** The source of the client's credentials, or null for an anonymous client. */
   readonly credentials: CredentialsProvider | null;
@@ -57,6 +58,7 @@ export class ClientCore {
       servers,
       learnServers,
       clusterId,
+      name: options.name,
       credentials,
       clock,
       prng,

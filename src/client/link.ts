@@ -46,6 +46,8 @@ export interface LinkOptions {
   readonly dial: Dial;
   readonly clock: Clock;
   readonly clusterId: string;
+  /** The name that the client gives itself. */
+  readonly name?: string | undefined;
   /** Null if the client is anonymous or authenticates with its certificate. */
   readonly credentials: CredentialsProvider | null;
   readonly handler: LinkHandler;
@@ -259,6 +261,9 @@ export class Link {
       const { welcome } = answer;
       this.#welcome = welcome;
       this.#liveness = new Liveness(welcome.leaderId !== null);
+      const { name } = this.#options;
+      if (name !== undefined && (welcome.features & feature.clientNames) !== 0)
+        this.send({ type: 'set-name', name }, parseReply.done, () => undefined);
       const done = (): void => this.#options.handler.welcomed(this, welcome);
       this.#login = this.#loginTo(welcome);
       if (this.#login === null) done();

@@ -1,3 +1,4 @@
+import { CLIENT_NAME_RULE, isClientName } from '../base/client-name.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { onAbort } from '../base/on-abort.ts';
@@ -30,6 +31,7 @@ export async function openClient(
     servers: addressesOf(options.servers),
     learnServers: options.learnServers ?? true,
     clusterId: clusterIdOf(options.clusterId),
+    name: nameOf(options.name),
     credentials: credentialsOf(options),
     connectTimeoutMs: timeoutMs(options.connectTimeout ?? DEFAULT_TIMEOUT_MS, 'connectTimeout'),
     emit: (name, ...what) => queueMicrotask(() => client.emit<keyof ClientEvents>(name, ...what)),
@@ -75,6 +77,11 @@ function loggerOf(logger: Logger): Logger {
   const { debug, info, warn } = logger as Partial<Logger>;
   if ([debug, info, warn].every((each) => typeof each === 'function')) return logger;
   throw invalid('logger must have pino-style debug, info, warn and error methods');
+}
+
+function nameOf(name: unknown): string | undefined {
+  if (name === undefined || isClientName(name)) return name;
+  throw invalid(`a client name must have ${CLIENT_NAME_RULE}`);
 }
 
 function clusterIdOf(clusterId: unknown): string {

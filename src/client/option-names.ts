@@ -56,6 +56,7 @@ export const optionNames = {
   watch: names<WatchOptions>({ prefix: true, fromVersion: true, previous: true, signal: true }),
   connect: names<ConnectOptions>({
     servers: true,
+    name: true,
     signal: true,
     clusterId: true,
     connectTimeout: true,

@@ -13,6 +13,11 @@ export interface ConnectOptions {
    * other servers from these. The port is a server's `RpcPort` or `ClientPort`.
    */
   readonly servers: string | readonly (string | ServerAddress)[];
+  /**
+   * A name for this client, such as `mailer-3`, which operators see with its locks, leases and slow requests. Up to 128
+   * printable ASCII characters. Servers before version 0.3.0 ignore it.
+   */
+  readonly name?: string;
   /** Aborting cancels the connection attempt, or closes the client if it is already connected. */
   readonly signal?: AbortSignal;
   /** Connect only to the cluster with this ID. Default: the cluster of the first server that responds. */

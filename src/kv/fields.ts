@@ -1,5 +1,6 @@
 /** The field types of commands: validators for decoded values, and the log encoding of operation fields. */
 import { bufferOf } from '../base/buffer-of.ts';
+import { isClientName } from '../base/client-name.ts';
 import { limits } from '../base/limits.ts';
 
 /** An integer from 0 to 2^53 − 1. */
@@ -43,6 +44,7 @@ export type FieldKind =
   | 'duration'
   | 'version'
   | 'lease'
+  | 'clientName'
   | 'number'
   | 'boolean'
   | 'choice';
@@ -121,6 +123,15 @@ export const boolean = plain('boolean', (encoded) => typeof encoded === 'boolean
 export const span = plain('duration', isUint);
 /** A duration of 1 or more milliseconds. */
 export const duration = plain('duration', (encoded): encoded is number => isUint(encoded) && encoded > 0);
+
+/** From release 3. */
+export const clientName = field<string>('clientName', {
+  encode: encodeKey,
+  decode(encoded) {
+    const name = decodeKey(encoded);
+    return isClientName(name) ? name : undefined;
+  },
+});
 
 /** An enumeration, written to the log as an index into `choices`. Add new choices at the end. */
 export function oneOf<T extends string>(...choices: readonly T[]): Needed<T> {

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import * as fc from 'fast-check';
+import { decodeCommand, encodeCommand } from './commands.ts';
 import { append, checkSaved, Client, expire, open, remove, run, set, textOf } from './kv.test-support.ts';
+import { decodeLease, encodeLease, type Lease } from './leases.ts';
 import type { Op } from './ops.ts';
 import type { OpResult } from './replies.ts';
 
@@ -333,4 +336,47 @@ test('a client-chosen lease name is unique among live leases and is never assign
   expire(machine, 0);
   assert.equal(machine.leaseId(name), 5, 'removing the first lease does not affect the second');
   checkSaved(opened);
+});
+
+test('a lease survives encoding with any combination of optional fields', () => {
+  const leases: fc.Arbitrary<Lease> = fc.record(
+    {
+      ttlMs: fc.maxSafeNat(),
+      expiresAtMs: fc.maxSafeNat(),
+      owner: fc.constantFrom(0, 17),
+      name: fc.bigInt(0n, 2n ** 64n - 1n),
+      hadGrace: fc.constant(true as const),
+      clientName: fc.string({ minLength: 1, maxLength: 128, size: 'max' }),
+    },
+    { requiredKeys: ['ttlMs', 'expiresAtMs', 'owner'], noNullPrototype: true },
+  );
+  fc.assert(
+    fc.property(leases, (lease) => assert.deepEqual(decodeLease(encodeLease(lease)), lease)),
+    { seed: 1, numRuns: 300 },
+  );
+});
+
+test('a client name in the log must be valid, and requires cluster version 3', () => {
+  const decodes = (clientName: string, release: number): boolean => {
+    const ops = [{ op: 'lease-grant', ttlMs: 100, clientName } as const];
+    const bytes = encodeCommand({ command: 'batch', session: 1, number: 1, lowest: 1, atomic: false, ops });
+    return decodeCommand(bytes, release) !== null;
+  };
+  assert.deepEqual(
+    [1, 2, 3].map((release) => decodes('mailer', release)),
+    [false, false, true],
+  );
+  for (const name of ['x'.repeat(129), 'a\nb', '\xe9']) assert.equal(decodes(name, 3), false);
+});
+
+test('a lease keeps its client name through renewals and a restart', () => {
+  const { machine, storage } = open();
+  for (const release of [2, 3]) machine.upgrade(release, 0);
+  const client = new Client(machine);
+  const { lease = 0 } = client.do(0, { op: 'lease-grant', ttlMs: 100, clientName: 'mailer' });
+  client.do(50, keepAlive(lease));
+  machine.save();
+  const restarted = open({}, storage).machine;
+  assert.deepEqual(restarted.lease(lease), { ttlMs: 100, expiresAtMs: 150, owner: 0, clientName: 'mailer' });
+  assert.equal(restarted.stateHash(), machine.stateHash());
 });

@@ -1,3 +1,4 @@
+import { isClientName } from '../base/client-name.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Outage } from '../base/state-machine.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
@@ -10,6 +11,7 @@ import {
   writeUint64,
 } from './binary.ts';
 import { ExpiryIndex } from './expiry.ts';
+import { decodeKey, encodeKey } from './fields.ts';
 import type { History } from './history/history.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
@@ -26,6 +28,8 @@ export interface Lease {
   readonly name?: bigint;
   /** Set if the lease has had its grace period since it was last renewed. From release 3. */
   readonly hadGrace?: true;
+  /** The name of the client that created the lease. From release 3. */
+  readonly clientName?: string;
 }
 
 /** After an outage, a client has its lease's TTL to reconnect and renew it, but at most this long. */
@@ -38,8 +42,11 @@ const LEASE_BYTES = 16;
 const OWNED_LEASE_BYTES = 24;
 /** The encoded size of a lease with a name. */
 const NAMED_LEASE_BYTES = 32;
-/** The extra last byte of a lease with `hadGrace`. */
+/** The bits of the optional byte that follows the numbers. */
 const HAD_GRACE = 1;
+/** Used only before a client name. Such a lease always has all four numbers, so its length does not show whether it has a name. */
+const HAS_NAME = 2;
+const CLIENT_NAME_AT = NAMED_LEASE_BYTES + 1;
 /** The values of lease index entries. They let a scan find the few locks among many other leased keys. */
 export const member = {
   /** Written by release 1, which does not record whether a key is a lock. */
@@ -141,11 +148,16 @@ export class Leases {
   }
 
   /** Creates a lease and returns its id, or null at the lease limit. No live lease may already have `name`. */
-  grant(ttlMs: number, owner: number, stampMs: number, name?: bigint): number | null {
+  grant(ttlMs: number, owner: number, stampMs: number, name?: bigint, clientName?: string): number | null {
     if (this.#leases.size >= this.#leasesMax) return null;
     do this.#lastId++;
     while (this.#named.size > 0 && this.find(BigInt(this.#lastId), stampMs) !== 0);
-    const lease = { ttlMs, expiresAtMs: endOf(ttlMs, stampMs), owner };
+    const lease = {
+      ttlMs,
+      expiresAtMs: endOf(ttlMs, stampMs),
+      owner,
+      ...(clientName !== undefined && { clientName }),
+    };
     this.#replace(this.#lastId, name === undefined ? lease : { ...lease, name });
     return this.#lastId;
   }
@@ -285,11 +297,15 @@ export const leaseKey = (id: number): StateKey => namespaces.lease + sortableNum
 export const leaseMemberKey = (id: number, key: string): StateKey =>
   namespaces.leaseKey + sortableNumber(id) + key;
 
-export function encodeLease({ ttlMs, expiresAtMs, owner, name, hadGrace }: Lease): Uint8Array {
+export function encodeLease({ ttlMs, expiresAtMs, owner, name, hadGrace, clientName }: Lease): Uint8Array {
   const shortest = owner === 0 ? LEASE_BYTES : OWNED_LEASE_BYTES;
-  const length = name === undefined ? shortest : NAMED_LEASE_BYTES;
-  const bytes = new Uint8Array(hadGrace ? length + 1 : length);
-  if (hadGrace) bytes[length] = HAD_GRACE;
+  const length = name === undefined && clientName === undefined ? shortest : NAMED_LEASE_BYTES;
+  const tailBytes = clientName === undefined ? (hadGrace ? 1 : 0) : 1 + clientName.length;
+  const bytes = new Uint8Array(length + tailBytes);
+  if (clientName !== undefined) {
+    bytes[length] = (hadGrace ? HAD_GRACE : 0) | (name === undefined ? 0 : HAS_NAME);
+    bytes.set(encodeKey(clientName), CLIENT_NAME_AT);
+  } else if (hadGrace) bytes[length] = HAD_GRACE;
   writeUint53(bytes, 0, ttlMs);
   writeUint53(bytes, 8, expiresAtMs);
   if (length > LEASE_BYTES) writeUint53(bytes, 16, owner);
@@ -302,6 +318,7 @@ export const leaseEndOf = (bytes: Uint8Array): number => decodeLease(bytes)?.exp
 
 /** Returns null if the bytes are not a valid lease. */
 export function decodeLease(bytes: Uint8Array): Lease | null {
+  if (bytes.length > CLIENT_NAME_AT) return decodeWithClientName(bytes);
   const hadGrace = bytes.length % 8 === 1 && bytes.at(-1) === HAD_GRACE;
   const length = hadGrace ? bytes.length - 1 : bytes.length;
   if (![LEASE_BYTES, OWNED_LEASE_BYTES, NAMED_LEASE_BYTES].includes(length)) return null;
@@ -312,6 +329,14 @@ export function decodeLease(bytes: Uint8Array): Lease | null {
     ...(length === NAMED_LEASE_BYTES && { name: readUint64(bytes, 24) }),
     ...(hadGrace && { hadGrace }),
   };
+}
+
+function decodeWithClientName(bytes: Uint8Array): Lease | null {
+  const bits = bytes[NAMED_LEASE_BYTES] ?? 0;
+  const clientName = decodeKey(bytes.subarray(CLIENT_NAME_AT));
+  const lease = decodeLease(bytes.subarray(0, bits & HAS_NAME ? NAMED_LEASE_BYTES : OWNED_LEASE_BYTES));
+  if (lease === null || bits > (HAD_GRACE | HAS_NAME) || !isClientName(clientName)) return null;
+  return bits & HAD_GRACE ? { ...lease, clientName, hadGrace: true } : { ...lease, clientName };
 }
 
 function parseLease(bytes: Uint8Array): Lease {

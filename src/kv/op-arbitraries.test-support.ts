@@ -1,4 +1,5 @@
 import * as fc from 'fast-check';
+import { RELEASE } from '../base/releases.ts';
 import { EXPIRED } from './fields.ts';
 import { table, type AnyRow, type NamedField, type OpName } from './operations.ts';
 import type { KeyOp, Op } from './ops.ts';
@@ -30,6 +31,7 @@ function arbitraryOf(
     duration: ttlMs.map((ttlMs) => Math.max(1, ttlMs)),
     version,
     lease,
+    clientName: fc.string({ minLength: 1, maxLength: 20 }),
     number: by,
     boolean: fc.boolean(),
     choice: fc.constantFrom(...(choices ?? [null])),
@@ -40,7 +42,8 @@ function arbitraryOf(
   return usual === undefined ? orNull : fc.oneof(fc.constant(usual), orNull);
 }
 
-function opsOf({ name, hasKey, fields }: AnyRow, parts: OpParts): fc.Arbitrary<Op> {
+function opsOf({ name, hasKey, fields: all }: AnyRow, parts: OpParts, release: number): fc.Arbitrary<Op> {
+  const fields = all.filter(({ kind }) => kind !== 'clientName' || release >= 3);
   const drawn: Record<string, fc.Arbitrary<unknown>> = { op: fc.constant(name) };
   if (hasKey) drawn['key'] = parts.key;
   for (const field of fields) drawn[field.name] = arbitraryOf(field, parts);
@@ -51,19 +54,24 @@ function opsOf({ name, hasKey, fields }: AnyRow, parts: OpParts): fc.Arbitrary<O
 }
 
 /** Generates operations of the types that `isWanted` selects, with any valid fields. */
-const opsOfAll = (parts: OpParts, isWanted: (row: AnyRow) => boolean): fc.Arbitrary<Op> =>
+const opsOfAll = (parts: OpParts, release: number, isWanted: (row: AnyRow) => boolean): fc.Arbitrary<Op> =>
   fc.oneof(
     ...table
       .filter(isWanted)
-      .map((row) => ({ weight: weights[row.name] ?? 3, arbitrary: opsOf(row, parts) })),
+      .map((row) => ({ weight: weights[row.name] ?? 3, arbitrary: opsOf(row, parts, release) })),
   );
 
 /** Generates the operations that a cluster supports at this release. */
 export const allOps = (parts: OpParts, clusterRelease = 1): fc.Arbitrary<Op> =>
-  opsOfAll(parts, ({ release }) => release <= clusterRelease);
+  opsOfAll(parts, clusterRelease, ({ release }) => release <= clusterRelease);
 
 export const keyOps = (parts: OpParts, clusterRelease = 1): fc.Arbitrary<KeyOp> =>
-  opsOfAll(parts, ({ release, hasKey }) => hasKey && release <= clusterRelease) as fc.Arbitrary<KeyOp>;
+  opsOfAll(
+    parts,
+    clusterRelease,
+    ({ release, hasKey }) => hasKey && release <= clusterRelease,
+  ) as fc.Arbitrary<KeyOp>;
 
 /** Generates the operations that clients may send by RPC. */
-export const publicOps = (parts: OpParts): fc.Arbitrary<Op> => opsOfAll(parts, ({ isPublic }) => isPublic);
+export const publicOps = (parts: OpParts): fc.Arbitrary<Op> =>
+  opsOfAll(parts, RELEASE, ({ isPublic }) => isPublic);

@@ -8,6 +8,7 @@ import { decodeAccessChange, encodeAccessChange } from './access/access-change.t
 import type { PermissionLevel } from './access/permissions.ts';
 import {
   boolean,
+  clientName,
   duration,
   embedded,
   EXPIRED,
@@ -225,7 +226,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     code: 11,
     release: 1,
     run: functions.runLeaseGrant,
-    fields: { ttlMs: duration, owner: optional(version, 0) },
+    fields: { ttlMs: duration, owner: optional(version, 0), clientName: optional(clientName, '') },
     hasKey: false,
     right: 'write',
     isPublic: true,
@@ -286,7 +287,12 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     code: 16,
     release: 2,
     run: functions.runLeaseGrant,
-    fields: { ttlMs: duration, name: number, owner: optional(version, 0) },
+    fields: {
+      ttlMs: duration,
+      name: number,
+      owner: optional(version, 0),
+      clientName: optional(clientName, ''),
+    },
     hasKey: false,
     right: 'write',
     isPublic: false,
@@ -380,10 +386,13 @@ export function leavesNothing(op: Op): boolean {
 
 const newestRelease = Math.max(...table.map(({ release }) => release));
 
+const needOf = (op: Op): { readonly name: string; readonly release: number } =>
+  'clientName' in op ? { name: 'storing a client name', release: 3 } : rowOf(op);
+
 /** Returns the error for operations that are too new for this cluster version, or null if all may be proposed. */
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {
   if (clusterRelease >= newestRelease) return null;
-  const newer = ops.map(rowOf).find(({ release }) => release > clusterRelease);
+  const newer = ops.map(needOf).find(({ release }) => release > clusterRelease);
   if (newer === undefined) return null;
   const message =
     `the cluster version is ${clusterRelease}, but ${newer.name} requires version ${newer.release}: ` +

@@ -163,6 +163,8 @@ export interface LeaseGrantOp {
   readonly ttlMs: number;
   /** The id of the user who may renew and revoke the lease. Absent or 0 allows any user with write permission. */
   readonly owner?: number;
+  /** The name of the client that creates the lease, for operators. From release 3. */
+  readonly clientName?: string;
 }
 
 /**

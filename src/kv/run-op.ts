@@ -191,7 +191,7 @@ export function runLeaseGrant(txn: Txn, op: ops.LeaseGrantOp | ops.LeaseOpenOp):
   const { leases } = txn.unbuffered();
   const name = op.op === 'lease-open' ? op.name : undefined;
   if (name !== undefined && leases.find(name, txn.stampMs) !== 0) return failed('exists');
-  const lease = leases.grant(op.ttlMs, op.owner ?? 0, txn.stampMs, name);
+  const lease = leases.grant(op.ttlMs, op.owner ?? 0, txn.stampMs, name, op.clientName);
   return lease === null ? failed('too-many-leases') : { status: 'ok', version: 0, lease };
 }
 

@@ -8,6 +8,8 @@ export interface ConnectedClient {
   readonly peer: { readonly address: string };
   /** Empty until the client authenticates. */
   readonly user: string;
+  /** Empty if the client has no name. */
+  readonly clientName: string;
   readonly protocol: string;
   /** The session that the client used last, if any. */
   readonly session?: number;

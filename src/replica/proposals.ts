@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import { Durations } from '../base/durations.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { ProposeOutcome } from './replicator.ts';
+import type { ProposeOutcome, Sender } from './replicator.ts';
 import type { Traces } from './traces/traces.ts';
 
 interface Pending<Result> {
@@ -11,6 +11,7 @@ interface Pending<Result> {
   readonly sinceMs: number;
   /** When the caller started waiting, which can be before `sinceMs`. */
   readonly beganMs: number;
+  readonly sender: Sender | undefined;
   readonly deadlineMs: number;
   readonly done: (outcome: ProposeOutcome<Result>) => void;
   /** When the proposal was last sent to a leader, or null while it is queued. */
@@ -101,11 +102,22 @@ export class Proposals<Result> {
     deadlineMs: number,
     done: (outcome: ProposeOutcome<Result>) => void,
     earlierMs?: number,
+    sender?: Sender,
   ): void {
     const id = this.#nextId++;
     const sinceMs = this.#clock.monotonicMs();
     const beganMs = earlierMs ?? sinceMs;
-    this.#pending.set(id, { id, command, sinceMs, beganMs, deadlineMs, done, sentMs: null, sends: 0 });
+    this.#pending.set(id, {
+      id,
+      command,
+      sinceMs,
+      beganMs,
+      sender,
+      deadlineMs,
+      done,
+      sentMs: null,
+      sends: 0,
+    });
     this.#bytes += command.length;
     this.#unsent.push(id);
   }

@@ -5,7 +5,7 @@ import { KvraftError } from '../base/errors.ts';
 import { Pace } from '../base/pace.ts';
 import { RingQueue } from '../base/ring-queue.ts';
 import type { ReadState } from '../raft/types.ts';
-import type { ReadOutcome, ReadRefusal } from './replicator.ts';
+import type { ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
 import type { AnsweredReads, Traces } from './traces/traces.ts';
 
 /**
@@ -21,6 +21,7 @@ interface Waiting {
   readonly deadlineMs: number;
   readonly done: (outcome: ReadOutcome) => void;
   readonly refusal: ReadRefusal | undefined;
+  readonly sender: Sender | undefined;
 }
 
 /** Reads that share one read index. */
@@ -90,9 +91,14 @@ export class Reads {
     return this.hasUnasked ? this.#pace.waitMs(this.isInFlight, nowMs) : Infinity;
   }
 
-  add(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void {
+  add(
+    deadlineMs: number,
+    done: (outcome: ReadOutcome) => void,
+    refusal?: ReadRefusal,
+    sender?: Sender,
+  ): void {
     this.count++;
-    this.#unasked.push({ sinceMs: this.#clock.monotonicMs(), deadlineMs, done, refusal });
+    this.#unasked.push({ sinceMs: this.#clock.monotonicMs(), deadlineMs, done, refusal, sender });
   }
 
   /** Groups the queued reads, and returns the context for their read index request. */
@@ -152,7 +158,7 @@ export class Reads {
         this.durations.add(nowMs - read.sinceMs);
         const error = read.refusal?.() ?? null;
         read.done(error === null ? outcome : { ok: false, error });
-        this.#traces?.read(read.sinceMs, next, nowMs);
+        this.#traces?.read(read.sinceMs, next, nowMs, read.sender);
       }
     }
     return false;

@@ -15,7 +15,7 @@ import { LogWriter } from './log-writer.ts';
 import { membersOf } from './members/membership.ts';
 import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { ReplicaStatus } from './replica-status.ts';
-import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder } from './replicator.ts';
+import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Sender } from './replicator.ts';
 import { Requests, stoppedError, type Measures } from './requests.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
@@ -127,8 +127,13 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.propose(...proposal);
   }
 
-  readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void {
-    this.#requests.readBarrier(deadlineMs, done, refusal);
+  readBarrier(
+    deadlineMs: number,
+    done: (outcome: ReadOutcome) => void,
+    refusal?: ReadRefusal,
+    sender?: Sender,
+  ): void {
+    this.#requests.readBarrier(deadlineMs, done, refusal, sender);
   }
 
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {

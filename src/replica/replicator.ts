@@ -21,6 +21,13 @@ export type ProposeOutcome<Result> =
 export type ReadOutcome =
   { readonly ok: true; readonly stampMs: number } | { readonly ok: false; readonly error: KvraftError };
 
+/** The client that a request comes from. Read only if the request is traced as slow. */
+export interface Sender {
+  /** Empty if the client has no name. */
+  readonly clientName: string;
+  readonly user: string;
+}
+
 /** Returns the reason why the state must not be read, or null if it may be. */
 export type ReadRefusal = () => KvraftError | null;
 
@@ -54,12 +61,18 @@ export interface Replicator<Result> {
     deadlineMs: number,
     done: (outcome: ProposeOutcome<Result>) => void,
     beganMs?: number,
+    sender?: Sender,
   ): void;
   /**
    * Calls `done` when the local state includes every write acknowledged by any server before this call.
    * `refusal` is called just before that, and can still reject the read.
    */
-  readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void;
+  readBarrier(
+    deadlineMs: number,
+    done: (outcome: ReadOutcome) => void,
+    refusal?: ReadRefusal,
+    sender?: Sender,
+  ): void;
   /** The configured id of the leader, or null if none has been heard from within the election timeout. */
   leaderServer(): number | null;
 }

@@ -13,7 +13,7 @@ import { Deadlines, type DeadlineParts, type LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
 import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
 import { Reads } from './reads.ts';
-import type { ProposeOutcome, ReadOutcome, ReadRefusal } from './replicator.ts';
+import type { ProposeOutcome, ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
 import { SlicedCommands } from './sliced-commands.ts';
 import type { Traces } from './traces/traces.ts';
 
@@ -122,17 +122,23 @@ export class Requests<Result> {
     deadlineMs: number,
     done: (outcome: ProposeOutcome<Result>) => void,
     beganMs?: number,
+    sender?: Sender,
   ): void {
     const refusal = this.#refuses ?? tooLarge(command);
     if (refusal !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refusal }));
-    this.#router.add(command, deadlineMs, done, beganMs);
+    this.#router.add(command, deadlineMs, done, beganMs, sender);
     this.#hooks.schedule();
   }
 
-  readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void {
+  readBarrier(
+    deadlineMs: number,
+    done: (outcome: ReadOutcome) => void,
+    refusal?: ReadRefusal,
+    sender?: Sender,
+  ): void {
     const refused = this.#refuses;
     if (refused !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refused }));
-    this.#reads.add(deadlineMs, done, refusal);
+    this.#reads.add(deadlineMs, done, refusal, sender);
     this.#batches.readWaits();
   }
 

@@ -27,6 +27,7 @@ export interface SessionHost {
     deadlineMs: number,
     done: (outcome: ProposeOutcome<Reply>) => void,
     beganMs?: number,
+    sender?: Call['principal'],
   ): void;
   /** Whether a call is still allowed after users or roles have changed. If it is not, the host takes the call back. */
   recheck(call: Call): boolean;
@@ -155,7 +156,7 @@ export class ServerSession {
       if (!batch.isLong) this.#pace.answered(calls.length, waiting, sentMs);
       if (this.#waiting.peek() !== undefined) this.#scheduleSend('nextTurn');
     };
-    this.#host.propose(command, deadlineMs, ended, calls[0]?.beganMs);
+    this.#host.propose(command, deadlineMs, ended, calls[0]?.beganMs, calls[0]?.principal);
   }
 
   #ended(session: number, batch: Batch, outcome: ProposeOutcome<Reply>): void {

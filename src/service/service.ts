@@ -159,12 +159,12 @@ export class Service {
         error === null ? new ReadView(this.#source, principal, this.logTimeMs) : { ok: false, error },
       );
     }
-    this.readBarrier(deadlineMs, (outcome) =>
+    const answer = (outcome: BarrierOutcome): void =>
       principal.guard.run(
         done,
         outcome.ok ? new ReadView(this.#source, principal, outcome.stampMs) : outcome,
-      ),
-    );
+      );
+    this.#replica.readBarrier(deadlineMs, answer, this.#incompleteRestore, principal);
   }
 
   /** Calls back when this server has applied every write that was acknowledged before this call. */
@@ -188,7 +188,14 @@ export class Service {
     // A batch of the server's session has one user, the server, so a Redis request names its own.
     const signed = hasRedis ? ops.map((op) => this.#withOrigin(op, principal)) : ops;
     const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
-    this.#admit(callOf(isPlain ? signed : withOwner(signed, principal), deadlineMs, answer, origin));
+    this.#admit(
+      callOf(
+        isPlain ? signed : withOwner(signed, principal, this.#machine.release),
+        deadlineMs,
+        answer,
+        origin,
+      ),
+    );
   }
 
   /**
@@ -206,7 +213,7 @@ export class Service {
       if (refusal !== null) return done({ ok: false, error: refusal });
       if (command.command === 'batch' && this.#isWindowFull(command))
         return done({ ok: true, result: { status: 'window-full' } });
-      this.#propose(this.#signed(command, principal), deadlineMs, (outcome) => {
+      const ended = (outcome: ProposeOutcome<Reply>): void => {
         const { guard } = principal;
         if (!outcome.ok) return guard.run(done, outcome);
         const { result } = outcome;
@@ -218,7 +225,8 @@ export class Service {
           if (!command.ops.every(isKeyOp)) this.#observe(command.ops, result.results, principal);
           guard.run(done, { ok: true, result, recorded: this.#recorded(command.session, command.number) });
         } else guard.run(done, outcome);
-      });
+      };
+      this.#propose(this.#signed(command, principal), deadlineMs, ended, undefined, principal);
     };
     this.authorize(principal, request, deadlineMs, propose);
   }
@@ -376,7 +384,7 @@ export class Service {
         const named = command.ops.some(isRedis)
           ? command.ops.map((op) => this.#withOrigin(op, principal))
           : command.ops;
-        const ops = withOwner(named, principal);
+        const ops = withOwner(named, principal, this.#machine.release);
         if (version > 0) return { ...command, ops, access: { user, version } };
         return ops === command.ops ? command : { ...command, ops };
       }
@@ -424,6 +432,7 @@ export class Service {
     deadlineMs: number,
     done: (outcome: ProposeOutcome<Reply>) => void,
     beganMs?: number,
+    sender?: Principal,
   ): void {
     const answer: typeof done = (outcome) =>
       done(
@@ -431,7 +440,7 @@ export class Service {
           ? { ok: false, error: halfRestored() }
           : outcome,
       );
-    this.#replica.propose(encodeCommand(command), deadlineMs, answer, beganMs);
+    this.#replica.propose(encodeCommand(command), deadlineMs, answer, beganMs, sender);
   }
 
   readonly #incompleteRestore = (): KvraftError | null =>
@@ -462,13 +471,14 @@ const isRedis = ({ op }: Op): boolean => op === 'redis';
 const isPlainWrite = ({ op }: Op): boolean =>
   op !== 'visit' && op !== 'lease-grant' && op !== 'lease-open' && op !== 'lease-keep-alive';
 
-/** A lease belongs to the user who creates it, whatever other user the request names. */
-function withOwner(ops: readonly Op[], { userId }: Principal): readonly Op[] {
+/** A lease gets the user and the name of the client that creates it, whatever the request says. */
+function withOwner(ops: readonly Op[], { userId, clientName }: Principal, release: number): readonly Op[] {
   if (!ops.some(createsLease)) return ops;
   return ops.map((op) => {
     if (!createsLease(op) || (op.op === 'lease-open' && op.owner === SHARED_OWNER)) return op;
-    const { owner: _named, ...grant } = op;
-    return userId === 0 ? grant : { ...grant, owner: userId };
+    const { owner: _owner, clientName: _clientName, ...grant } = op;
+    const owned = userId === 0 ? grant : { ...grant, owner: userId };
+    return clientName === '' || release < 3 ? owned : { ...owned, clientName };
   });
 }
 

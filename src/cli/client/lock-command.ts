@@ -53,6 +53,7 @@ export function registerLock(program: Command, session: ClientSession): void {
       durationOption('--ttl <duration>', 'how soon the lock is released if this machine fails', '10s'),
     )
     .addOption(durationOption('--wait <duration>', 'give up if the lock is not acquired within this time'))
+    .option('--client-name <name>', 'name under which the console shows this holder')
     .addHelpText(
       'after',
       '\nThe command receives a fencing token in KVRAFT_FENCE. Writes that pass\n--fence "$KVRAFT_FENCE" are rejected once another client holds the lock.' +

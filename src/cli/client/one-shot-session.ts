@@ -12,6 +12,7 @@ import type { ClientAction, ClientSession, RunOptions } from './session.ts';
 
 interface ConnectionOptions extends ServerOptions {
   readonly timeout: number;
+  readonly clientName?: string;
 }
 
 /** After this time without a response, tell the user what the command is waiting for. */
@@ -59,6 +60,7 @@ export async function connectBy(
     ...location,
     ...(isAnonymous ? null : await findCredentials(location.servers, process.env)),
     ...(only !== undefined && { servers: only, learnServers: false }),
+    ...(options.clientName !== undefined && { name: options.clientName }),
     timeout,
     ...(signal === undefined ? {} : { signal }),
   };

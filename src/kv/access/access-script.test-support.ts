@@ -13,9 +13,9 @@ export class AccessScript {
   readonly #session: number;
   #number = 0;
 
-  constructor(machine: KvStateMachine) {
+  constructor(machine: KvStateMachine, release = RELEASE) {
     this.#machine = machine;
-    machine.upgrade(RELEASE, machine.stampMs);
+    machine.upgrade(release, machine.stampMs);
     const reply = machine.apply(encodeCommand({ command: 'register', user: SERVER }), machine.stampMs);
     assert(reply.status === 'registered', reply.status);
     this.#session = reply.session;

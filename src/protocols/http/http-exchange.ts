@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
+import { CLIENT_NAME_RULE, isClientName } from '../../base/client-name.ts';
 import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
 import { RateExceeded } from '../../service/kv-service.ts';
@@ -95,6 +96,13 @@ export class HttpExchange implements HttpSender {
       deadlineMs,
       (principal) => {
         if (principal instanceof KvraftError) return this.fail(principal);
+        const name = this.headers['kvraft-client-name'] ?? '';
+        if (name !== '' && !isClientName(name))
+          return this.fail(
+            new KvraftError('INVALID_ARGUMENT', `Kvraft-Client-Name must have ${CLIENT_NAME_RULE}`),
+          );
+        // Behind a proxy, the previous request of this connection may have come from another client.
+        principal.clientName = name;
         this.#principal = principal;
         this.#isUnchecked = principal.isSilent && this.#connection.principals.presentedBy(this) !== null;
         done();

@@ -1,3 +1,4 @@
+import { CLIENT_NAME_RULE } from '../../base/client-name.ts';
 import { leaseId, token } from './http-fields.ts';
 import { duration, leaseTtl } from './http-json-fields.ts';
 import { HttpLocks } from './http-locks.ts';
@@ -10,6 +11,9 @@ const LEASE = '/v1/leases/{lease}';
 
 const lockName = { about: 'a key, encoded as by encodeURIComponent', example: 'locks%2Fjobs' };
 const leaseName = { about: 'the lease id returned by POST /v1/leases', example: '1' };
+const clientNameHeader = {
+  'Kvraft-Client-Name': `a name for this client, which operators see: ${CLIENT_NAME_RULE}`,
+};
 const lifetime: Shape<number> = {
   ...whole(0),
   schema: { type: 'number', description: 'seconds until expiry unless renewed' },
@@ -27,6 +31,7 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       path: LOCK,
       about: 'Acquires a lock, optionally waiting for it',
       parameter: lockName,
+      headers: clientNameHeader,
       body: {
         shape: record({ ttl: leaseTtl, wait: optional(duration), value: optional(text) }),
         example: { ttl: '10s', wait: '30s' },
@@ -65,6 +70,7 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
     route({
       ...common,
       name: 'grantLease',
+      headers: clientNameHeader,
       method: 'POST',
       path: '/v1/leases',
       about: 'Creates a lease. Keys attached to the lease are deleted when it expires',

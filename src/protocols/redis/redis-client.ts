@@ -1,4 +1,5 @@
 /** The state of one Redis connection that its commands read and change, and the shape of those commands. */
+import { asClientName } from '../../base/client-name.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../kv/redis/pubsub.ts';
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../kv/redis/reply.ts';
@@ -93,7 +94,7 @@ export class RedisClient {
   readonly sinceMs: number;
   activeMs: number;
   lastCommand = 'NULL';
-  name = '';
+  #name = '';
   libraryName = '';
   libraryVersion = '';
   resp: RespVersion = 2;
@@ -117,6 +118,15 @@ export class RedisClient {
     this.subscriber = subscriber;
     this.id = ++setup.service.redis.clients.accepted * SERVER_IDS + setup.cluster.own().id;
     this.sinceMs = this.activeMs = setup.clock.monotonicMs();
+  }
+
+  get name(): string {
+    return this.#name;
+  }
+
+  set name(name: string) {
+    this.#name = name;
+    this.principal.clientName = asClientName(name);
   }
 
   get isSubscribed(): boolean {

@@ -30,6 +30,7 @@ const SPARED_PART = 1 / 30;
  */
 const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   login: true,
+  'set-name': true,
   // Needs no login, so that a client that only lists users and roles is not counted as anonymous.
   access: true,
   ping: true,
@@ -109,6 +110,9 @@ export class RpcExecution {
           if (refusal === null) call.answer(encodeReply.done(id));
           else call.fail(refusal);
         });
+      case 'set-name':
+        this.principal.clientName = request.name;
+        return call.answer(encodeReply.done(id));
       case 'register': {
         const sparedMs = Math.floor(this.#setup.service.store.sessionTtlMs * SPARED_PART);
         return this.#submit(call, { command: 'register', sparedMs });

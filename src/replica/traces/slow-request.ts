@@ -43,6 +43,8 @@ export interface SlowRequest {
   readonly key?: string;
   /** The number of operations in the batch. */
   readonly operations?: number;
+  /** Present if the client has a name. For a batch, this is the client of the first operation. `user` can be empty. */
+  readonly client?: { readonly name: string; readonly user: string };
   readonly totalMs: number;
   readonly steps: readonly Step[];
   /** The log index of a write, which links a follower's trace to the leader's. */

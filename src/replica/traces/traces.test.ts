@@ -100,3 +100,30 @@ test('a period without a leader is reported as the cause', () => {
   const request = ask(stage, follower, 'a');
   assert.match(request.cause, /^there was no leader for /, JSON.stringify(request));
 });
+
+test('writes and reads are traced with the name that their client had', () => {
+  const { stage, leader } = pair();
+  const { service, open } = leader;
+  assert.ok(service !== null && open !== null);
+  let answers = 0;
+  leader.run(() => {
+    const { self } = service;
+    const op = {
+      op: 'set',
+      key: 'named',
+      value: Buffer.from('1'),
+      flags: 0,
+      ttlMs: 0,
+      when: 'always',
+    } as const;
+    self.clientName = 'mailer';
+    service.write([op], Infinity, () => answers++, self);
+    service.read(self, Infinity, () => answers++);
+  });
+  stage.until('both answers', () => answers === 2);
+  service.self.clientName = 'renamed';
+  const named = open.replica.slowRequests.flatMap(({ kind, client }) =>
+    client ? [`${kind} ${client.name}`] : [],
+  );
+  assert.deepEqual(named.toSorted(), ['read mailer', 'write mailer']);
+});

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { CommandDescription, StateMachine } from '../../base/state-machine.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../../raft/types.ts';
+import type { Sender } from '../replicator.ts';
 import { LogTimes, type Contribution } from './log-times.ts';
 import type { SlowRequest, Step, StepName } from './slow-request.ts';
 
@@ -84,6 +85,7 @@ interface ExecutedProposal {
   readonly beganMs: number;
   /** When the proposal was last sent to a leader. */
   readonly sentMs: number | null;
+  readonly sender?: Sender | undefined;
 }
 
 /** Reads of this server that share one read index request. */
@@ -114,12 +116,12 @@ export class Traces {
   }
 
   /** Traces an applied write. Call this after the callback that answers it. */
-  wrote({ command, beganMs, sentMs }: ExecutedProposal, index: number, executedMs: number): void {
+  wrote({ command, beganMs, sentMs, sender }: ExecutedProposal, index: number, executedMs: number): void {
     if (!this.#writes.wants(executedMs - beganMs, executedMs)) return;
     const { times } = this;
     const appendedMs = this.#leads ? times.appendedMs(index) : sentMs;
     const trace = this.#trace({
-      ...{ kind: 'write', index, beganMs, command },
+      ...{ kind: 'write', index, beganMs, command, client: clientOf(sender) },
       stages: [
         { name: 'queue', endMs: appendedMs ?? beganMs },
         { ...this.#decision, endMs: times.committedMs(index) ?? executedMs },
@@ -149,10 +151,15 @@ export class Traces {
   }
 
   /** Traces an answered read. Call this after the callback that answers it. */
-  read(beganMs: number, { context, askedMs, confirmedMs }: AnsweredReads, answeredMs: number): void {
+  read(
+    beganMs: number,
+    { context, askedMs, confirmedMs }: AnsweredReads,
+    answeredMs: number,
+    sender?: Sender,
+  ): void {
     if (!this.#reads.wants(answeredMs - beganMs, answeredMs)) return;
     const trace = this.#trace({
-      ...{ kind: 'read', index: context, beganMs, command: null },
+      ...{ kind: 'read', index: context, beganMs, command: null, client: clientOf(sender) },
       stages: [
         { name: 'queue', endMs: askedMs },
         { ...this.#decision, endMs: confirmedMs },
@@ -238,6 +245,7 @@ interface TraceSetup extends Pick<SlowRequest, 'at' | 'server' | 'kind'> {
   readonly stages: readonly Stage[];
   /** The command of a write, or null for a read. */
   readonly command: Uint8Array | null;
+  readonly client?: SlowRequest['client'];
   /** The leader at the time of the request. */
   readonly leader: MemberId;
   /** Looks up each member's contribution. Null unless this server was the leader. */
@@ -286,7 +294,7 @@ class Trace {
   }
 
   get request(): SlowRequest {
-    const { at, server, kind, index, beganMs } = this.#setup;
+    const { at, server, kind, index, beganMs, client } = this.#setup;
     const steps: Step[] = [];
     let endMs = beganMs;
     for (const stage of this.#stages) {
@@ -296,7 +304,15 @@ class Trace {
       steps.push(this.#step(name, server, endMs, toMs));
       endMs = toMs;
     }
-    const request = { at, server, kind, ...this.#description, totalMs: rounded(endMs - beganMs), steps };
+    const request = {
+      at,
+      server,
+      kind,
+      ...this.#description,
+      ...(client && { client }),
+      totalMs: rounded(endMs - beganMs),
+      steps,
+    };
     // The context of a read means nothing on other servers, so omit it.
     return kind === 'write' ? { ...request, index } : request;
   }
@@ -324,6 +340,12 @@ class Trace {
     };
   }
 }
+
+/** Copies the fields, because a client can change its name or user. */
+const clientOf = (sender: Sender | undefined): SlowRequest['client'] =>
+  sender === undefined || sender.clientName === ''
+    ? undefined
+    : { name: sender.clientName, user: sender.user };
 
 /** Rounds milliseconds to whole microseconds. */
 const rounded = (ms: number): number => Math.round(ms * 1_000) / 1_000;

@@ -21,7 +21,7 @@ import type { Diagnostics } from '../cluster/diagnostics.ts';
 import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
 import { pointsSince } from '../cluster/series.ts';
-import { visibleRequests } from '../cluster/slow-requests.ts';
+import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
 import { SERVER_ID_MAX } from '../config.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
@@ -147,7 +147,14 @@ export const adminRequests = {
         : host.status(),
   }),
   process: peer({ needs: 'secret', shape: none, handle: ({ processId }: AdminHost) => processId }),
-  slow: peer({ needs: 'secret', shape: none, handle: ({ replica }) => ({ requests: replica.slowRequests }) }),
+  /** Clients are included only on request, because version 0.2.0 would pass them on to users who are not allowed to see them. */
+  slow: peer({
+    needs: 'secret',
+    shape: fields({ withClients: optional(flag) }),
+    handle: ({ replica: { slowRequests } }, { withClients }) => ({
+      requests: withClients === true ? slowRequests : slowRequests.map(withoutClient),
+    }),
+  }),
   series: peer({ needs: 'secret', shape: none, handle: ({ diagnostics }: AdminHost) => diagnostics.hour }),
   presence: peer({
     needs: 'secret',

@@ -10,7 +10,7 @@ import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
 import { readOverview, type Overview, type OverviewParts } from './overview.ts';
 import { SeriesLog, type Counts, type Series } from './series.ts';
-import { joinRequests, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
+import { joinRequests, SLOW_QUESTION, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
 
 const SECOND_MS = 1_000;
 /** How long a time series is cached. An hour of samples is large, and gains only one sample every ten seconds. */
@@ -66,7 +66,7 @@ export class Diagnostics {
 
   slowRequests(): Promise<SlowRequests> {
     return this.#slowRequests.get('', async () => {
-      const ask = (server: number): Promise<unknown> => this.#parts.ask(server, { ask: 'slow' });
+      const ask = (server: number): Promise<unknown> => this.#parts.ask(server, SLOW_QUESTION);
       const { responses, silent } = await askAll<SlowAnswer>(this.#servers, ask, 'requests');
       return { requests: joinRequests(responses), silent };
     });

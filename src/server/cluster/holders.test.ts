@@ -97,5 +97,5 @@ test('the list of slow requests does not depend on requests for unreadable keys'
   const others = Array.from({ length: 300 }, (_, at) => request(at % 2 === 0 ? { key: `z/${at}` } : {}));
   const busy = [...others, request({ key: 'm/1', operations: 9 })];
   assert.deepEqual(visibleRequests(busy, reader), [request({ key: 'm%2F1' })]);
-  assert.equal(visibleRequests(busy, { enforcedPermissions: null }).length, 200);
+  assert.equal(visibleRequests(busy, { user: '', enforcedPermissions: null }).length, 200);
 });

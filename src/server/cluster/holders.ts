@@ -32,6 +32,8 @@ interface Holder {
    * The client's address. Null if the client is not connected to any server, or the reader is not allowed to see it.
    */
   readonly address: string | null;
+  /** The name that the client has given itself. Null if it has none, or the reader is not allowed to see it. */
+  readonly clientName: string | null;
   /** Unix time in milliseconds, or null if that was longer ago than this server remembers. */
   readonly since: number | null;
 }
@@ -170,7 +172,7 @@ export class Holders {
       return {
         id,
         holder: this.#nameOf(owner),
-        address: client === undefined ? null : addressFor(reader, client),
+        ...detailsFor(reader, client),
         since: this.#since(times.sessions, id),
         ttl: this.#left(lastActivityMs + machine.sessionTtlMs),
       };
@@ -230,19 +232,20 @@ export class Holders {
   }
 
   /** Clients can move between servers, so the most recent report of the lease's holder wins. */
-  #holderOf(lease: number, { leases }: Presence, reader: Principal): Pick<Holder, 'holder' | 'address'> {
-    const owner = this.#nameOf(this.#parts.machine.lease(lease)?.owner ?? 0);
+  #holderOf(lease: number, { leases }: Presence, reader: Principal): Omit<Holder, 'since'> {
+    const { owner = 0, clientName } = this.#parts.machine.lease(lease) ?? {};
     const client = leases.find((one) => one.lease === lease);
     return {
-      holder: owner || (client?.user ?? ''),
-      address: client === undefined ? null : addressFor(reader, client),
+      holder: this.#nameOf(owner) || (client?.user ?? ''),
+      ...detailsFor(reader, client),
+      ...(clientName !== undefined && isOwn(owner, reader) && { clientName }),
     };
   }
 
   #shown(client: Client, reader: Principal): Holder {
     return {
       holder: client.user,
-      address: addressFor(reader, client),
+      ...detailsFor(reader, client),
       since: this.#parts.clock.wallMs() - client.agoMs,
     };
   }
@@ -270,9 +273,14 @@ const manages = ({ enforcedPermissions: permissions }: Principal): boolean =>
 const isOwn = (owner: number, reader: Principal): boolean =>
   manages(reader) || (owner !== 0 && owner === reader.userId);
 
-/** A client's address is visible only to administrators and to the same user. */
-const addressFor = (reader: Principal, { address, user }: Client): string | null =>
-  manages(reader) || (user !== '' && user === reader.user) ? address : null;
+/** A client's address and name are visible only to administrators and to the same user. */
+function detailsFor(reader: Principal, client: Client | undefined): Pick<Holder, 'address' | 'clientName'> {
+  const isVisible =
+    client !== undefined && (manages(reader) || (client.user !== '' && client.user === reader.user));
+  return isVisible
+    ? { address: client.address, clientName: client.clientName || null }
+    : { address: null, clientName: null };
+}
 
 function numberOf(after: string): number {
   if (after === '') return 0;

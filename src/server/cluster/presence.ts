@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { LeaseHolders } from '../../service/access/lease-holders.ts';
-import type { Admission } from '../../listeners/admission.ts';
+import type { Admission, ConnectedClient } from '../../listeners/admission.ts';
 import type { Watches } from '../../service/watch/watches.ts';
 
 /** Asks a server which of its clients wait for these keys, and which hold these leases and sessions. */
@@ -15,6 +15,8 @@ export interface Client {
   /** The user name, or empty if the client is not authenticated. */
   readonly user: string;
   readonly address: string;
+  /** Empty if the client has no name. Absent before version 0.3.0. */
+  readonly clientName?: string;
   readonly agoMs: number;
 }
 
@@ -47,11 +49,12 @@ export function clientsOf(
   for (const { number, sinceMs, client } of admission.clients()) {
     if (number <= after) continue;
     if (clients.length >= limit) break;
-    const { user = '', protocol = '', peer } = client ?? {};
+    const { user = '', clientName = '', protocol = '', peer } = client ?? {};
     clients.push({
       number,
       protocol,
       user,
+      clientName,
       address: peer?.address ?? '',
       agoMs: Math.round(nowMs - sinceMs),
     });
@@ -65,18 +68,19 @@ export function presenceOf(
 ): Presence {
   const nowMs = clock.monotonicMs();
   const agoMs = (ms: number): number => Math.round(nowMs - ms);
+  const clientOf = ({ user, clientName, peer }: ConnectedClient, sinceMs: number): Client => {
+    return { user, clientName, address: peer.address, agoMs: agoMs(sinceMs) };
+  };
   const sessions = new Set(question.sessions);
   return {
     waiting: question.keys.flatMap((key) =>
-      watches.waitersFor(key).map(({ principal, sinceMs }) => {
-        return { key, user: principal.user, address: principal.peer.address, agoMs: agoMs(sinceMs) };
-      }),
+      watches.waitersFor(key).map(({ principal, sinceMs }) => ({ key, ...clientOf(principal, sinceMs) })),
     ),
     leases: question.leases.flatMap((lease) => {
       const holder = leaseHolders.get(lease);
-      return holder === undefined
-        ? []
-        : [{ lease, user: holder.user, address: holder.address, agoMs: agoMs(holder.heardMs) }];
+      if (holder === undefined) return [];
+      const { heardMs, ...client } = holder;
+      return [{ lease, ...client, agoMs: agoMs(heardMs) }];
     }),
     sessions:
       sessions.size === 0
@@ -84,7 +88,7 @@ export function presenceOf(
         : [...admission.clients()].flatMap(({ client, sinceMs }) => {
             const session = client?.session ?? 0;
             if (client === null || !sessions.has(session)) return [];
-            return [{ session, user: client.user, address: client.peer.address, agoMs: agoMs(sinceMs) }];
+            return [{ session, ...clientOf(client, sinceMs) }];
           }),
   };
 }

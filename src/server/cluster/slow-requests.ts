@@ -12,7 +12,9 @@ export interface SlowRequests {
   readonly silent: readonly Silent[];
 }
 
-/** A server's response to `{ ask: 'slow' }`. */
+export const SLOW_QUESTION = { ask: 'slow', withClients: true } as const;
+
+/** A server's response to `SLOW_QUESTION`. */
 export interface SlowAnswer {
   readonly requests: readonly SlowRequest[];
 }
@@ -49,12 +51,13 @@ export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): 
 
 /**
  * Returns the first requests that a user may see, with escaped keys. A user who cannot read all keys sees only requests
- * for readable keys, without their batch sizes.
+ * for readable keys, without their batch sizes. A client's name is visible only to administrators and to the same user.
  */
 export function visibleRequests(
   requests: readonly ExplainedRequest[],
-  { enforcedPermissions: permissions }: Pick<Principal, 'enforcedPermissions'>,
+  { enforcedPermissions: permissions, user }: Pick<Principal, 'enforcedPermissions' | 'user'>,
 ): ExplainedRequest[] {
+  const seesAllClients = permissions === null || permissions.mayAll('manage');
   const visible =
     permissions === null || permissions.mayAll('read')
       ? requests
@@ -63,8 +66,12 @@ export function visibleRequests(
           .map(({ operations: _batch, ...request }) => request);
   return visible
     .slice(0, REQUESTS_MAX)
+    .map((request) => (seesAllClients || request.client?.user === user ? request : withoutClient(request)))
     .map(({ key, ...request }) => (key === undefined ? request : { ...request, key: escapeBytes(key) }));
 }
+
+export const withoutClient = <R extends SlowRequest>({ client: _client, ...request }: R): Omit<R, 'client'> =>
+  request;
 
 /**
  * Inserts the leader's steps into the follower's. Their clocks are not comparable, so the network delay is

@@ -9,13 +9,12 @@ import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
 
 /** The sender of a request. */
-export interface Watched {
+interface Sender {
   /** Empty if the client is not authenticated. */
   readonly user: string;
   readonly peer: { readonly address: string };
+  readonly protocol: string;
 }
-
-type Sender = Watched & { readonly protocol: string };
 
 /** Turns requests into entries of the audit log. */
 export class Auditor {

@@ -39,11 +39,11 @@ export class GuardedStore implements Replicator<Reply> {
   #stampMs = 1_000;
   #held: (() => void)[] | null = null;
 
-  constructor(clock: Clock, options: Partial<KvOptions> = {}) {
+  constructor(clock: Clock, options: Partial<KvOptions> = {}, release?: number) {
     this.machine = new KvStateMachine(new MemoryStorage(), options);
     this.#clock = clock;
     this.machine.load();
-    this.#script = new AccessScript(this.machine);
+    this.#script = new AccessScript(this.machine, release);
     this.service = new TestService(clock, this.machine, this, {
       audit: {
         record: ({ user, action, target, allowed, details }) =>

@@ -1,12 +1,13 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Op } from '../../kv/ops.ts';
 import type { OpResult } from '../../kv/replies.ts';
-import type { Watched } from './auditor.ts';
+import type { Principal } from './principal.ts';
 
 /** The client that keeps a lease alive. */
 export interface LeaseHolder {
   readonly user: string;
   readonly address: string;
+  readonly clientName: string;
   /** When this server last heard from the client, on the monotonic clock. */
   readonly heardMs: number;
 }
@@ -16,7 +17,7 @@ const FORGOTTEN_MIN = 1_000;
 
 /**
  * Tracks which clients of this server hold which leases, and therefore locks. The replicated state records
- * only the user, if any, but operators need the client's address.
+ * no addresses, and no client names before cluster version 3.
  */
 export class LeaseHolders {
   readonly #holders = new Map<number, LeaseHolder>();
@@ -30,7 +31,7 @@ export class LeaseHolders {
   }
 
   /** Records the leases that a client's operations granted or renewed. */
-  saw(ops: readonly Op[], results: readonly OpResult[], who: Watched): void {
+  saw(ops: readonly Op[], results: readonly OpResult[], who: Principal): void {
     for (let at = 0; at < ops.length; at++) {
       const op = ops[at];
       if (op?.op !== 'lease-grant' && op?.op !== 'lease-keep-alive') continue;
@@ -40,6 +41,7 @@ export class LeaseHolders {
       this.#holders.set(lease, {
         user: who.user,
         address: who.peer.address,
+        clientName: who.clientName,
         heardMs: this.#clock.monotonicMs(),
       });
       if (this.#holders.size > this.#pruneAbove) this.#forget();

@@ -38,6 +38,8 @@ export class Principal {
   readonly protocol: string;
   /** The session that the client used last, or 0. */
   session = 0;
+  /** The name that the client has given itself (`base/client-name.ts`), or empty. */
+  clientName = '';
   readonly #host: PrincipalHost;
   #login: Login | null = null;
   /**
@@ -89,6 +91,7 @@ export class Principal {
     const user = this.#host.access.users.get(login.user);
     if (!user?.password || !isOfPassword(user, login.by.token)) return this;
     const principal = new Principal(this.#host, this.peer, this.protocol);
+    principal.clientName = this.clientName;
     principal.enter({ ...login, by: { password: user.password } });
     return principal;
   }

@@ -60,6 +60,7 @@ const makeOp = (prng: Prng): Op =>
     key: () => makeKey(prng),
     value: () => Buffer.alloc(prng.below(100), 'v'),
     change: () => makeChange(prng),
+    clientName: () => 'worker',
     transaction: () => makeTransaction(prng),
     redis: () => makeRedis(prng),
     flags: () => prng.uint32(),

@@ -23,6 +23,8 @@ export class FurtherOperations {
       change: () => null,
       transaction: () => null,
       redis: () => null,
+      // The server sets the client name.
+      clientName: () => '',
       flags: () => prng.below(9),
       ttl: () => (prng.chance(0.5) ? 0 : 1 + prng.below(TTL_MS_MAX)),
       duration: () => 1 + prng.below(TTL_MS_MAX),

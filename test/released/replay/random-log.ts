@@ -52,6 +52,8 @@ export class RandomLog {
       value: () => this.#value(),
       change: () => this.#change(),
       redis: () => null,
+      // Too new for a released build, so both must reject the batch.
+      clientName: () => (prng.chance(0.1) ? 'mailer' : ''),
       transaction: () => (prng.chance(0.02) ? null : this.#transaction(2)),
       flags: () => prng.below(3),
       ttl: () => this.#pick([0, 0, 0, EXPIRED, 1 + prng.below(60)]),

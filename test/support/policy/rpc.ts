@@ -220,6 +220,7 @@ const entries: Readonly<
     rpc.batch([setOp('other/fenced', '')], { fence: { lock, token } }),
   ),
   login: request('nothing', [], ({ login }) => ({ type: 'login', user: login.user, password: login.secret })),
+  'set-name': request('nothing', [], () => ({ type: 'set-name', name: 'worker' })),
   ping: request('nothing', [], () => ({ type: 'ping' })),
   cancel: entry('nothing', [], (rpc) => (rpc.cancel(1_000), rpc.send({ type: 'ping' }))),
   'range-close': request('nothing', [], () => ({ type: 'range-close', range: 1 })),

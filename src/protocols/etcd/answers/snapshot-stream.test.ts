@@ -25,6 +25,10 @@ for (const isRevoked of [false, true]) {
     call.stream.end();
     await call.closed;
     assert.equal(call.answered.status, isRevoked ? 16 : 0);
-    assert.equal(store.machine.lastBackupMs !== null, !isRevoked, 'only a complete snapshot counts as a backup');
+    assert.equal(
+      store.machine.lastBackupMs !== null,
+      !isRevoked,
+      'only a complete snapshot counts as a backup',
+    );
   });
 }

@@ -98,6 +98,10 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
 
   // The `ClientConnection` interface.
 
+  get client(): Principal {
+    return this.#principals.current;
+  }
+
   received(chunk: Buffer): void {
     this.#flow.received(chunk.length);
     this.#setup.counts.receivedBytes += chunk.length;
@@ -173,6 +177,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
     this.#setup.counts.called(method.streams, fields.get('client-api-version'));
     if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);
+    this.#principals.setUserAgent(fields.get('user-agent'));
     const token = method.ignoresToken ? undefined : (fields.get('token') ?? fields.get('authorization'));
     this.identify(token, call.deadlineMs, (principal) => call.begin(principal));
     return call;

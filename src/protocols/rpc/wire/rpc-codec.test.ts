@@ -75,6 +75,7 @@ const request: fc.Arbitrary<RpcRequest> = fc.oneof(
   ),
   fc.record({ type: fc.constant('login' as const), user: text, password: text }),
   fc.record({ type: fc.constant('login' as const), token: text }),
+  fc.record({ type: fc.constant('set-name' as const), name: fc.string({ minLength: 1 }) }),
   fc.record({ type: fc.constant('access' as const), after: text }),
 );
 

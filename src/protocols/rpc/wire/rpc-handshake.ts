@@ -27,6 +27,8 @@ export const feature = {
   scope: 8,
   /** A batch can restore keys and values that exceed the limits for new ones. */
   bringsBack: 16,
+  /** Clients can give themselves a name. */
+  clientNames: 32,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */

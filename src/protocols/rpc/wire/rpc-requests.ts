@@ -2,8 +2,10 @@
  * Encodes and decodes requests. A request is an array: its type, an id chosen by the client, and the fields
  * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
+import { CLIENT_NAME_RULE, isClientName } from '../../../base/client-name.ts';
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
+import { limits } from '../../../base/limits.ts';
 import { unpack } from '../../../base/msgpack.ts';
 import { decoded, protocolError } from '../../../base/errors.ts';
 import { encodeKey } from '../../../kv/fields.ts';
@@ -129,6 +131,8 @@ export type RestoreRequest =
 export type RpcRequest =
   | LoginRequest
   | AccessRequest
+  /** Names the client of this connection, for operators. */
+  | { readonly type: 'set-name'; readonly name: string }
   | { readonly type: 'register' }
   | { readonly type: 'keep-alive'; readonly session: number }
   | { readonly type: 'end-session'; readonly session: number }
@@ -285,6 +289,15 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
       const first = fields.text(credentialCharsMax);
       if (!fields.hasMore) return { type: 'login', token: first };
       return { type: 'login', user: first, password: fields.text(credentialCharsMax) };
+    },
+  },
+  'set-name': {
+    code: 28,
+    encode: ({ name }) => [name],
+    decode(fields) {
+      const name = fields.text(limits.clientNameCharsMax);
+      if (!isClientName(name)) throw protocolError(`a client name must have ${CLIENT_NAME_RULE}`);
+      return { type: 'set-name', name };
     },
   },
   access: {

@@ -18,6 +18,8 @@ interface Holder {
   /** The user name. Empty if the cluster has no users. */
   readonly holder: string;
   readonly address: string | null;
+  /** The name that the client has given itself. */
+  readonly clientName: string | null;
   /** In milliseconds since the Unix epoch. Null if the server no longer knows the time. */
   readonly since: number | null;
 }
@@ -43,8 +45,20 @@ interface ResponseBody {
 const POLL_INTERVAL_MS = 5_000;
 const PAGE_ROWS = 100;
 
-const whoOf = ({ holder, address }: Holder): string =>
-  [holder, address ?? ''].filter((text) => text !== '').join(' from ') || '–';
+function whoOf({ holder, address, clientName }: Holder): ComponentChild {
+  const origin = [holder, address ?? ''].filter((text) => text !== '').join(' from ');
+  return (
+    <span class="holder">
+      {clientName === null ? (
+        origin || '–'
+      ) : (
+        <>
+          {clientName} <span class="quiet">{origin}</span>
+        </>
+      )}
+    </span>
+  );
+}
 
 const keyLink = (key: string): ComponentChild => (
   <a key={key} class="mono change-key" href={linkTo('keys', { key })}>
@@ -72,7 +86,7 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
     who,
     {
       title: 'Waiters',
-      cell: ({ waiting = [] }) => (waiting.length === 0 ? 'none' : waiting.map(whoOf).join(', ')),
+      cell: ({ waiting = [] }) => (waiting.length === 0 ? 'none' : waiting.map(whoOf)),
     },
     since,
     left,

@@ -19,6 +19,8 @@ interface SlowRequest {
   readonly key?: string;
   /** The number of operations in the batch. */
   readonly operations?: number;
+  /** Present if the client has a name that the user is allowed to see. */
+  readonly client?: { readonly name: string };
   readonly totalMs: number;
   readonly steps: readonly Step[];
   /** A description of what took most of the time. */
@@ -90,7 +92,7 @@ export function SlowView() {
 }
 
 function Request({ request, slowest }: { readonly request: SlowRequest; readonly slowest: number }) {
-  const { at, kind, operation = kind, key, operations = 1, totalMs, steps, cause, server } = request;
+  const { at, kind, operation = kind, key, operations = 1, totalMs, steps, cause, server, client } = request;
   return (
     <li>
       <details>
@@ -101,6 +103,7 @@ function Request({ request, slowest }: { readonly request: SlowRequest; readonly
               {operation} {key === undefined ? '' : textOfKey(key)}
             </span>
             {operations > 1 && <span class="quiet"> and {countText(operations - 1)} more</span>}
+            {client !== undefined && <span class="quiet"> from {client.name}</span>}
             <span class="request-cause">{cause}</span>
           </span>
           <span class="quiet">{clockText(at)}</span>
