@@ -193,6 +193,7 @@ function imports(path) {
 /** Files that exist to wrap sockets, files and time. */
 const wrappers = {
   imports: [
+    'src/base/direct-socket.ts',
     'src/base/listening-port.ts',
     'src/wal/node-vfs.ts',
     'src/wal/*-lock.ts',

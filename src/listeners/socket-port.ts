@@ -2,6 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
 import type { Clock } from '../base/clock.ts';
+import { withDirectReads } from '../base/direct-socket.ts';
 import { messageOf, refusedBySystem } from '../base/errors.ts';
 import { ListeningPort } from '../base/listening-port.ts';
 import type { Logger } from '../base/logger.ts';
@@ -70,7 +71,9 @@ export class SocketPort implements ClientPort {
   async open(accept: Accept): Promise<void> {
     const { clock, logger, tls, http1, port } = this.#options;
     if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
-    this.#server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => {
+    this.#server.on(tls === null ? 'connection' : 'secureConnection', (accepted: Socket) => {
+      // The HTTP/1.1 parser of Node.js reads the socket itself.
+      const socket = this.#http1 === null ? withDirectReads(accepted) : accepted;
       // A client that disconnects abruptly is not a server error. `close` follows.
       socket.on('error', () => undefined);
       if (tls !== null) refuseRenegotiation(socket as TLSSocket);

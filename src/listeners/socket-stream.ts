@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../base/clock.ts';
+import { descriptorOf, writeDirectly } from '../base/direct-socket.ts';
 import { RingQueue } from '../base/ring-queue.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
@@ -15,11 +16,6 @@ const closingMsMax = 5_000;
  */
 const CHUNK_BYTES = 256 * 1_024;
 
-/** The kernel almost always accepts a write of this size immediately. */
-const SHORT_BYTES_MAX = 1_024;
-
-const NO_BYTES = new Uint8Array(0);
-
 /** Adapts a socket to `ClientStream`. */
 export class SocketStream implements ClientStream {
   /** Called when some output was flushed or discarded. */
@@ -30,8 +26,7 @@ export class SocketStream implements ClientStream {
   readonly #waiting = new RingQueue<Uint8Array>();
   #waitingBytes = 0;
   #hasEnded = false;
-  /** False with TLS, where writes never complete synchronously. */
-  readonly #isPlain: boolean;
+  readonly #descriptor: number;
   /** Null if the port does not serve HTTP/1.1. */
   readonly #http1: Http1Server | null;
   /** True if the HTTP/1.1 server has taken over reading the socket. */
@@ -41,7 +36,7 @@ export class SocketStream implements ClientStream {
     this.#http1 = http1;
     this.#socket = socket;
     this.#clock = clock;
-    this.#isPlain = !('encrypted' in socket);
+    this.#descriptor = descriptorOf(socket);
   }
 
   get peer(): Peer {
@@ -69,12 +64,9 @@ export class SocketStream implements ClientStream {
       this.#waiting.push(bytes);
       this.#waitingBytes += bytes.length;
       this.#proceed();
-    } else if (this.#isPlain && bytes.length <= SHORT_BYTES_MAX && this.#socket.writableLength === 0) {
-      // Skip the callback if the write completes at once: it would add about 5% to the cost of a read request.
-      this.#socket.write(bytes);
-      if (this.#socket.writableLength > 0) this.#socket.write(NO_BYTES, this.#sent);
     } else {
-      this.#socket.write(bytes, this.#sent);
+      const written = writeDirectly(this.#socket, this.#descriptor, bytes);
+      if (written < bytes.length) this.#socket.write(bytes.subarray(written), this.#sent);
     }
   }
 

@@ -17,6 +17,7 @@ import {
 } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { FRAME_HEADER_BYTES } from '../base/frame.ts';
+import { withDirectReads } from '../base/direct-socket.ts';
 import { Guard, type OnException } from '../base/guard.ts';
 import type { TcpContext } from './tcp-context.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
@@ -87,7 +88,8 @@ export class Acceptor {
   }
 
   /** `isMember` is false if the socket's certificate matches no configured host. */
-  onSocket(socket: Socket, isMember: boolean): void {
+  onSocket(accepted: Socket, isMember: boolean): void {
+    const socket = withDirectReads(accepted);
     const incoming: IncomingConnection = {
       socket: new FramedSocket(socket, netLimits.helloBytesMax, {
         onFrame: (payload) =>

@@ -1,6 +1,8 @@
 import type { Socket } from 'node:net';
+import { descriptorOf, writeDirectly } from '../base/direct-socket.ts';
 import { decoded, type KvraftError } from '../base/errors.ts';
 import { FrameDecoder, type FrameSeal } from '../base/frame.ts';
+import { remainder } from '../base/remainder.ts';
 
 export interface FramedSocketEvents {
   /** Receives the payload of a frame. The buffer is never reused. */
@@ -14,6 +16,7 @@ export class FramedSocket {
   readonly #socket: Socket;
   readonly #decoder: FrameDecoder;
   readonly #events: FramedSocketEvents;
+  #descriptor = -1;
   #seal: FrameSeal | null = null;
   #error: Error | null = null;
 
@@ -57,12 +60,16 @@ export class FramedSocket {
 
   /**
    * Writes `sealed` frames, or chunks of them, in one batch. Calls `done` once the kernel has accepted them,
-   * and never if the write fails.
+   * which can be at once, and never if the write fails.
    */
   write(buffers: readonly Buffer[], done?: () => void): void {
-    const last = buffers.length - 1;
+    // An outgoing socket has no descriptor until it connects.
+    if (this.#descriptor < 0 && !this.#socket.connecting) this.#descriptor = descriptorOf(this.#socket);
+    const rest = remainder(buffers, writeDirectly(this.#socket, this.#descriptor, buffers));
+    if (rest.length === 0) return done?.();
+    const last = rest.length - 1;
     this.#socket.cork();
-    for (const [i, buffer] of buffers.entries()) {
+    for (const [i, buffer] of rest.entries()) {
       if (i < last || done === undefined) this.#socket.write(buffer);
       else this.#socket.write(buffer, (error) => (error ? undefined : done()));
     }

@@ -2,6 +2,7 @@ import * as fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { nodeClock } from '../base/node-clock.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { remainder } from '../base/remainder.ts';
 import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 
@@ -210,17 +211,6 @@ function preallocate(file: NodeFile, size: number, done: Done): void {
     });
   };
   next(0);
-}
-
-/** Returns the unwritten part of `buffers` after `written` bytes. */
-export function remainder(buffers: readonly Uint8Array[], written: number): Uint8Array[] {
-  let skip = written;
-  const rest: Uint8Array[] = [];
-  for (const buffer of buffers) {
-    if (skip < buffer.length) rest.push(skip === 0 ? buffer : buffer.subarray(skip));
-    skip = Math.max(0, skip - buffer.length);
-  }
-  return rest;
 }
 
 /** A file that is written and synced in the thread pool. */

@@ -1,0 +1,86 @@
+/**
+ * Reads and writes of plain TCP sockets that bypass Node's streams, which cost a quarter of a small request. Both need the socket's
+ * handle, for which Node.js has no documented API. Without one (TLS, Windows, other runtimes), they fall back to the stream.
+ */
+import { writeSync, writevSync } from 'node:fs';
+import { Socket, type OnReadOpts, type SocketConstructorOpts } from 'node:net';
+
+interface Handle {
+  /** -1 on Windows, and after the socket has closed. */
+  readonly fd?: number;
+}
+
+const IS_NODE = !('bun' in process.versions || 'deno' in process.versions);
+
+/** Every read of this thread goes to this buffer first. It has the size that Node.js allocates for each read. */
+const input = Buffer.allocUnsafeSlow(64 * 1024);
+
+/**
+ * Small chunks are copied to a slab. Each socket has its own, because a chunk keeps its whole slab in memory, and
+ * the memory limits count it against that connection.
+ */
+const SLAB_BYTES = 4 * 1024;
+const SMALL_CHUNK_BYTES_MAX = SLAB_BYTES / 4;
+
+const NO_SLAB = new ArrayBuffer(0);
+
+function handleOf(socket: Socket): Handle | null {
+  if (!IS_NODE || 'encrypted' in socket) return null;
+  return (Reflect.get(socket, '_handle') as Handle | null | undefined) ?? null;
+}
+
+/**
+ * Returns the socket to use instead of one that was just accepted. It emits `data` without buffering, so the caller
+ * must add its listener at once and cannot use `read` or `unshift`. While it is paused, it does not notice a close.
+ */
+export function withDirectReads(accepted: Socket): Socket {
+  const handle = handleOf(accepted);
+  if (handle === null || descriptorOf(accepted) < 0 || accepted.bytesRead > 0) return accepted;
+  let slab = NO_SLAB;
+  let used = 0;
+  const allocate = (bytes: number): Buffer => {
+    if (bytes > SMALL_CHUNK_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes);
+    if (used + bytes > slab.byteLength) {
+      slab = Buffer.allocUnsafeSlow(SLAB_BYTES).buffer;
+      used = 0;
+    }
+    used += bytes;
+    return Buffer.from(slab, used - bytes, bytes);
+  };
+  const onread: OnReadOpts = {
+    buffer: input,
+    callback(bytes) {
+      const chunk = allocate(bytes);
+      input.copy(chunk, 0, 0, bytes);
+      socket.emit('data', chunk);
+      return true;
+    },
+  };
+  // `onread` is an option of the constructor, which a server does not pass on. So move the handle to a new socket.
+  Reflect.set(accepted, '_handle', null);
+  const socket = new Socket({ handle, onread, allowHalfOpen: accepted.allowHalfOpen } as SocketConstructorOpts);
+  // The server counts the connection until the accepted socket is destroyed.
+  socket.once('close', () => accepted.destroy());
+  return socket;
+}
+
+/** The descriptor for `writeDirectly`, or -1. */
+export const descriptorOf = (socket: Socket): number => handleOf(socket)?.fd ?? -1;
+
+/**
+ * Writes as much as the kernel accepts without blocking, and returns the number of bytes. The caller passes the
+ * rest to `socket.write`, which also reports errors.
+ */
+export function writeDirectly(
+  socket: Socket,
+  descriptor: number,
+  bytes: Uint8Array | readonly Uint8Array[],
+): number {
+  // Once a socket is destroyed, its descriptor may belong to another file.
+  if (descriptor < 0 || !socket.writable || socket.writableLength > 0) return 0;
+  try {
+    return bytes instanceof Uint8Array ? writeSync(descriptor, bytes) : writevSync(descriptor, bytes);
+  } catch {
+    return 0;
+  }
+}
