@@ -2,7 +2,6 @@
 // if a source file has changed. Prints nothing if there is nothing to do.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { buildClientPackage } from './client-package.mjs';
 import { buildLabPage } from './lab-page.mjs';
@@ -43,39 +42,6 @@ export function install() {
   if (existsSync(installed)) utimesSync(installed, now, now);
 }
 
-/** The entry points of the CLI and of its worker threads and helper processes. */
-const ENTRY_POINTS = [
-  'cli/main.js',
-  'cli/soak/worker.js',
-  'store/lmdb-worker.js',
-  'listeners/threads/client-thread.js',
-  'listeners/threads/port-copier.js',
-];
-
-/**
- * Bundles the CLI into a few files. Loading hundreds of modules would take most of a short command's time,
- * and a third of a server restart. Code splitting keeps a command from loading code that it does not need.
- */
-function bundle() {
-  rmSync(join(root, 'dist', 'bundle'), { recursive: true, force: true });
-  // Load esbuild late, because it may only just have been installed.
-  const { buildSync } = createRequire(import.meta.url)('esbuild');
-  buildSync({
-    absWorkingDir: root,
-    entryPoints: ENTRY_POINTS.map((file) => `dist/${file}`),
-    entryNames: '[name]',
-    outdir: 'dist/bundle',
-    bundle: true,
-    splitting: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
-    sourcemap: true,
-    logLevel: 'warning',
-  });
-}
-
 /** Compiles a directory incrementally. */
 function compile(folder, config = folder) {
   const known = join('dist', '.compiled', `${folder.replaceAll('/', '-')}.json`);
@@ -98,6 +64,7 @@ export function build() {
     modified(join(root, 'tsconfig.json')),
     modified(join(root, 'package-lock.json')),
     modified(import.meta.filename),
+    modified(join(import.meta.dirname, 'bundle.mjs')),
     modified(join(import.meta.dirname, 'client-package.mjs')),
     modified(join(root, 'docs', 'client.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
@@ -106,7 +73,7 @@ export function build() {
   if (modified(stamp) >= sources) return;
   forgetLostSources();
   compile('src', '.');
-  bundle();
+  run(process.execPath, [join(import.meta.dirname, 'bundle.mjs')]);
   buildClientPackage();
   for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
   bundlePages();

@@ -30,19 +30,25 @@ async function pair(context: TestContext) {
   return { server, client, socket, chunks };
 }
 
-test('chunks of every size keep their bytes after later reads, and end with the stream', options, async (context) => {
-  const { client, socket, chunks } = await pair(context);
-  const sent = [1, 1024, 1025, 700, 1000, 1000, 1000, 1000, 3, 65_536, 300_000].map((size) => randomBytes(size));
-  for (const bytes of sent) {
-    client.write(bytes);
-    await once(socket, 'data');
-  }
-  client.end();
-  await once(socket, 'end');
-  assert.deepEqual(Buffer.concat(chunks), Buffer.concat(sent));
-  assert.ok(socket.writable, 'a half-closed socket can still reply');
-  assert.equal(socket.remotePort, client.localPort);
-});
+test(
+  'chunks of every size keep their bytes after later reads, and end with the stream',
+  options,
+  async (context) => {
+    const { client, socket, chunks } = await pair(context);
+    const sent = [1, 1024, 1025, 700, 1000, 1000, 1000, 1000, 3, 65_536, 300_000].map((size) =>
+      randomBytes(size),
+    );
+    for (const bytes of sent) {
+      client.write(bytes);
+      await once(socket, 'data');
+    }
+    client.end();
+    await once(socket, 'end');
+    assert.deepEqual(Buffer.concat(chunks), Buffer.concat(sent));
+    assert.ok(socket.writable, 'a half-closed socket can still reply');
+    assert.equal(socket.remotePort, client.localPort);
+  },
+);
 
 test('a paused socket reads nothing until it is resumed', options, async (context) => {
   const { client, socket, chunks } = await pair(context);

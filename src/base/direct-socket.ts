@@ -58,7 +58,11 @@ export function withDirectReads(accepted: Socket): Socket {
   };
   // `onread` is an option of the constructor, which a server does not pass on. So move the handle to a new socket.
   Reflect.set(accepted, '_handle', null);
-  const socket = new Socket({ handle, onread, allowHalfOpen: accepted.allowHalfOpen } as SocketConstructorOpts);
+  const socket = new Socket({
+    handle,
+    onread,
+    allowHalfOpen: accepted.allowHalfOpen,
+  } as SocketConstructorOpts);
   // The server counts the connection until the accepted socket is destroyed.
   socket.once('close', () => accepted.destroy());
   return socket;
