@@ -34,6 +34,12 @@ export const rareSequences: Readonly<Record<string, readonly Step[]>> = {
     step('Lock', { name: 'lock', lease: LEASE }, 'alice'),
     step('Put', { key: 'b', lease: LEASE }, 'alice'),
   ],
+  'a campaign that can read only its own key': [
+    ...USERS,
+    step('RoleGrantPermission', { name: 'writer', perm: { permType: 'READWRITE', key: 'a/1', range_end: 'b' } }),
+    step('LeaseGrant', { ID: LEASE, TTL: 600n }),
+    step('Campaign', { name: 'a', lease: LEASE }, 'alice'),
+  ],
   'keeping the lease of a deleted key': [
     step('Put', { key: 'a' }),
     step('Txn', {

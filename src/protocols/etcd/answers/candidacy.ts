@@ -1,4 +1,5 @@
 import { KvraftError } from '../../../base/errors.ts';
+import { rangeOf } from '../../../kv/access/permissions.ts';
 import { prefixEnd } from '../../../kv/range.ts';
 import { oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Answers, Call } from '../calls.ts';
@@ -15,7 +16,7 @@ import {
   type RequestOp,
   type TxnResponse,
 } from '../wire/messages/kv.ts';
-import { type Asked, failure, filled, within, write } from './calling.ts';
+import { type Asked, failure, filled, ifAllowed, within, write } from './calling.ts';
 
 export type Kv = Draft<ValueOf<typeof KeyValue>>;
 type RangeOptions = Partial<ValueOf<typeof RangeRequest>>;
@@ -73,7 +74,11 @@ export class Candidacy {
    * the candidate is withdrawn.
    */
   enter(candidate: Candidate, call: Waiting, done: Entered): void {
-    this.#withLease(candidate.lease, call, (lease) => this.#enter({ ...candidate, lease }, call, done));
+    // A candidate that cannot read the others is denied before it writes its key.
+    const others = { type: 'range', range: rangeOf(`${candidate.name}/`), isStep: true } as const;
+    ifAllowed(this.#backend, others, call, () =>
+      this.#withLease(candidate.lease, call, (lease) => this.#enter({ ...candidate, lease }, call, done)),
+    );
   }
 
   /** Changes the value of a candidate's key. The transaction fails if the key was deleted or recreated. */

@@ -1,9 +1,8 @@
-import { rangeOf } from '../../../kv/access/permissions.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { textOf } from '../kv/key-ranges.ts';
 import { DeleteRangeRequest } from '../wire/messages/kv.ts';
-import { filled, ifAllowed, within } from './calling.ts';
+import { filled, within } from './calling.ts';
 import type { Candidacy } from './candidacy.ts';
 
 export function lockAnswers(
@@ -14,12 +13,8 @@ export function lockAnswers(
   const { header } = backend;
   return {
     Lock({ name, lease }, call) {
-      // etcd reads the other candidates in the transaction that writes the key, so a denial leaves no trace.
-      const candidates = { type: 'range', range: rangeOf(`${textOf(name)}/`), isStep: true } as const;
-      ifAllowed(backend, candidates, call, () =>
-        candidacy.enter({ name: textOf(name), lease, value: null }, call, ({ key }) =>
-          call.answer({ header: header(), key: Buffer.from(key, 'latin1') }),
-        ),
+      candidacy.enter({ name: textOf(name), lease, value: null }, call, ({ key }) =>
+        call.answer({ header: header(), key: Buffer.from(key, 'latin1') }),
       );
     },
 

@@ -66,14 +66,13 @@ test('a lock fails if the cluster has no capacity for its lease', async (t) => {
   assert.equal(store.machine.keyCount, 1);
 });
 
-test('a lock whose other candidates the user cannot read is denied before it writes', async (t) => {
+test('a lock or campaign whose other candidates the user cannot read is denied before it writes', async (t) => {
   const { store, client, app } = await open(t);
   store.change({ action: 'set-role', role: 'app', grants: { read: [], write: ['lock/1'], manage: [] } });
   const { version } = store.machine;
-  await assert.rejects(
-    client.ask('v3lockpb.Lock', 'Lock', { name: bytesOf('lock') }, app),
-    /permission denied/,
-  );
+  const request = { name: bytesOf('lock') };
+  await assert.rejects(client.ask('v3lockpb.Lock', 'Lock', request, app), /permission denied/);
+  await assert.rejects(client.ask('v3electionpb.Election', 'Campaign', request, app), /permission denied/);
   assert.equal(store.machine.version, version);
 });
 

@@ -16,7 +16,7 @@ import { errorOf } from './endpoint.ts';
 import { both, ETCD, KVRAFT, type Side } from './servers.ts';
 import { ALL_KEYS, Diverged, leaseOfKey, RESPONSE_MS_MAX, type Request, type Session } from './session.ts';
 import { Ref, type Sequence, type Step } from './steps.ts';
-import { Waiters } from './waiters.ts';
+import { candidateKeyOf, keysUnder, Waiters } from './waiters.ts';
 import { Watches } from './watches.ts';
 
 /** A shorter lease could expire in the middle of a sequence. */
@@ -170,22 +170,36 @@ export class SequenceRun {
   async #reasonToSkip(request: Request): Promise<Difference | null> {
     if (request.method === 'Txn' && keepsDeletedKey(request.request))
       return 'Keeping the value or lease of a deleted key';
-    return (await this.#namesForeignLease(request)) ? 'Attaching a key to a lease' : null;
+    if (request.user === undefined) return null;
+    if (await this.#namesForeignLease(request)) return 'Attaching a key to a lease';
+    return (await this.#isDeniedAfterEntering(request)) ? 'Locks and elections' : null;
+  }
+
+  /** Whether etcd denies these operations to the user. It checks a branch that it does not take, so nothing changes. */
+  async #isDenied(user: string | undefined, failure: readonly Fields[]): Promise<boolean> {
+    const result = await this.#session.ask(ETCD, { method: 'Txn', request: { failure }, user });
+    return errorOf(result)?.endsWith('permission denied') === true;
+  }
+
+  /** Whether etcd would write the key of a `Campaign`, and then deny reading the other candidates. */
+  async #isDeniedAfterEntering(request: Request): Promise<boolean> {
+    const { method, request: fields, user } = request;
+    if (method !== 'Campaign' || !('lease' in fields)) return false;
+    const own = { key: candidateKeyOf(request) };
+    if (await this.#isDenied(user, [{ request_put: own }, { request_range: own }])) return false;
+    return this.#isDenied(user, [{ request_range: keysUnder(text(fields, 'name')) }]);
   }
 
   /** Whether the request puts a key with a lease that has another key, which the user is not allowed to write. */
   async #namesForeignLease({ method, request, user }: Request): Promise<boolean> {
-    if (user === undefined || !PUTS_KEYS.test(method)) return false;
+    if (!PUTS_KEYS.test(method)) return false;
     const session = this.#session;
     const puts = [request, child(request, 'leader'), ...nested(request, 'request_put')];
     for (const ID of new Set(puts.map((put) => int(put, 'lease')))) {
       if (ID === 0n) continue;
       const lease = await session.ask(ETCD, { method: 'LeaseTimeToLive', request: { ID, keys: true } });
-      // etcd checks the permissions of a branch that it does not take.
-      const failure = itemsOf(lease['keys']).map((key) => ({ request_put: { key } }));
-      if (failure.length === 0) continue;
-      const probe = await session.ask(ETCD, { method: 'Txn', request: { failure }, user });
-      if (errorOf(probe)?.endsWith('permission denied') === true) return true;
+      const ops = itemsOf(lease['keys']).map((key) => ({ request_put: { key } }));
+      if (ops.length > 0 && (await this.#isDenied(user, ops))) return true;
     }
     return false;
   }

@@ -22,8 +22,10 @@ interface Observer {
 
 const POLL_MS = 2;
 
-const keysUnder = (name: string): Fields => ({ key: `${name}/`, range_end: `${name}0` });
+export const keysUnder = (name: string): Fields => ({ key: `${name}/`, range_end: `${name}0` });
 const nameIn = ({ request }: Request): string => text(request, 'name');
+export const candidateKeyOf = (request: Request): string =>
+  `${nameIn(request)}/${int(request.request, 'lease').toString(16)}`;
 
 export class Waiters {
   readonly #session: Session;
@@ -40,7 +42,7 @@ export class Waiters {
   /** Sends a `Lock` or `Campaign`. Returns false if it was skipped, because its outcome would depend on timing. */
   async enter(request: Request): Promise<boolean> {
     const session = this.#session;
-    const key = `${nameIn(request)}/${int(request.request, 'lease').toString(16)}`;
+    const key = candidateKeyOf(request);
     const queue = await this.#queueOf(request);
     if (this.#waiters.some((waiter) => waiter.key === key)) return false;
     const own = queue.find((kv) => kv['key'] === key);
