@@ -53,6 +53,20 @@ test('a new member gets an id and client ports that no configured server has, un
   ]);
 });
 
+test("a new member's client ports avoid the peer ports on its host, including its own", async (t) => {
+  const { client, cluster } = await open(t);
+  cluster.places.push({ id: 1, at: { host: 'kv-1', logPort: 8_000, clients: [] } });
+  for (const url of ['http://kv-1:2390', 'http://kv-2:2379'])
+    await client.ask(CLUSTER, 'MemberAdd', { peerURLs: [url] });
+  assert.deepEqual(
+    cluster.changes.map((change) => change.kind === 'add' && change.place.clients),
+    [
+      ['kvraft:8010', 'etcd:2389'],
+      ['kvraft:7999', 'etcd:2378'],
+    ],
+  );
+});
+
 test('a member that has not started is listed without a name, and its address is taken', async (t) => {
   const { client, cluster } = await open(t);
   cluster.places.push({ id: 1, at: null, to: { host: 'kv-1', logPort: 1, clients: ['etcd:2'] }, copy: true });

@@ -144,8 +144,8 @@ function newServerAt(peer: Peer, status: EtcdStatus): { server: number; place: E
   if (former?.at) return { server: former.id, place: former.at };
   const all = [...status.places, ...status.removed];
   const own = endpointsOf(status, status.id);
-  const taken = all.flatMap(({ at, to }) =>
-    [at, to].flatMap((other) => (other?.host === peer.host ? other.clients.map(portOf) : [])),
+  const taken = [{ ...peer, clients: [] }, ...all.flatMap(({ at, to }) => [at, to])].flatMap((other) =>
+    other?.host === peer.host ? [other.logPort, ...other.clients.map(portOf)] : [],
   );
   // Servers that share a host need their own ports, so these keep their distance from the peer port.
   const offset = own.clients.some((client) => taken.includes(portOf(client)))
