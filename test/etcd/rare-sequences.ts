@@ -36,7 +36,10 @@ export const rareSequences: Readonly<Record<string, readonly Step[]>> = {
   ],
   'a campaign that can read only its own key': [
     ...USERS,
-    step('RoleGrantPermission', { name: 'writer', perm: { permType: 'READWRITE', key: 'a/1', range_end: 'b' } }),
+    step('RoleGrantPermission', {
+      name: 'writer',
+      perm: { permType: 'READWRITE', key: 'a/1', range_end: 'b' },
+    }),
     step('LeaseGrant', { ID: LEASE, TTL: 600n }),
     step('Campaign', { name: 'a', lease: LEASE }, 'alice'),
   ],
@@ -44,6 +47,14 @@ export const rareSequences: Readonly<Record<string, readonly Step[]>> = {
     step('Put', { key: 'a' }),
     step('Txn', {
       success: [{ request_delete_range: ALL_KEYS }, { request_put: { key: 'a', ignore_lease: true } }],
+    }),
+  ],
+  'an invalid put before a nested transaction with too many operations': [
+    step('Txn', {
+      success: [
+        { request_put: { key: 'a', lease: LEASE, ignore_lease: true } },
+        nested(...Array.from({ length: 128 }, () => ({ request_range: { key: 'a' } }))),
+      ],
     }),
   ],
   'a denied branch with a compacted revision': [

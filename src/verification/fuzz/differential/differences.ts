@@ -6,6 +6,7 @@
 import { child, children, int, itemsOf, revisionIn, show, text, type Fields, type Value } from './codec.ts';
 import type { Mismatch } from './compare.ts';
 import { errorOf } from './endpoint.ts';
+import { MANY_OPS } from './steps.ts';
 
 /** A mismatch with its circumstances. All values are in etcd's terms, except for kvraft's revisions. */
 export interface Case extends Mismatch {
@@ -129,6 +130,8 @@ export const differences = {
       each.results.filter((result) => ACCESS_ERROR.test(text(result, 'cancel_reason'))).length === 1) ||
     outcomes(each, /(key|lease) not found/, /required revision/) ||
     (each.request['lease'] !== undefined && outcomes(each, /lease not found/, /key not found/)) ||
+    (outcomes(each, /provided|key not found/, /too many operations/) &&
+      nested(each.request, 'request_txn').some((txn) => children(txn, 'success').length >= MANY_OPS)) ||
     outcomes(each, /provided|duplicate key|key not found|too many operations/, /request is too large/),
 
   'Revisions in a transaction': (each) =>

@@ -63,6 +63,8 @@ const ODD_LEASES = [-1n, 2n ** 53n, INT64_MAX, -INT64_MAX - 1n];
 const NAMES = ['a', 'lock', 'lock'];
 const USERS = ['alice', 'alice', 'bob'];
 const ROLES = ['reader', 'writer'];
+/** Just below etcd's limit of 128 operations, of which the enclosing transactions use a part. */
+export const MANY_OPS = 127;
 export const ROOT = 'root';
 export const PASSWORD = 'secret';
 /** A caller whose token was never valid. */
@@ -372,8 +374,8 @@ class Draw {
         [depth > 0 ? 25 : 0, () => ({ request_txn: this.#txn(depth - 1) })],
         [1, () => ({})],
       ])();
-    // etcd allows 128 operations.
-    const many = (): Drawn[] => repeat(127 + this.#prng.below(3), () => ({ request_range: { key: 'a' } }));
+    const many = (): Drawn[] =>
+      repeat(MANY_OPS + this.#prng.below(3), () => ({ request_range: { key: 'a' } }));
     return {
       compare: this.#list(0, 2, () => this.#compare()),
       success: this.#prng.chance(0.002) ? many() : this.#list(0, 3, op),
