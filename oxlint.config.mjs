@@ -194,6 +194,7 @@ function imports(path) {
 const wrappers = {
   imports: [
     'src/base/direct-socket.ts',
+    'src/base/input/files.ts',
     'src/base/listening-port.ts',
     'src/wal/node-vfs.ts',
     'src/wal/*-lock.ts',

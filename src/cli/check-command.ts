@@ -3,6 +3,7 @@ import { basename } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { decodeText, encodingOf } from '../base/input/text.ts';
 import {
   checkHistory,
   clientName,
@@ -83,6 +84,7 @@ function readHistory(file: string): History {
   } catch (error) {
     throw new KvraftError('INVALID_ARGUMENT', `cannot read ${name}: ${messageOf(error)}`);
   }
+  if (encodingOf(name, bytes).unitBytes === 2) bytes = Buffer.from(decodeText(name, bytes));
   try {
     return parseHistory(bytes);
   } catch (error) {

@@ -1,5 +1,6 @@
 import { styleText } from 'node:util';
 import type { HelpConfiguration } from 'commander';
+import { escapeControls, OWN_ESCAPE } from './terminal.ts';
 
 type Format = Parameters<typeof styleText>[0];
 
@@ -7,9 +8,9 @@ type Format = Parameters<typeof styleText>[0];
 export const hasColours = (stream: NodeJS.WriteStream): boolean =>
   stream.isTTY && (process.env['NO_COLOR'] ?? '') === '' && stream.hasColors();
 
-/** Colours the text if the stream supports colours, and otherwise returns it unchanged. */
+/** Colours the text if the stream supports colours, and otherwise returns it unchanged. The result must pass through `printable`. */
 export const coloured = (stream: NodeJS.WriteStream, format: Format, text: string): string =>
-  hasColours(stream) ? always(format, text) : text;
+  hasColours(stream) ? always(format, escapeControls(text)).replaceAll('\x1b', OWN_ESCAPE) : text;
 
 const always = (format: Format, text: string): string => styleText(format, text, { validateStream: false });
 

@@ -1,6 +1,5 @@
 import { Argument, Option, type Command } from 'commander';
-import { connect } from '../client/index.ts';
-import { findCredentials } from './client/credentials.ts';
+import { findCredentials, logIn } from './client/credentials.ts';
 import { itemsOf } from './client/folders.ts';
 import { oneShotSession } from './client/one-shot-session.ts';
 import { findCluster } from './client/servers.ts';
@@ -46,7 +45,7 @@ const findKeys: FindKeys = async (prefix, options) => {
   try {
     const location = findCluster(options, process.env);
     const credentials = await findCredentials(location.servers, process.env);
-    const client = await connect({ ...location, ...credentials, signal });
+    const client = await logIn({ ...location, ...credentials, signal });
     for await (const { name } of itemsOf(client, prefix, { signal })) {
       const text = name.toString();
       // oxlint-disable-next-line no-control-regex -- newlines and tabs delimit the output

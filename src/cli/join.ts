@@ -18,7 +18,7 @@ import type { JoinConfig } from '../server/members/shared-settings.ts';
 import type { NewIncarnation } from '../server/server.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { askDescription } from './ask-description.ts';
-import { findCredentials } from './client/credentials.ts';
+import { findCredentials, tryLogin } from './client/credentials.ts';
 
 /**
  * Caches the cluster's configuration, for a later start at which the cluster is unreachable or requires credentials.
@@ -139,11 +139,11 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
     if (error instanceof Unwelcome) throw keys.secret === null ? withoutSecret(error) : error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
     const credentials = await findCredentials([target], process.env);
-    const { status, members } = await askDescription(target, keys.tls, credentials).catch(
-      (cause: unknown) => {
-        throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
-      },
-    );
+    const { status, members } = await tryLogin(credentials, (login) =>
+      askDescription(target, keys.tls, login),
+    ).catch((cause: unknown) => {
+      throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
+    });
     const server = members.servers.find(({ id }) => id === status.id);
     if (server === undefined) throw error;
     return askServer(serverAddress(server, keys), request);

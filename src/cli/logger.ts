@@ -1,6 +1,7 @@
 import { constants, fstatSync, openSync } from 'node:fs';
 import { pino, type DestinationStream } from 'pino';
 import type { Logger } from '../base/logger.ts';
+import { escapeControls } from './terminal.ts';
 
 const STDERR = 2;
 /** The maximum number of buffered bytes. Further lines are dropped. */
@@ -27,11 +28,17 @@ export async function createLogger({ level, ...base }: LoggerOptions): Promise<L
 
 async function readableLine(base: object): Promise<(line: string) => string> {
   const { default: pretty } = await import('pino-pretty');
-  return pretty.prettyFactory({
+  const format = pretty.prettyFactory({
     translateTime: 'SYS:HH:MM:ss.l',
     ignore: 'server,monitor',
     messageFormat: `${Object.entries(base).flat().join(' ')}: {msg}`,
   });
+  return (line) =>
+    format(
+      JSON.parse(line, (_name, value: unknown) =>
+        typeof value === 'string' ? escapeControls(value) : value,
+      ),
+    );
 }
 
 /**

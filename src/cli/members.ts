@@ -7,7 +7,7 @@ import { serverAddress } from '../server/addresses.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
 import { secretOfEnvironment } from '../server/config-security.ts';
 import { askDescription, type Described } from './ask-description.ts';
-import { findCredentials } from './client/credentials.ts';
+import { findCredentials, tryLogin } from './client/credentials.ts';
 import { findCluster, findConfig, tlsOf, type ServerOptions } from './client/servers.ts';
 import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
@@ -56,7 +56,8 @@ async function askNamed(options: ServerOptions): Promise<FoundMembers> {
   const secret = secretOfEnvironment(process.env);
   const keys = await openClusterKeys({ tls: location.tls ?? null, secret });
   const credentials = await findCredentials(location.servers, process.env);
-  const ask = (address: ServerAddress): Promise<Described> => askDescription(address, keys.tls, credentials);
+  const ask = (address: ServerAddress): Promise<Described> =>
+    tryLogin(credentials, (login) => askDescription(address, keys.tls, login));
   const answers = await Promise.allSettled(given.map(ask));
   const described = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
   const [first] = described;

@@ -5,6 +5,8 @@ import { asksForJson, reportError } from './errors.ts';
 import { configureHelp } from './help.ts';
 import type { LoadCommands } from './load-commands.ts';
 import { prepareSignals } from './signals.ts';
+import { escapeConsole, printable } from './terminal.ts';
+import { cleanArguments, cleanVariables, refuseInvalidBytes } from './typed-input.ts';
 
 const VERSION_FLAGS = ['-v', '-V', '--version'];
 
@@ -29,7 +31,8 @@ export async function run(
   { description, firstSteps, loadCommands }: CommandLine,
 ): Promise<void> {
   prepareSignals();
-  dropEmptyVariables();
+  escapeConsole();
+  cleanVariables(process.env);
   const words = argv.slice(2);
   if (asksVersion(words)) return console.log(programVersion);
   const program = new Command('kvraft')
@@ -40,7 +43,7 @@ export async function run(
     .configureOutput({
       getOutHasColors: () => hasColours(process.stdout),
       getErrHasColors: () => hasColours(process.stderr),
-      outputError: (text, write) => write(coloured(process.stderr, 'red', text)),
+      outputError: (text, write) => write(printable(process.stderr, coloured(process.stderr, 'red', text))),
     });
   configureHelp(program, firstSteps);
   let asJson = false;
@@ -49,15 +52,11 @@ export async function run(
     for (const command of program.commands)
       command.showHelpAfterError(`(run "kvraft ${command.name()} --help" for usage)`);
     asJson = asksForJson(program, words);
+    refuseInvalidBytes(words);
+    cleanArguments(program);
     await program.parseAsync([...argv]);
   } catch (error) {
     // Exit immediately, because a partly started server could keep the process alive.
     process.exit(reportError(error, asJson));
   }
-}
-
-/** Treats empty variables as unset. Docker Compose, for example, passes unset variables as empty strings. */
-function dropEmptyVariables(): void {
-  for (const [name, text] of Object.entries(process.env))
-    if (name.startsWith('KVRAFT_') && text === '') delete process.env[name];
 }

@@ -1,15 +1,18 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { KvraftError } from '../base/errors.ts';
+import { passwordLine } from '../base/input/credentials.ts';
+import { decodeText, isGarbled, NOT_UTF_8 } from '../base/input/text.ts';
 import { endBy } from './signals.ts';
+import { printable } from './terminal.ts';
 
 /** Prompts for a secret on the terminal without echoing it. */
 export async function askSecret(question: string): Promise<string> {
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output: nowhere, terminal: true, historySize: 0 });
   // Prompt only now, because the terminal echoes input until readline has taken it over.
-  process.stderr.write(question);
+  process.stderr.write(printable(process.stderr, question));
   const ended = new AbortController();
   lines.on('close', () => ended.abort());
   // In raw mode the terminal does not send SIGINT, so handle Ctrl-C here.
@@ -34,12 +37,11 @@ export async function readNewPassword(user: string): Promise<string> {
     const password = await askSecret(`New password for ${user}: `);
     if (password !== (await askSecret('Repeat the password: ')))
       throw new KvraftError('INVALID_ARGUMENT', 'the passwords do not match; nothing was changed');
+    if (isGarbled(password)) throw new KvraftError('INVALID_ARGUMENT', `the password ${NOT_UTF_8}`);
     return checked(password);
   }
-  const lines = (await text(process.stdin)).split(/\r?\n/);
-  if (lines.at(-1) === '') lines.pop();
-  const [password = '', ...rest] = lines;
-  if (rest.length === 0) return checked(password);
+  const password = passwordLine(decodeText('standard input', await buffer(process.stdin)));
+  if (password !== null) return checked(password);
   throw new KvraftError('INVALID_ARGUMENT', 'the password on standard input must be a single line');
 }
 

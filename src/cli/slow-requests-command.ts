@@ -9,7 +9,8 @@ import {
   type ExplainedRequest,
   type SlowAnswer,
 } from '../server/cluster/slow-requests.ts';
-import { jsonBytes, lineText } from './client/output.ts';
+import { jsonBytes } from './client/output.ts';
+import { lineText } from './terminal.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';

@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { splitList, trimWord } from '../base/input/words.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { createPrng } from '../base/prng.ts';
 import { clientFiles } from '../server/config-security.ts';
@@ -212,19 +213,22 @@ async function serversOf({ config: file, dialect, host, ports }: TesterOptions):
 }
 
 function parsePorts(text: string): number[] {
-  const ports = text.split(',').map((part) => {
-    const port = Number(part);
-    if (!/^\d{1,5}$/.test(part) || port < 1 || port > 65_535) {
-      throw new InvalidArgumentError('must be comma-separated port numbers from 1 to 65535');
-    }
-    return port;
-  });
+  const ports = text
+    .split(',')
+    .map(trimWord)
+    .map((part) => {
+      const port = Number(part);
+      if (!/^\d{1,5}$/.test(part) || port < 1 || port > 65_535) {
+        throw new InvalidArgumentError('must be comma-separated port numbers from 1 to 65535');
+      }
+      return port;
+    });
   if (new Set(ports).size < ports.length) throw new InvalidArgumentError('a port is listed twice');
   return ports;
 }
 
 function parseWords(text: string): string[] {
-  return text.split(',').filter((word) => word !== '');
+  return splitList(text);
 }
 
 function parseCount(text: string): number {

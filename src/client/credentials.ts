@@ -1,4 +1,5 @@
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { trimWord } from '../base/input/words.ts';
 import type { Credentials } from '../protocols/rpc/wire/rpc-requests.ts';
 import { checkNames, invalid } from './input.ts';
 import type { ConnectOptions } from './options.ts';
@@ -56,7 +57,7 @@ function checkedCredentials(given: unknown): Credentials {
   for (const [name, value] of Object.entries(given as object))
     if (typeof value !== 'string' || value === '') throw invalid(`${name} must be a non-empty string`);
   const { user, password = '', token } = given as { user: string; password?: string; token?: string };
-  return token === undefined ? { user, password: line(password) } : { token: line(token) };
+  return token === undefined ? { user, password: line(password) } : { token: trimWord(token) };
 }
 
 /** Strips the trailing newline that secrets read from files usually have. */

@@ -3,6 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { savedForms } from '../base/input/saved-forms.test-support.ts';
 import type { Logger } from '../base/logger.ts';
 import { secretKey } from '../net/cluster-secret.ts';
 import { ManualClock } from '../net/transport.test-support.ts';
@@ -102,4 +103,33 @@ test('a world-readable secret file causes a warning', (t) => {
   }
   assert.equal(lines.length, 1);
   assert.match(lines[0] ?? '', /is readable by all users of this machine: run chmod 600 /);
+});
+
+function namesIn(file: string, bytes: Buffer, logger?: Logger): string[] {
+  writeFileSync(file, bytes, { mode: 0o600 });
+  const keys = openSecret(parsed({ clusterSecretFile: file }), logger)?.current() ?? [];
+  return keys.map(({ name }) => name);
+}
+
+test('every way of saving a secret file gives the same secrets', (t) => {
+  const file = join(directory(t), 'secret');
+  for (const [form, bytes] of savedForms(`${OLD}\n${NEW}\n`))
+    assert.deepEqual(namesIn(file, bytes).slice(0, 2), [secretKey(OLD).name, secretKey(NEW).name], form);
+  assert.throws(
+    () => namesIn(file, Buffer.from(`${OLD}\n# a comment`)),
+    /line 2: .*comments are not allowed/,
+  );
+  assert.throws(() => namesIn(file, Buffer.from(`${OLD}\r\n`, 'utf16le')), {
+    code: 'INVALID_CONFIG',
+    message: /UTF-16 without/,
+  });
+});
+
+test('a secret file that releases 1 and 2 misread still matches their secret', (t) => {
+  const file = join(directory(t), 'secret');
+  const { logger, lines } = memoryLogger();
+  const [marked, latin1] = [Buffer.from(`\ufeff${OLD}`, 'utf16le'), Buffer.from(`${OLD}ä`, 'latin1')];
+  assert.deepEqual(namesIn(file, marked, logger), [secretKey(OLD).name, secretKey(marked.toString()).name]);
+  assert.deepEqual(namesIn(file, latin1, logger), [secretKey(latin1.toString()).name]);
+  assert.match(lines.join('\n'), /^.*secret:1: invalid UTF-8.*rotate it$/);
 });

@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import type { Clock } from '../base/clock.ts';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { decodeText, splitLines } from '../base/input/text.ts';
 import { silentLogger, type Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { ReasonLog } from '../base/reason-log.ts';
@@ -38,7 +39,7 @@ class SecretFile implements ClusterSecret {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #reasons: ReasonLog;
-  #text: string;
+  #bytes: Buffer;
   #keys: readonly SecretKey[];
   #readMs: number;
 
@@ -49,8 +50,8 @@ class SecretFile implements ClusterSecret {
     this.#clock = clock;
     this.#logger = logger;
     this.#reasons = new ReasonLog(clock);
-    this.#text = read(file, source);
-    this.#keys = parse(this.#text, source);
+    this.#bytes = read(file, source);
+    this.#keys = parseFile(this.#bytes, source, logger);
     this.#readMs = clock.monotonicMs();
     if ((statSync(file).mode & READABLE_BY_ALL) !== 0)
       logger.warn({}, `${source} is readable by all users of this machine: run chmod 600 ${file}`);
@@ -67,10 +68,10 @@ class SecretFile implements ClusterSecret {
 
   #renew(): void {
     try {
-      const text = read(this.#file, this.#source);
-      if (text !== this.#text) {
-        this.#keys = parse(text, this.#source);
-        this.#text = text;
+      const bytes = read(this.#file, this.#source);
+      if (!bytes.equals(this.#bytes)) {
+        this.#keys = parseFile(bytes, this.#source, this.#logger);
+        this.#bytes = bytes;
         this.#logger.info({}, 'reloaded the cluster secret file; new connections use the new secret');
       }
       this.#reasons.settle('file');
@@ -82,24 +83,56 @@ class SecretFile implements ClusterSecret {
   }
 }
 
-function read(file: string, source: string): string {
+function read(file: string, source: string): Buffer {
   try {
-    return readFileSync(file, 'utf8');
+    return readFileSync(file);
   } catch (cause) {
     throw invalid(source, messageOf(cause), cause);
   }
 }
 
-/** Parses one or more whitespace-separated secrets, any of which is accepted. Errors never include a secret. */
+/**
+ * Releases 1 and 2 read every file as UTF-8 and replace invalid bytes. Where that yields a secret, it stays valid, so that a cluster with
+ * such a file can be upgraded.
+ */
+function parseFile(bytes: Buffer, source: string, logger: Logger): readonly SecretKey[] {
+  const misread = bytes.toString();
+  const earlier = faultOf(misread) === null ? parse(misread, source) : [];
+  try {
+    const keys = parse(decodeText(source, bytes), source);
+    return [...keys, ...earlier.filter(({ name }) => keys.every((key) => key.name !== name))];
+  } catch (cause) {
+    if (earlier.length === 0) throw new KvraftError('INVALID_CONFIG', messageOf(cause), { cause });
+    logger.warn(
+      {},
+      `${messageOf(cause)}. The secret works only with servers that have the same bytes: rotate it`,
+    );
+    return earlier;
+  }
+}
+
+const secretsOf = (text: string): string[] => text.split(/\s+/).filter((each) => each !== '');
+
+/** Parses one or more whitespace-separated secrets, any of which is accepted. */
 function parse(text: string, source: string): readonly SecretKey[] {
-  const secrets = text.split(/\s+/).filter((each) => each !== '');
+  const fault = faultOf(text);
+  if (fault !== null) throw invalid(source, fault);
+  return secretsOf(text).map(secretKey);
+}
+
+/** The message never includes a secret. */
+function faultOf(text: string): string | null {
+  const count = secretsOf(text).length;
   const make = 'generate one with: openssl rand -base64 32';
-  if (secrets.length === 0) throw invalid(source, `contains no secret: ${make}`);
-  if (secrets.length > SECRETS_MAX)
-    throw invalid(source, `contains ${secrets.length} secrets; the maximum is ${SECRETS_MAX}`);
-  if (secrets.some(({ length }) => length < SECRET_CHARS_MIN))
-    throw invalid(source, `a secret must have at least ${SECRET_CHARS_MIN} characters: ${make}`);
-  return secrets.map(secretKey);
+  if (count === 0) return `contains no secret: ${make}`;
+  const at = splitLines(text).findIndex((line) =>
+    secretsOf(line).some(({ length }) => length < SECRET_CHARS_MIN),
+  );
+  const rule = `a secret must have at least ${SECRET_CHARS_MIN} characters`;
+  if (at >= 0 && count === 1) return `${rule}: ${make}`;
+  if (at >= 0)
+    return `line ${at + 1}: ${rule}, and whitespace or a line break starts another one; comments are not allowed`;
+  return count > SECRETS_MAX ? `contains ${count} secrets; the maximum is ${SECRETS_MAX}` : null;
 }
 
 const invalid = (source: string, fault: string, cause?: unknown): KvraftError =>

@@ -1,12 +1,23 @@
 import { isIPv6 } from 'node:net';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
+import { trimPath } from '../base/input/files.ts';
 import { parseDuration } from '../base/input/parse-duration.ts';
+import { isGarbled, NOT_UTF_8 } from '../base/input/text.ts';
+import { doubtAboutPath, isQuoted, splitList, trimWord } from '../base/input/words.ts';
 import type { ConfigInput } from './config-input.ts';
 
 /** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */
 const NO_HOST = /[\s:/,;@[\]]/;
+
+/** What all objects of one configuration share. */
+export interface ConfigNotes {
+  /** The line of each setting, by its path in lower case. */
+  readonly lines: ReadonlyMap<string, number>;
+  /** Receives the messages of `doubt`. */
+  readonly doubts: string[];
+}
 
 /**
  * The fields of one object in a configuration file. Names are case-insensitive. Each accessor consumes a
@@ -20,15 +31,23 @@ export class ConfigFields<Field extends string = string> {
   readonly #file: string;
   readonly #location: string;
   readonly #variables: Variables;
+  readonly #notes: ConfigNotes;
   /** The fields that an environment variable has overridden. */
   readonly #replaced = new Set<string>();
   readonly #values = new Map<string, { readonly name: string; readonly value: unknown }>();
   readonly #known: string[] = [];
 
-  constructor(file: string, location: string, value: unknown, variables = new Variables({})) {
+  constructor(
+    file: string,
+    location: string,
+    value: unknown,
+    variables = new Variables({}),
+    notes: ConfigNotes = { lines: new Map(), doubts: [] },
+  ) {
     this.#file = file;
     this.#location = location;
     this.#variables = variables;
+    this.#notes = notes;
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
       throw this.fault('', `expected an object { … }, got ${describe(value)}`);
     }
@@ -45,10 +64,24 @@ export class ConfigFields<Field extends string = string> {
     if (this.#replaced.has(name))
       return new KvraftError('INVALID_CONFIG', `${variableName(this.#location, name)}: ${message}`);
     const location = [this.#location, name].filter((part) => part !== '').join('.');
-    return new KvraftError(
-      'INVALID_CONFIG',
-      `${this.#file}: ${location === '' ? '' : `${location}: `}${message}`,
-    );
+    const line = this.#notes.lines.get(location.toLowerCase().replace(/\[\d+\]$/, ''));
+    const parts = [this.#file, line === undefined ? '' : `line ${line}`, location, message];
+    return new KvraftError('INVALID_CONFIG', parts.filter((part) => part !== '').join(': '));
+  }
+
+  /** Records a fault that cannot be an error, because a release has accepted it. The field keeps the meaning that it had there. */
+  doubt(name: string, message: string): void {
+    this.#notes.doubts.push(this.fault(name, message).message);
+  }
+
+  /** Whether the file or a variable sets a field that has been read. */
+  isSet(name: Field): boolean {
+    return this.#replaced.has(name) || this.#values.has(name.toLowerCase());
+  }
+
+  /** Reads a string in which surrounding whitespace means nothing. */
+  word(name: Field, fallback: string): string {
+    return trimWord(this.text(name, fallback));
   }
 
   text(name: Field, fallback: string): string {
@@ -60,7 +93,14 @@ export class ConfigFields<Field extends string = string> {
    * directory if it comes from an environment variable.
    */
   path(name: Field, fallback: string): string {
-    return this.#text(name, fallback, this.#take(name, resolve));
+    // A release may have put data in a directory whose name is only whitespace.
+    const written = this.#text(name, fallback, this.#take(name, String, trimPath));
+    const isVariable = this.#replaced.has(name);
+    const path = trimPath(written, isVariable ? '' : dirname(this.#file));
+    if (path === '' && written !== '') throw this.fault(name, `expected a path, got ${describe(written)}`);
+    const doubt = doubtAboutPath(path);
+    if (doubt !== null) this.doubt(name, `the path ${describe(path)} ${doubt}`);
+    return isVariable ? resolve(path) : path;
   }
 
   #text(name: string, fallback: string, value: unknown): string {
@@ -73,7 +113,7 @@ export class ConfigFields<Field extends string = string> {
   host(name: Field, fallback: string): string {
     const value = this.#take(name);
     if (value === undefined) return fallback;
-    const host = typeof value === 'string' ? value.trim().replace(/^\[(.*)\]$/s, '$1') : '';
+    const host = typeof value === 'string' ? trimWord(value).replace(/^\[(.*)\]$/s, '$1') : '';
     if (host !== '' && (!NO_HOST.test(host) || isIPv6(host))) return host;
     throw this.fault(name, `expected a host name or IP address, got ${describe(value)}`);
   }
@@ -85,18 +125,34 @@ export class ConfigFields<Field extends string = string> {
     return value;
   }
 
-  /** Reads a nested object. Returns null if it is absent and no environment variable sets one of its `names`. */
-  object(name: Field, names: readonly string[] = []): ConfigFields | null {
+  /**
+   * Reads a nested object. Returns null if it is absent and no environment variable sets one of its `names`. Variables for its `others`
+   * then have no effect.
+   */
+  object(name: Field, names: readonly string[] = [], others: readonly string[] = []): ConfigFields | null {
     const value = this.#takeWritten(name);
     const location = this.#location === '' ? name : `${this.#location}.${name}`;
-    if (value === undefined && !names.some((each) => this.#variables.find(location, each) !== undefined))
-      return null;
-    return new ConfigFields(this.#file, location, value === undefined ? {} : value, this.#variables);
+    if (value !== undefined || names.some((each) => this.#variables.find(location, each) !== undefined))
+      return new ConfigFields(
+        this.#file,
+        location,
+        value === undefined ? {} : value,
+        this.#variables,
+        this.#notes,
+      );
+    const needed = names.map((each) => variableName(location, each)).join(', ');
+    for (const other of others) {
+      if (readFlag(this.#variables.find(location, other) ?? 'false') === false) continue;
+      this.#notes.doubts.push(
+        `${variableName(location, other)}: has no effect without the setting ${location} or ${needed}`,
+      );
+    }
+    return null;
   }
 
   /** Reads a string that must be one of `names`. */
   choice<Name extends string>(name: Field, names: readonly Name[], fallback: Name): Name {
-    const text = this.text(name, fallback);
+    const text = this.word(name, fallback);
     const choice = names.find((each) => each === text);
     if (choice === undefined)
       throw this.fault(name, `expected one of ${names.join(', ')}, got ${JSON.stringify(text)}`);
@@ -118,7 +174,7 @@ export class ConfigFields<Field extends string = string> {
   milliseconds(name: Field, min: number, max: number, fallback: number): number {
     const value = this.#take(name);
     if (value === undefined) return fallback;
-    const duration = typeof value === 'string' ? parseDuration(value, 1) : value;
+    const duration = typeof value === 'string' ? parseDuration(trimWord(value), 1) : value;
     if (Number.isInteger(duration)) return this.#within(name, duration as number, min, max);
     throw this.fault(name, `expected a duration such as 500 (milliseconds) or "30s", got ${describe(value)}`);
   }
@@ -130,7 +186,7 @@ export class ConfigFields<Field extends string = string> {
 
   /** Reads a list of at most `max` strings. An absent field gives an empty list. */
   texts(name: Field, max: number): string[] {
-    const value = this.#take(name, readList);
+    const value = this.#take(name, splitList);
     if (value === undefined) return [];
     if (!Array.isArray(value)) throw this.fault(name, `expected a list [ … ], got ${describe(value)}`);
     if (value.length > max) throw this.fault(name, `has ${value.length} items; the maximum is ${max}`);
@@ -138,6 +194,11 @@ export class ConfigFields<Field extends string = string> {
       if (typeof item === 'string') return item;
       throw this.fault(`${name}[${at}]`, `expected a string, got ${describe(item)}`);
     });
+  }
+
+  /** Like `texts`, for strings in which surrounding whitespace means nothing. */
+  words(name: Field, max: number): string[] {
+    return this.texts(name, max).map(trimWord);
   }
 
   /** Reads a list of `min` to `max` objects. If `min` is 0, the field is optional. */
@@ -150,7 +211,10 @@ export class ConfigFields<Field extends string = string> {
     if (value.length > max)
       throw this.fault(name, `has ${value.length} entries; the maximum for a cluster is ${max}`);
     const location = this.#location === '' ? name : `${this.#location}.${name}`;
-    return value.map((item: unknown, at) => new ConfigFields(this.#file, `${location}[${at}]`, item));
+    return value.map(
+      (item: unknown, at) =>
+        new ConfigFields(this.#file, `${location}[${at}]`, item, new Variables({}), this.#notes),
+    );
   }
 
   done(): void {
@@ -178,12 +242,16 @@ export class ConfigFields<Field extends string = string> {
   }
 
   /** Returns the field's environment variable, parsed by `read`, or else the value in the file. */
-  #take(name: string, read: (text: string) => unknown = String): unknown {
+  #take(name: string, read: (text: string) => unknown = String, trim = trimWord): unknown {
     const written = this.#takeWritten(name);
-    const text = this.#variables.find(this.#location, name);
-    if (text === undefined) return written;
-    this.#replaced.add(name);
-    return read(text);
+    const text = this.#variables.find(this.#location, name, trim);
+    if (text !== undefined) this.#replaced.add(name);
+    const value = text === undefined ? written : read(text);
+    if ([value].flat().some((each) => typeof each === 'string' && isGarbled(each)))
+      this.doubt(name, NOT_UTF_8);
+    if (text !== undefined && read === splitList && isQuoted(trimWord(text)))
+      this.doubt(name, 'includes its quotes');
+    return value;
   }
 
   #takeWritten(name: string): unknown {
@@ -195,10 +263,14 @@ export class ConfigFields<Field extends string = string> {
 /** The top-level fields of a configuration. Only names declared in `ConfigInput` can be read. */
 export type TopFields = ConfigFields<keyof ConfigInput>;
 
+const FLAGS = new Map([
+  ['true', true],
+  ['false', false],
+]);
+
 // Parsers for environment variables. Invalid text is passed through, so that it is rejected like a value in the file.
-const readFlag = (text: string): unknown => ({ true: true, false: false })[text] ?? text;
-const readInteger = (text: string): unknown => (/^\d+$/.test(text) ? Number(text) : text);
-const readList = (text: string): unknown => text.split(/[,\s]+/).filter((item) => item !== '');
+const readFlag = (text: string): unknown => FLAGS.get(trimWord(text).toLowerCase()) ?? text;
+const readInteger = (text: string): unknown => (/^\d+$/.test(trimWord(text)) ? Number(trimWord(text)) : text);
 
 /** Levenshtein's edit distance. */
 function distance(a: string, b: string): number {
@@ -219,7 +291,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Environment variables that override settings: KVRAFT_REQUEST_TIMEOUT_MS for `requestTimeoutMs`,
- * KVRAFT_TLS_CERT for `tls.cert`, and so on. An empty variable counts as unset.
+ * KVRAFT_TLS_CERT for `tls.cert`, and so on. An empty or blank variable counts as unset.
  */
 export class Variables {
   readonly #environment: Environment;
@@ -231,10 +303,10 @@ export class Variables {
   }
 
   /** The value of the variable for a field. `location` is the path of the object that contains the field. */
-  find(location: string, field: string): string | undefined {
+  find(location: string, field: string, trim = trimWord): string | undefined {
     const name = variableName(location, field);
     const text = this.#environment[name];
-    if (text === undefined || text === '') return undefined;
+    if (text === undefined || trim(text) === '') return undefined;
     this.found.add(name);
     return text;
   }

@@ -60,7 +60,7 @@ export function parseListeners(
     const port = fields.integer(location, 1, PORT_MAX, 0);
     if (port !== 0) listeners.push({ location, listener: { protocol, port } });
   }
-  for (const [at, text] of fields.texts('listen', LISTENERS_MAX).entries()) {
+  for (const [at, text] of fields.words('listen', LISTENERS_MAX).entries()) {
     const listener = parseListen(text);
     if (typeof listener === 'string') throw fields.fault(`listen[${at}]`, listener);
     listeners.push({ location: `listen[${at}]`, listener });

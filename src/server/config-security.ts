@@ -12,7 +12,7 @@ export interface TlsConfig extends Required<TlsFiles> {
 
 /** Returns null if TLS is not configured. Relative paths are resolved against `directory`. */
 export function parseTls(top: TopFields, directory: string): TlsConfig | null {
-  const fields = top.object('tls', ['cert', 'key', 'ca']);
+  const fields = top.object('tls', ['cert', 'key', 'ca'], ['clientCertAuth', 'mode']);
   if (fields === null) return null;
   const tls = { ...parseTlsFiles(fields, directory), clientCertAuth: fields.flag('clientCertAuth', false) };
   fields.done();
@@ -54,7 +54,11 @@ export function parseSecret(top: TopFields, directory: string): SecretConfig | n
   if (text !== '' && path !== '')
     throw top.fault('clusterSecretFile', 'conflicts with clusterSecret: set only one of them');
   if (text !== '') return { file: null, text, source: 'clusterSecret', isRequired };
-  if (path === '') return null;
+  if (path === '') {
+    if (isRequired && top.isSet('clusterSecretRequired'))
+      top.doubt('clusterSecretRequired', 'has no effect without clusterSecretFile or clusterSecret');
+    return null;
+  }
   const file = resolve(directory, path);
   return { file, text: '', source: `clusterSecretFile: ${file}`, isRequired };
 }
@@ -81,7 +85,7 @@ const PREFIXES_MAX = 100;
 
 /** Returns null if no audit log is configured. Relative paths are resolved against `directory`. */
 export function parseAudit(top: TopFields, directory: string): AuditConfig | null {
-  const fields = top.object('auditLog', ['file']);
+  const fields = top.object('auditLog', ['file'], ['reads', 'writes']);
   if (fields === null) return null;
   const file = fields.path('file', '');
   if (file === '') throw fields.fault('file', 'required setting is missing: give the path of the audit log');

@@ -1,13 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { parse, printParseErrorCode, type ParseError } from 'jsonc-parser';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { decodeLeniently } from '../base/input/text.ts';
 import { limits } from '../base/limits.ts';
 import type { HistoryLimits } from '../kv/history/history.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../replica/options.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { parseHost, resolveHost, type HostEntry, type HostConfig } from './config-bind.ts';
 import { ConfigFields, Variables, type TopFields, type Environment } from './config-fields.ts';
+import { parseConfigJson } from './config-json.ts';
 import { parseEngine, type EngineConfig } from './config-monitors.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
 import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './config-listeners.ts';
@@ -65,6 +66,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly audit: AuditConfig | null;
   /** The names of the environment variables that override settings in the file. */
   readonly variables: readonly string[];
+  /** Messages about settings that earlier releases accept, but that probably do not do what the user meant. See `checkDoubts`. */
+  readonly doubts: readonly string[];
 }
 
 export const SERVER_ID_MAX = 65_535;
@@ -101,8 +104,9 @@ export const monitorDirectory = (config: ClusterConfig, monitorId: number): stri
 export function readConfig(file: string, context: ConfigContext = {}): ClusterConfig {
   let text: string;
   try {
-    text = readFileSync(file, 'utf8');
+    text = decodeLeniently(file, readFileSync(file));
   } catch (cause) {
+    if (cause instanceof KvraftError) throw new KvraftError('INVALID_CONFIG', cause.message, { cause });
     throw new KvraftError(
       'INVALID_CONFIG',
       `${file}: ${messageOf(cause)}; specify a file with --config, or run in a directory that has a config.json`,
@@ -116,19 +120,9 @@ export function readConfig(file: string, context: ConfigContext = {}): ClusterCo
  * Parses the text of a configuration. `file` appears in errors, and relative paths are resolved against its directory.
  */
 export function parseConfig(text: string, file: string, context: ConfigContext = {}): ClusterConfig {
-  const errors: ParseError[] = [];
-  const value = parseJson(text, file, errors);
-  const error = errors[0];
-  if (error !== undefined) {
-    const lines = text.slice(0, error.offset).split('\n');
-    const location = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
-    throw new KvraftError(
-      'INVALID_CONFIG',
-      `${file}: ${location}: invalid JSON: ${printParseErrorCode(error.error)}`,
-    );
-  }
+  const { value, notes } = parseConfigJson(text, file);
   const variables = new Variables(context.environment ?? {});
-  const top: TopFields = new ConfigFields(file, '', value, variables);
+  const top: TopFields = new ConfigFields(file, '', value, variables, notes);
   const path = top.path('path', DEFAULT_PATH);
   const dialect = parseDialect(top, context.dialect ?? 'kvraft');
   const bind = top.host('bind', '');
@@ -152,7 +146,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
     connectionsMax: top.integer('connectionsMax', 1, 1_000_000, limits.connectionsMax),
     clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, usualThreads),
-    httpHosts: top.texts('httpHosts', HTTP_HOSTS_MAX),
+    httpHosts: top.words('httpHosts', HTTP_HOSTS_MAX),
     publicMetrics: top.flag('publicMetrics', false),
     segmentBytes: limits.segmentBytes,
     history: {
@@ -167,22 +161,11 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     audit: parseAudit(top, dirname(file)),
     ...engine,
     variables: [...variables.found],
+    doubts: notes.doubts,
   };
   top.done();
   checkServers(top, config, serverPorts);
   return config;
-}
-
-function parseJson(text: string, file: string, errors: ParseError[]): unknown {
-  try {
-    return parse(text.replace(/^\uFEFF/, ''), errors, { allowTrailingComma: true });
-  } catch (cause) {
-    // The parser is recursive, so deep nesting overflows the stack.
-    if (!(cause instanceof RangeError)) throw cause;
-    throw new KvraftError('INVALID_CONFIG', `${file}: invalid configuration: the JSON is nested too deeply`, {
-      cause,
-    });
-  }
 }
 
 /** The ports of one server, each with the name of the setting that defines it. */
@@ -208,7 +191,7 @@ function parseServer(
 }
 
 function parseMasterName(top: TopFields): string {
-  const name = top.text('redisMasterName', REDIS_MASTER_NAME);
+  const name = top.word('redisMasterName', REDIS_MASTER_NAME);
   if (/^[\w.-]{1,128}$/.test(name)) return name;
   const allowed = 'letters, digits, dots, hyphens and underscores';
   throw top.fault('redisMasterName', `must consist of 1 to 128 ${allowed}, got ${JSON.stringify(name)}`);

@@ -10,6 +10,7 @@ import { openViewServer, type OpenViewServer } from '../replica/view-server.ts';
 import { openLmdbStore } from '../store/lmdb-backend.ts';
 import { lockDirectory, type DirectoryLock } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
+import { checkDoubts } from './config-doubts.ts';
 import { monitorDirectory, type ClusterConfig } from './config.ts';
 import { monitorNode, type MonitorConfig } from './config-monitors.ts';
 import { monitorAddress } from './addresses.ts';
@@ -44,8 +45,9 @@ export interface RunningViewServer {
 export async function startViewServer(setup: ViewServerSetup): Promise<RunningViewServer> {
   const { config, logger } = setup;
   const own = ownViewServer(setup);
-  const keys = await openClusterKeys(config, logger);
   const directory = monitorDirectory(config, own.id);
+  checkDoubts(config, directory, logger);
+  const keys = await openClusterKeys(config, logger);
   for (const warning of serverPortWarnings({ ...config, ...own, logPort: own.port }))
     logger.warn({}, warning);
   const lock = await lockDirectory(directory);

@@ -1,8 +1,8 @@
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Clock } from '../base/clock.ts';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { readPem } from '../base/input/files.ts';
 import type { Logger } from '../base/logger.ts';
 import { ReasonLog } from '../base/reason-log.ts';
 import type { TlsFiles } from './tls-files.ts';
@@ -105,7 +105,7 @@ function readAll(files: TlsFiles): Pems {
     const file = files[name];
     if (file === undefined) return {};
     try {
-      return { [name]: readFileSync(file) };
+      return { [name]: readPem(file) };
     } catch (cause) {
       throw invalid(`tls.${name}: ${messageOf(cause)}`, cause);
     }

@@ -1,7 +1,8 @@
 import type { Command } from 'commander';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
-import { jsonBytes, lineText } from '../client/output.ts';
+import { jsonBytes } from '../client/output.ts';
+import { lineText } from '../terminal.ts';
 import type { ClientSession } from '../client/session.ts';
 import { tableOf } from '../table.ts';
 import { change, collect } from './change.ts';

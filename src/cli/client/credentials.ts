@@ -1,9 +1,11 @@
 import { readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import { credentialsLines, doubtAboutLogin, tryPassword } from '../../base/input/credentials.ts';
+import { decodeLeniently, lineError } from '../../base/input/text.ts';
 import { addressText, parseAddress } from '../../client/address.ts';
-import type { Credentials } from '../../client/index.ts';
+import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
 import type { Environment } from '../../server/config-fields.ts';
 import { askSecret } from '../secret-input.ts';
 import type { ClusterLocation } from './servers.ts';
@@ -29,7 +31,7 @@ export async function findCredentials(
   if (user !== '' && password !== '') return { user, password };
   if (password !== '') throw unusable('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
   const file = environment['KVRAFT_CREDENTIALS'] ?? join(homedir(), '.kvraft_credentials');
-  const known = inFile(file, new Set(servers.map((server) => addressText(parseAddress(server)))), user);
+  const known = inFile(file, new Set(servers.map(normalAddress)), user);
   if (known !== null || user === '') return known;
   if (process.stdin.isTTY) return { user, password: await (asked ??= askSecret(`Password for ${user}: `)) };
   throw unusable(
@@ -37,31 +39,62 @@ export async function findCredentials(
   );
 }
 
-/**
- * Returns the credentials from the first matching line. A line has a server or `*`, followed by a token or by
- * a user and a password.
- */
+/** Calls `attempt` to log in, again if the password has stray blanks. A rejection gets its likely cause. */
+export async function tryLogin<Login extends Pick<ConnectOptions, 'user' | 'password' | 'token'> | null, T>(
+  login: Login,
+  attempt: (login: Login) => Promise<T>,
+): Promise<T> {
+  try {
+    if (login?.password === undefined) return await attempt(login);
+    return await tryPassword(login.password, (password) => attempt({ ...login, password }), isRejection);
+  } catch (error) {
+    const doubt = login === null ? null : doubtAboutLogin(login);
+    if (doubt === null || !isRejection(error)) throw error;
+    throw new KvraftError('UNAUTHENTICATED', `${messageOf(error)} (${doubt})`, { cause: error });
+  }
+}
+
+/** `connect`, for options that include the result of `findCredentials`. */
+export const logIn = (options: ConnectOptions): Promise<Client> => tryLogin(options, connect);
+
+const isRejection = (error: unknown): boolean =>
+  error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
+
+const normalAddress = (server: unknown): string => addressText(parseAddress(server)).toLowerCase();
+
+/** Returns the credentials from the first matching line. */
 function inFile(file: string, servers: ReadonlySet<string>, wanted: string): Credentials | null {
-  const text = readOwn(file);
-  for (const [at, line] of (text ?? '').split(/\r?\n/).entries()) {
-    if (/^\s*(#|$)/.test(line)) continue;
-    const [, server = '', first = '', password = ''] = /^\s*(\S+)\s+(\S+)(?:\s(.+))?$/.exec(line) ?? [];
-    if (first === '')
-      throw unusable(`${file}, line ${at + 1}: expected "host:port token" or "host:port user password"`);
-    if (server !== '*' && !servers.has(addressText(parseAddress(server)))) continue;
-    if (password === '' && wanted === '') return { token: first };
-    if (password !== '' && (wanted === '' || wanted === first)) return { user: first, password };
+  const bytes = readOwn(file);
+  if (bytes === null) return null;
+  const isForCluster = (server: string, number: number): boolean => {
+    try {
+      return server === '*' || servers.has(normalAddress(server));
+    } catch {
+      // The message omits the text, which is a secret if the address is missing.
+      throw lineError(
+        file,
+        number,
+        'the line must start with a server address such as localhost:8000, or with *',
+      );
+    }
+  };
+  try {
+    for (const { number, server, login } of credentialsLines(file, decodeLeniently(file, bytes)))
+      if (isForCluster(server, number) && (wanted === '' || ('user' in login && login.user === wanted)))
+        return login;
+  } catch (error) {
+    throw unusable(messageOf(error));
   }
   return null;
 }
 
 /** Reads a file that only its owner may access. Returns null if the file does not exist. */
-function readOwn(file: string): string | null {
+function readOwn(file: string): Buffer | null {
   try {
     // Windows has no such permission bits, and keeps home directories private.
     if (process.platform !== 'win32' && (statSync(file).mode & OTHERS) !== 0)
       throw unusable(`${file} is accessible to other users: run chmod 600 ${file}`);
-    return readFileSync(file, 'utf8');
+    return readFileSync(file);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw error;

@@ -15,6 +15,7 @@ import { wrongType } from './collections.ts';
 const NOTHING = new Uint8Array();
 
 const NAME_CHARS_MAX = 100;
+const RETURN = 0x0d;
 const NEWLINE = 0x0a;
 
 export function registerEdit(program: Command, session: ClientSession): void {
@@ -164,7 +165,8 @@ class Draft {
    */
   async read(before: Uint8Array): Promise<Uint8Array> {
     const value = await readFile(this.path);
-    return before.at(-1) !== NEWLINE && value.at(-1) === NEWLINE ? value.subarray(0, -1) : value;
+    if (before.at(-1) === NEWLINE || value.at(-1) !== NEWLINE) return value;
+    return value.subarray(0, value.at(-2) === RETURN && before.at(-1) !== RETURN ? -2 : -1);
   }
 
   /** Writes a conflicting value next to the draft and returns its path. */

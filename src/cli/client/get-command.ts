@@ -6,7 +6,8 @@ import type { Client, Entry, Moment } from '../../client/index.ts';
 import { bytesOf, textOf } from '../../kv/redis/encoding.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
 import { redisOf, wrongType } from './collections.ts';
-import { entryJson, lineText, notFound } from './output.ts';
+import { entryJson, notFound } from './output.ts';
+import { lineText } from '../terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface GetOptions {

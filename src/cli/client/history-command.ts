@@ -3,7 +3,8 @@ import type { Client, KeyChange, StoredValue } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { tableOf } from '../table.ts';
 import { jsonOption, parseCount } from './arguments.ts';
-import { jsonBytes, lineText, notFound } from './output.ts';
+import { jsonBytes, notFound } from './output.ts';
+import { lineText } from '../terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface HistoryOptions {

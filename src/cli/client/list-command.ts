@@ -4,7 +4,8 @@ import { coloured } from '../colours.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { consistency, jsonOption, staleOption } from './arguments.ts';
 import { itemsOf, type Item } from './folders.ts';
-import { jsonBytes, lineText } from './output.ts';
+import { jsonBytes } from './output.ts';
+import { lineText } from '../terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface ListOptions {

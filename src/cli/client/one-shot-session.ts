@@ -1,12 +1,13 @@
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
-import { connect, type Client, type ConnectOptions, type ServerAddress } from '../../client/index.ts';
+import type { Client, ConnectOptions, ServerAddress } from '../../client/index.ts';
 import { reportError, reportNotice } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { addClusterOptions, durationOption } from '../options.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
-import { findCredentials } from './credentials.ts';
+import { printable } from '../terminal.ts';
+import { findCredentials, logIn } from './credentials.ts';
 import { findCluster, type ServerOptions } from './servers.ts';
 import type { ClientAction, ClientSession, RunOptions } from './session.ts';
 
@@ -36,7 +37,7 @@ export async function connectTo(
   const { timeout, ...named } = command.opts<ConnectionOptions>();
   const location = findCluster(named, process.env);
   const credentials = await findCredentials(location.servers, process.env);
-  return connect({
+  return logIn({
     ...location,
     ...credentials,
     ...options,
@@ -67,14 +68,14 @@ export async function connectBy(
   let connectTimeout = timeout;
   if (timeout > 2 * SILENT_MS_MAX) {
     try {
-      return await connect({ ...given, connectTimeout: SILENT_MS_MAX });
+      return await logIn({ ...given, connectTimeout: SILENT_MS_MAX });
     } catch (error) {
       if (!(error instanceof KvraftError && error.code === 'UNREACHABLE' && error.retryable)) throw error;
       connectTimeout -= SILENT_MS_MAX;
       reportNotice(command, `retrying for up to ${connectTimeout / 1_000} s: ${error.message}`);
     }
   }
-  return connect({ ...given, connectTimeout });
+  return logIn({ ...given, connectTimeout });
 }
 
 /** Runs the action with a new client and closes the client afterwards. */
@@ -171,6 +172,8 @@ export const oneShotSession: ClientSession = {
         writeFileSync(process.stdout.fd, bytes);
         return resolve();
       }
-      process.stdout.write(bytes, (error) => (error instanceof Error ? reject(error) : resolve()));
+      process.stdout.write(printable(process.stdout, bytes), (error) =>
+        error instanceof Error ? reject(error) : resolve(),
+      );
     }),
 };

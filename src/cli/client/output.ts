@@ -34,26 +34,6 @@ export function entryJson({ keyBytes, value, version, ttl, flags, collection }: 
   };
 }
 
-const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '\t': '\\t', '\n': '\\n', '\r': '\\r' };
-
-/**
- * Formats bytes for single-line output. Escapes control characters and backslashes, and prints invalid UTF-8 as `\xNN`.
- */
-export function lineText(bytes: Uint8Array): string {
-  const text = textOf(bytes);
-  if (text === null) {
-    return Buffer.from(bytes)
-      .toString('latin1')
-      .replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, escaped);
-  }
-  // oxlint-disable-next-line no-control-regex -- control characters must not reach a terminal
-  return text.replaceAll(/[\x00-\x1f\x7f-\x9f\\]/g, escaped);
-}
-
-function escaped(character: string): string {
-  return ESCAPES[character] ?? `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;
-}
-
 /** Prints the result of a write. */
 export function writeVersion(
   session: ClientSession,

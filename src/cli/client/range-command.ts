@@ -4,7 +4,8 @@ import type { KeyEntry, Moment, Range, RangeSelection } from '../../client/index
 import { coloured } from '../colours.ts';
 import { reportNotice } from '../errors.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
-import { entryJson, jsonBytes, lineText } from './output.ts';
+import { entryJson, jsonBytes } from './output.ts';
+import { lineText } from '../terminal.ts';
 import { isHidden, mayHide } from '../../wire/own-keys.ts';
 import type { ClientSession } from './session.ts';
 

@@ -10,7 +10,7 @@ import {
 import { bytesOf } from '../../kv/redis/encoding.ts';
 import { jsonOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
-import { lineText } from './output.ts';
+import { lineText } from '../terminal.ts';
 import type { ClientSession } from './session.ts';
 
 export function registerRedis(program: Command, session: ClientSession): void {

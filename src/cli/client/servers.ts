@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { ServerAddress } from '../../client/index.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { splitList } from '../../base/input/words.ts';
 import { clientFiles } from '../../server/config-security.ts';
 import type { Environment } from '../../server/config-fields.ts';
 import { readConfig } from '../../server/config.ts';
@@ -55,7 +56,7 @@ function findServers(options: ServerOptions, environment: Environment): ClusterL
 }
 
 function splitServers(text: string, where: string): string[] {
-  const servers = text.split(/[,\s]+/).filter((server) => server !== '');
+  const servers = splitList(text);
   if (servers.length === 0) throw new KvraftError('INVALID_ARGUMENT', `${where} contains no server address`);
   return servers;
 }

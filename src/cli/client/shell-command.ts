@@ -1,9 +1,11 @@
 import { createInterface, type Interface } from 'node:readline';
 import { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
+import { decodeStream, isGarbled, NOT_UTF_8 } from '../../base/input/text.ts';
 import type { Client } from '../../client/index.ts';
 import { asksForJson, reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { cleanArguments } from '../typed-input.ts';
 import { dataCommands } from './data-commands.ts';
 import { addConnectionOptions, connectBy, oneShotSession } from './one-shot-session.ts';
 import { isHidden } from '../../wire/own-keys.ts';
@@ -44,40 +46,49 @@ function runShell(client: Client): Promise<number> {
 class Shell {
   readonly #client: Client;
   readonly #history = new ShellHistory(process.env);
-  readonly #isInteractive = process.stdin.isTTY;
   /** Aborts the running command. */
   #running: AbortController | null = null;
-  #exitCode: number = exitCodes.done;
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  async run(): Promise<number> {
+  run(): Promise<number> {
+    return process.stdin.isTTY ? this.#interact() : this.#runScript();
+  }
+
+  async #interact(): Promise<number> {
     const lines = this.#open(await this.#vocabulary());
     lines.prompt();
-    let number = 0;
     for await (const line of lines) {
-      number++;
-      if (this.#isInteractive) this.#history.add(line);
+      this.#history.add(line);
       if (LEAVE.includes(line.trim())) break;
-      this.#exitCode = await this.#execute(line);
-      if (!this.#isInteractive && this.#exitCode !== exitCodes.done) {
-        console.error(`kvraft: stopped at line ${number}`);
-        return this.#exitCode;
-      }
+      await this.#execute(line);
       lines.prompt();
     }
     lines.close();
-    return this.#isInteractive ? exitCodes.done : this.#exitCode;
+    return exitCodes.done;
+  }
+
+  async #runScript(): Promise<number> {
+    for await (const { text, number } of decodeStream('standard input', process.stdin)) {
+      for (const line of text.split('\r')) {
+        if (LEAVE.includes(line.trim())) return exitCodes.done;
+        const exitCode = await this.#execute(line);
+        if (exitCode === exitCodes.done) continue;
+        console.error(`kvraft: stopped at line ${number}`);
+        return exitCode;
+      }
+    }
+    return exitCodes.done;
   }
 
   #open(vocabulary: ShellVocabulary): Interface {
     const lines = createInterface({
       input: process.stdin,
-      ...(this.#isInteractive ? { output: process.stdout } : {}),
-      terminal: this.#isInteractive,
-      prompt: this.#isInteractive ? 'kvraft> ' : '',
+      output: process.stdout,
+      terminal: true,
+      prompt: 'kvraft> ',
       history: this.#history.load(),
       historySize: HISTORY_LINES_MAX,
       removeHistoryDuplicates: true,
@@ -100,11 +111,15 @@ class Shell {
   async #execute(line: string): Promise<number> {
     let asJson = false;
     try {
+      if (line.trimStart().startsWith('#')) return exitCodes.done;
+      if (process.stdin.isTTY && isGarbled(line))
+        throw new KvraftError('INVALID_ARGUMENT', `the line ${NOT_UTF_8}`);
       const words = shellWords(line);
-      if (words.length === 0 || words[0]?.startsWith('#')) return exitCodes.done;
+      if (words.length === 0) return exitCodes.done;
       process.exitCode = exitCodes.done;
       const program = await this.#program();
       asJson = asksForJson(program, words);
+      cleanArguments(program);
       await program.parseAsync(words, { from: 'user' });
       return process.exitCode;
     } catch (error) {

@@ -34,7 +34,18 @@ export function shellWords(line: string): string[] {
 /** Quotes a word if necessary, so that `shellWords` parses it back unchanged. */
 export function quoted(word: string): string {
   if (/^[\w./:@%+=,-]+$/.test(word)) return word;
-  return `"${word.replaceAll(/["\\]/g, String.raw`\$&`).replaceAll('\n', String.raw`\n`)}"`;
+  return `"${word
+    .replaceAll(/["\\]/g, String.raw`\$&`)
+    .replaceAll('\n', String.raw`\n`)
+    .replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, codeEscape)}"`;
+}
+
+const codeEscape = (character: string): string => `\\u{${character.charCodeAt(0).toString(16)}}`;
+
+function characterOf(code: string): string {
+  const point = Number.parseInt(code, 16);
+  if (point <= 0x10ffff) return String.fromCodePoint(point);
+  throw new KvraftError('INVALID_ARGUMENT', `\\u{${code}} is not a Unicode character`);
 }
 
 function blanksEnd(line: string, from: number): number {
@@ -47,8 +58,6 @@ function unescaped(text: string): string {
   return text.replaceAll(
     /\\(?:u\{([0-9a-f]{1,6})\}|(.))/gis,
     (_, code: string | undefined, character: string) =>
-      code === undefined
-        ? (ESCAPES[character] ?? character)
-        : String.fromCodePoint(Number.parseInt(code, 16)),
+      code === undefined ? (ESCAPES[character] ?? character) : characterOf(code),
   );
 }

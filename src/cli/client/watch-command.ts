@@ -6,7 +6,8 @@ import { coloured } from '../colours.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { foreignEnvironment } from '../node-flags.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
-import { entryJson, jsonBytes, lineText, textOf } from './output.ts';
+import { entryJson, jsonBytes, textOf } from './output.ts';
+import { lineText } from '../terminal.ts';
 import { isHidden } from '../../wire/own-keys.ts';
 import type { ClientSession } from './session.ts';
 

@@ -16,6 +16,7 @@ const seed = 1;
 /** Smaller sample sizes for the slower protocols. */
 const samples: Readonly<Record<string, number>> = {
   http: 100,
+  input: 100,
   memcached: 200,
   'memcached-binary': 200,
   rpc: 200,

@@ -1,6 +1,7 @@
 import { etcdProtocol } from './etcd.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { httpProtocol } from './http.ts';
+import { inputProtocol } from './input.ts';
 import { memcachedBinaryProtocol, memcachedProtocol } from './memcached.ts';
 import { redisProtocol } from './redis.ts';
 import { rpcProtocol } from './rpc.ts';
@@ -12,6 +13,7 @@ import { usersProtocol } from './users.ts';
 export const protocols: readonly FuzzProtocol[] = [
   etcdProtocol,
   httpProtocol,
+  inputProtocol,
   memcachedProtocol,
   memcachedBinaryProtocol,
   redisProtocol,

@@ -1,6 +1,6 @@
 /** Connects to etcd and to the EtcdPorts of kvraft, and checks the pair before anything is copied. */
-import { readFileSync } from 'node:fs';
 import { KvraftError } from '../../../base/errors.ts';
+import { readPem } from '../../../base/input/files.ts';
 import { addressText } from '../../../client/address.ts';
 import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
 import { clientFiles } from '../../../server/config-security.ts';
@@ -166,5 +166,5 @@ async function kvraftConnection(
 
 const tlsFiles = (files: Readonly<Record<string, string | undefined>>): EtcdConnection['tls'] =>
   Object.fromEntries(
-    Object.entries(files).flatMap(([name, file]) => (file === undefined ? [] : [[name, readFileSync(file)]])),
+    Object.entries(files).flatMap(([name, file]) => (file === undefined ? [] : [[name, readPem(file)]])),
   );

@@ -1,13 +1,11 @@
 import { KvraftError } from '../../../base/errors.ts';
+import { splitList } from '../../../base/input/words.ts';
 
 const ETCD_PORT = 2379;
 
 /** Parses a list such as `host:2379,https://host` into URLs with a port. */
 export function endpointsOf(text: string, hasTls: boolean): string[] {
-  const endpoints = text
-    .split(',')
-    .map((each) => each.trim())
-    .filter((each) => each !== '');
+  const endpoints = splitList(text);
   if (endpoints.length === 0)
     throw new KvraftError('INVALID_ARGUMENT', 'specify at least one endpoint, such as host:2379');
   return endpoints.map((each) => {

@@ -7,6 +7,7 @@ import {
 } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { tryPassword } from '../../../base/input/credentials.ts';
 import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
 import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../../../protocols/etcd/wire/grpc-messages.ts';
 import type { Draft } from '../../../protocols/etcd/wire/message.ts';
@@ -208,7 +209,11 @@ export class EtcdClient {
   async #login(): Promise<string> {
     const { login } = this.connection;
     if (login === null || 'token' in login) return login?.token ?? '';
-    const request = this.ask('etcdserverpb.Auth', 'Authenticate', login);
+    const request = tryPassword(
+      login.password,
+      (password) => this.ask('etcdserverpb.Auth', 'Authenticate', { ...login, password }),
+      (error) => refusalOf(error)?.message.includes('invalid user ID or password') === true,
+    );
     return (await unlessRefused(request, /authentication is not enabled/))?.token ?? '';
   }
 }

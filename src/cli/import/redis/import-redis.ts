@@ -2,6 +2,7 @@
 import { Option, type Command } from 'commander';
 import { call, DATABASES, type Send } from '../../../base/collections/commands.ts';
 import { KvraftError } from '../../../base/errors.ts';
+import { trimWord } from '../../../base/input/words.ts';
 import { redisOf } from '../../client/collections.ts';
 import { addConnectionOptions, connectBy } from '../../client/one-shot-session.ts';
 import { createProgress } from '../../client/progress.ts';
@@ -23,7 +24,7 @@ export function registerImportRedis(parent: Command): void {
     .description('copy the keys of a running Redis with their TTLs, and verify the copy')
     .argument('<url>', 'redis://[user:password@]host[:port][/database], or rediss:// for TLS')
     .option('--db <number,…>', 'databases to copy (default: the one in the URL, or all)', (text) => [
-      ...new Set(text.split(',').map(parseDatabase)),
+      ...new Set(text.split(',').map(trimWord).map(parseDatabase)),
     ])
     .addOption(
       new Option('--existing <what>', 'whether to keep or replace keys that kvraft already has')

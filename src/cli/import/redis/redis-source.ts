@@ -1,9 +1,10 @@
 /** The connections to the Redis that is imported. */
-import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { Redis, type RedisOptions } from 'ioredis';
 import { ReplyError, type Answer, type Send } from '../../../base/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { tryPassword } from '../../../base/input/credentials.ts';
+import { readPem } from '../../../base/input/files.ts';
 import { bytesOf } from '../../../kv/redis/encoding.ts';
 
 export interface SourceOptions {
@@ -32,9 +33,9 @@ function parseUrl(text: string): { url: URL; username: string; password: string 
   throw invalid('expected a URL such as redis://host:6379 or rediss://user:password@host:6379/0');
 }
 
-function readPem(file: string | undefined): Buffer | undefined {
+function pemOf(file: string | undefined): Buffer | undefined {
   try {
-    return file === undefined ? undefined : readFileSync(file);
+    return file === undefined ? undefined : readPem(file);
   } catch (error) {
     throw invalid(`cannot read ${file}: ${messageOf(error)}`);
   }
@@ -63,7 +64,7 @@ export class RedisSource {
     if (!isTls && (redisCa ?? redisCert ?? redisKey) !== undefined)
       throw invalid('--redis-ca, --redis-cert and --redis-key require a rediss:// URL');
     const [host, port] = [url.hostname.replace(/^\[|\]$/g, ''), Number(url.port || 6_379)];
-    const files = { ca: readPem(redisCa), cert: readPem(redisCert), key: readPem(redisKey) };
+    const files = { ca: pemOf(redisCa), cert: pemOf(redisCert), key: pemOf(redisKey) };
     this.address = `${url.hostname}:${port}`;
     this.database = url.pathname.length > 1 ? Number(url.pathname.slice(1)) : null;
     this.#options = {
@@ -91,8 +92,16 @@ export class RedisSource {
     for (const redis of this.#clients) redis.disconnect();
   }
 
-  async #connect(database: number): Promise<Redis> {
-    const redis = new Redis(this.#options);
+  #connect(database: number): Promise<Redis> {
+    return tryPassword(
+      this.#options.password ?? '',
+      (password) => this.#connectWith(password, database),
+      (error) => error instanceof KvraftError && error.code === 'UNAUTHENTICATED',
+    );
+  }
+
+  async #connectWith(password: string, database: number): Promise<Redis> {
+    const redis = new Redis({ ...this.#options, password });
     this.#clients.push(redis);
     // The promise only reports that the connection has closed, and the event says why.
     let cause: unknown;

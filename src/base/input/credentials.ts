@@ -1,0 +1,75 @@
+/** Passwords, tokens and the credentials file, as users save and type them. Messages never include a secret. */
+import { isGarbled, lineError, NOT_UTF_8, splitLines } from './text.ts';
+import { isQuoted, trimWord } from './words.ts';
+
+const TOKEN_PREFIX = 'kvraft_';
+
+type Login = { readonly token: string } | { readonly user: string; readonly password: string };
+
+export interface CredentialsLine {
+  readonly number: number;
+  /** An address or `*`. */
+  readonly server: string;
+  /** A password is everything after the one blank that follows the user. */
+  readonly login: Login;
+}
+
+/** Yields the lines of a credentials file. Throws `INVALID_ARGUMENT` when it reaches an invalid one. */
+export function* credentialsLines(name: string, text: string): Generator<CredentialsLine> {
+  for (const [at, line] of splitLines(text).entries()) {
+    if (/^\s*(#|$)/.test(line)) continue;
+    const [, server = '', first = '', password = ''] = /^\s*(\S+)\s+(\S+)(?:\s(.*))?$/s.exec(line) ?? [];
+    if (first === '')
+      throw lineError(name, at + 1, 'expected "host:port token" or "host:port user password"');
+    const token = trimWord(first);
+    const isToken = password === '' || (token.startsWith(TOKEN_PREFIX) && /^\s*(#|$)/.test(password));
+    yield {
+      number: at + 1,
+      server: trimWord(server),
+      login: isToken ? { token } : { user: first, password },
+    };
+  }
+}
+
+/**
+ * Calls `attempt` with the password as written. Blanks around it may or may not be meant, so after each rejection, calls it again with
+ * fewer of them. Throws the first rejection if none succeeds.
+ */
+export async function tryPassword<T>(
+  written: string,
+  attempt: (password: string) => Promise<T>,
+  isRejection: (error: unknown) => boolean,
+): Promise<T> {
+  const line = written.replace(/^\ufeff/, '').replace(/[\r\n]+$/, '');
+  const trimmed = new Set([line, trimWord(line), line.trimStart()].filter((each) => each !== ''));
+  const rejections: unknown[] = [];
+  for (const password of new Set([written, ...trimmed])) {
+    try {
+      return await attempt(password);
+    } catch (error) {
+      if (!isRejection(error)) throw error;
+      rejections.push(error);
+    }
+  }
+  throw rejections[0];
+}
+
+/** Returns a likely reason why a login was rejected, or null. */
+export function doubtAboutLogin(
+  login: Readonly<Partial<Record<'user' | 'password' | 'token', string>>>,
+): string | null {
+  for (const part of ['token', 'user', 'password'] as const) {
+    const text = login[part] ?? '';
+    if (isGarbled(text)) return `the ${part} ${NOT_UTF_8}`;
+    if (isQuoted(trimWord(text))) return `the ${part} was sent with the quotes around it`;
+  }
+  return login.token?.startsWith(TOKEN_PREFIX) === false
+    ? `a token starts with ${TOKEN_PREFIX}, and a user needs a password`
+    : null;
+}
+
+/** Returns the password in a file that has nothing else, without its line ending. Returns null if there are several lines. */
+export function passwordLine(text: string): string | null {
+  const [password = '', ...rest] = splitLines(text);
+  return rest.every((line) => line.trim() === '') ? password : null;
+}

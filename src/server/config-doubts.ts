@@ -1,0 +1,19 @@
+import { KvraftError } from '../base/errors.ts';
+import type { Logger } from '../base/logger.ts';
+import { Identity } from '../replica/members/identity.ts';
+import { nodeVfs } from '../wal/node-vfs.ts';
+import type { ClusterConfig } from './config.ts';
+
+/**
+ * Refuses to start a new server with doubtful settings. A server that has data in `directory` only logs them, because an earlier release
+ * may have created that data with the same configuration.
+ */
+export function checkDoubts({ doubts }: ClusterConfig, directory: string, logger: Logger): void {
+  if (doubts.length > 0 && !Identity.exists(nodeVfs, directory))
+    throw new KvraftError('INVALID_CONFIG', doubts.join('; '));
+  for (const doubt of doubts)
+    logger.warn(
+      {},
+      `${doubt}. This server starts because it has data in ${directory}, but a new one would not`,
+    );
+}
