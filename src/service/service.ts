@@ -164,12 +164,12 @@ export class Service {
         done,
         outcome.ok ? new ReadView(this.#source, principal, outcome.stampMs) : outcome,
       );
-    this.#replica.readBarrier(deadlineMs, answer, this.#incompleteRestore, principal);
+    this.readBarrier(deadlineMs, answer, principal);
   }
 
   /** Calls back when this server has applied every write that was acknowledged before this call. */
-  readBarrier(deadlineMs: number, done: (outcome: BarrierOutcome) => void): void {
-    this.#replica.readBarrier(deadlineMs, done, this.#incompleteRestore);
+  readBarrier(deadlineMs: number, done: (outcome: BarrierOutcome) => void, sender?: Principal): void {
+    this.#replica.readBarrier(deadlineMs, done, this.#incompleteRestore, sender);
   }
 
   /** Executes at least one operation, in order, in the server's own session. For clients that have no session. */
