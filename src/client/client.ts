@@ -9,6 +9,8 @@ import type {
   Lease,
   LeaseOptions,
   LockOptions,
+  Registration,
+  TryLockResult,
 } from './coordination.ts';
 import type { Entry, KeyEntry, StoredValue } from './entry.ts';
 import type { ClientEvents } from './events.ts';
@@ -74,6 +76,8 @@ export interface DeletePrefixResult {
 export interface BatchResult {
   /** The new version for each operation, or `null` if it changed nothing (a `check`, or deleting a missing key). */
   readonly versions: readonly (number | null)[];
+  /** The counter's new value for each `increment`, and `null` for the other operations. */
+  readonly values: readonly (bigint | null)[];
 }
 
 /** A change reported by a watch: a key was written or removed. */
@@ -171,7 +175,7 @@ export interface ClusterStatus {
  * | `WRONG_TYPE` | `not-applied` | the call needs the key's value, but the key is a Redis collection |
  * | `FENCED` | `not-applied` | the lock was released or lost, or another client holds it |
  * | `LEASE_LOST` | `not-applied` | the lease of a put has ended |
- * | `LOCK_LOST` | `unknown` | the function passed to `lock` completed, but the lock was lost before then |
+ * | `LOCK_LOST` | `unknown` | the function passed to `lock` or `tryLock` completed, but the lock was lost before then |
  * | `TOO_LARGE` | `not-applied` | the key, the value or the result of an `append` exceeds the servers' limit, or a batch appends to more than 32 MiB of large values |
  * | `QUOTA_EXCEEDED` | `not-applied` | the write would exceed a quota; deletes and writes that shrink a value are always allowed |
  * | `INVALID_ARGUMENT` | `not-applied` | an argument or option is invalid |
@@ -188,6 +192,8 @@ export interface ClusterStatus {
 export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
   /** The ID of the cluster that the client is connected to. */
   readonly clusterId: string;
+  /** The size limit of a key in bytes, as configured on the server that the client last connected to. */
+  readonly keyBytesMax: number;
   /** Sets a key's value, replacing any previous TTL or lease. */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<WriteResult>;
   /** Appends to a value, creating the key if needed. The key keeps its TTL. */
@@ -241,6 +247,17 @@ export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
    * a key that exists while the lock is held.
    */
   lock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<T>;
+  /**
+   * Like `lock`, but if the lock is held, resolves with `acquired: false` and does not run the function. The
+   * call does wait for the cluster during a leader election, and rejects if it cannot get an answer in time.
+   */
+  tryLock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<TryLockResult<T>>;
+  /**
+   * Writes a key under a lease, and writes it again under a new lease whenever that one is lost. Use it to announce
+   * a service, with a different key for each instance. Resolves once the key is written; `timeout` and `signal`
+   * apply only until then.
+   */
+  register(key: Bytes, value: Bytes, options?: LeaseOptions): Promise<Registration>;
   /** Returns a handle for a leader election. As with a lock, `name` is a key. */
   election(name: Bytes, options?: ElectionOptions): Election;
   /**

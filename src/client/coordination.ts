@@ -1,4 +1,6 @@
-/** The public types for leases, locks and elections. Times are in milliseconds. */
+/** The public types for leases, locks, elections and registrations. Times are in milliseconds. */
+import type { EventEmitter } from 'node:events';
+import type { KvraftError } from '../base/errors.ts';
 import type { Entry } from './entry.ts';
 import type { Bytes, CallOptions, Fence, ReadOptions } from './options.ts';
 
@@ -13,7 +15,7 @@ interface Renewed {
 
 export interface LeaseOptions extends CallOptions, Renewed {}
 
-/** Without `timeout`, the client waits for the lock indefinitely. */
+/** Without `timeout`, `lock` waits indefinitely, and `tryLock` uses the client's `timeout`. */
 export interface LockOptions extends CallOptions, Renewed {}
 
 export interface ElectionOptions extends Renewed {}
@@ -54,6 +56,11 @@ export interface HeldLock extends Held {
   readonly fence: Fence;
 }
 
+/** The result of `Client.tryLock`: the function's result, or `acquired: false` if the function did not run. */
+export type TryLockResult<T> =
+  | { readonly acquired: true; readonly value: T }
+  | { readonly acquired: false; readonly value?: undefined };
+
 export interface Leadership extends HeldLock, AsyncDisposable {
   /** Gives up the leadership so that another candidate can win. Rejects like `Lease.revoke`. Idempotent. */
   resign(): Promise<void>;
@@ -67,4 +74,27 @@ export interface Election {
   leader(options?: ReadOptions): Promise<Entry | null>;
   /** Yields the current leader's entry and then every change, even in quick succession. `null` means no leader. */
   observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Entry | null>;
+}
+
+export interface RegistrationEvents {
+  /** The lease has or may have ended, so the key may be gone. The client is registering again. */
+  lost: [reason: KvraftError];
+  /** The key has been written again after `lost`. */
+  registered: [];
+  /**
+   * The client has stopped trying, for example because the user lost the permission to write the key. If unhandled,
+   * this event terminates the process.
+   */
+  error: [error: Error];
+}
+
+/** A key that exists while this process runs and can reach the cluster. See `Client.register`. */
+export interface Registration extends EventEmitter<RegistrationEvents>, AsyncDisposable {
+  /** Whether the key has been written under a lease that is still held. */
+  readonly isRegistered: boolean;
+  /**
+   * Stops registering and deletes the key, unless another client has overwritten it. Rejects like `Lease.revoke`.
+   * Idempotent.
+   */
+  deregister(): Promise<void>;
 }

@@ -80,6 +80,10 @@ export class ClientCore {
     return this.#connector.clusterId;
   }
 
+  get keyBytesMax(): number {
+    return this.#connector.keyBytesMax;
+  }
+
   /** The current connection. */
   get link(): Link | null {
     return this.#connector.link;

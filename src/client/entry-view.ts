@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import type { CollectionType } from '../base/collections/commands.ts';
 import type { RpcRecord } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { Entry, KeyEntry, StoredValue } from './entry.ts';
@@ -9,6 +10,15 @@ abstract class ReadableValue {
 
   string(): string {
     return viewOf(this.value).toString('utf8');
+  }
+
+  toString(): string {
+    return this.string();
+  }
+
+  /** Makes `console.log` show the value as text, unless it is binary. */
+  [Symbol.for('nodejs.util.inspect.custom')](): object {
+    return Object.assign({}, this, isUtf8(this.value) && { value: this.string() });
   }
 
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- as in StoredValue

@@ -10,6 +10,8 @@ export interface StoredValue {
   readonly collection?: CollectionType;
   /** Decodes the value as UTF-8. */
   string(): string;
+  /** The same as `string`, so that an entry in a template string is its value. */
+  toString(): string;
   /** Parses the value as JSON. Throws a `SyntaxError` if it is invalid. The type `T` is not checked. */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the type parameter is a more readable cast
   json<T = unknown>(): T;

@@ -101,6 +101,8 @@ export interface HoldOptions {
   readonly value: Uint8Array;
   readonly ttlMs: number;
   readonly deadlineMs: number;
+  /** See `LockKeeperOptions`. */
+  readonly failsIfHeld: boolean;
   readonly signal: AbortSignal | undefined;
 }
 

@@ -1,6 +1,6 @@
 /** Validates arguments and converts them to wire format. All functions throw `INVALID_ARGUMENT`. */
 import { KvraftError } from '../base/errors.ts';
-import type { Fence, Op } from '../protocols/rpc/wire/rpc-requests.ts';
+import { countOp, type Fence, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { Bytes, BatchOperation } from './options.ts';
 import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
 
@@ -187,9 +187,13 @@ export const deleteOp = (key: Bytes, ifVersion: unknown): Op => ({
   version: ifVersion === undefined ? 0 : versionNumber(ifVersion, 'ifVersion'),
 });
 
+export const incrementOp = (key: Bytes, by: unknown, ttl: unknown): Op =>
+  countOp(keyText(key), by === undefined ? 1 : by, ttlMs(ttl));
+
 const stepNames = {
   put: new Set(['op', 'key', 'value', 'ttl', 'lease', 'flags', 'ifVersion', 'ifAbsent']),
   append: new Set(['op', 'key', 'value']),
+  increment: new Set(['op', 'key', 'by', 'ttl']),
   delete: new Set(['op', 'key', 'ifVersion']),
   check: new Set(['op', 'key', 'version']),
 } as const satisfies Record<BatchOperation['op'], ReadonlySet<string>>;
@@ -218,6 +222,8 @@ function stepOp(step: BatchOperation): Op {
       return putOp(step.key, step.value, step);
     case 'append':
       return { op: 'append', key: keyText(step.key), value: valueBytes(step.value), when: 'always' };
+    case 'increment':
+      return incrementOp(step.key, step.by, step.ttl);
     case 'delete':
       return deleteOp(step.key, step.ifVersion);
     case 'check': {

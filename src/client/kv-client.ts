@@ -8,7 +8,7 @@ import {
   type RpcRecord,
 } from '../protocols/rpc/wire/rpc-replies.ts';
 import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
-import { countOp, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
+import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import { AccessManager, QuotaManager } from './access-manager.ts';
 import type { Access } from './access.ts';
 import type { Quotas } from './quotas.ts';
@@ -33,6 +33,8 @@ import type {
   Lease,
   LeaseOptions,
   LockOptions,
+  Registration,
+  TryLockResult,
 } from './coordination.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import type { Entry, KeyEntry } from './entry.ts';
@@ -40,23 +42,23 @@ import { EntryView, keyEntryOf, ValueView } from './entry-view.ts';
 import type { ClientEvents } from './events.ts';
 import { HeldLease, leaseTtlMs } from './held.ts';
 import {
+  bytesOf,
   checkOptions,
   invalid,
   keyText,
   lastingTtlMs,
   positiveInteger,
-  ttlMs,
   valueBytes,
   versionNumber,
-  viewOf,
   batchOps,
   casOp,
   deleteOp,
+  incrementOp,
   putOp,
 } from './input.ts';
 import type { LiveMap } from './live.ts';
 import { FollowedKeys } from './live-map.ts';
-import { KeyElection, withLock } from './locks.ts';
+import { KeyElection, withLock, withLockIfFree } from './locks.ts';
 import { optionNames } from './option-names.ts';
 import type {
   BatchOperation,
@@ -74,8 +76,9 @@ import type {
 } from './options.ts';
 import type { ClientParts } from './parts.ts';
 import { RangeReader } from './range-reader.ts';
+import { RegisteredKey } from './registration.ts';
 import { isStale, pastOf, rangeBounds, watchStart } from './selection.ts';
-import { Sender } from './sender.ts';
+import { counterOf, Sender } from './sender.ts';
 import { Watcher } from './watcher.ts';
 
 const NOTHING = new Uint8Array(0);
@@ -118,6 +121,10 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     return this.#parts.core.clusterId;
   }
 
+  get keyBytesMax(): number {
+    return this.#parts.core.keyBytesMax;
+  }
+
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<WriteResult> {
     checkOptions(options, optionNames.put);
     return this.#writeOne(putOp(key, value, options), options);
@@ -148,11 +155,8 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
 
   async increment(key: Bytes, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
     checkOptions(options, optionNames.increment);
-    const { version, value = NOTHING } = await this.#sender.write(
-      countOp(keyText(key), by, ttlMs(options.ttl)),
-      options,
-    );
-    return { version, value: BigInt(viewOf(value).toString('latin1')) };
+    const result = await this.#sender.write(incrementOp(key, by, options.ttl), options);
+    return { version: result.version, value: counterOf(result) };
   }
 
   async getset(key: Bytes, value: Bytes, options: WriteOptions = {}): Promise<GetsetResult> {
@@ -181,7 +185,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
   async batch(operations: readonly BatchOperation[], options: WriteOptions = {}): Promise<BatchResult> {
     checkOptions(options, optionNames.write);
     const ops = batchOps(operations);
-    if (ops.length === 0) return { versions: [] };
+    if (ops.length === 0) return { versions: [], values: [] };
     return this.#sender.batch(ops, options);
   }
 
@@ -241,6 +245,16 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
 
   lock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<T> {
     return withLock(this.#parts, name, options, run);
+  }
+
+  tryLock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<TryLockResult<T>> {
+    return withLockIfFree(this.#parts, name, options, run);
+  }
+
+  async register(key: Bytes, value: Bytes, options: LeaseOptions = {}): Promise<Registration> {
+    checkOptions(options, optionNames.lease);
+    const entry = { key: bytesOf(keyText(key)), value: valueBytes(value), ttlMs: leaseTtlMs(options.ttl) };
+    return RegisteredKey.open(this.#parts, this, entry, this.#sender.deadlineMs(options), options.signal);
   }
 
   election(name: Bytes, options: ElectionOptions = {}): Election {

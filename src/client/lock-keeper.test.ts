@@ -24,6 +24,7 @@ class Contender {
     ttlMs = 60_000,
     clock: Clock = cluster.process.clock,
     core: ClientCore = cluster.connected({ clock }),
+    failsIfHeld = false,
   ) {
     this.#cluster = cluster;
     this.keeper = new LockKeeper({
@@ -33,6 +34,7 @@ class Contender {
       value: Buffer.of(),
       ttlMs,
       deadlineMs: Infinity,
+      failsIfHeld,
       onLost: (error) => (this.lost = error),
     });
     this.keeper.acquire((outcome) => (this.outcome = outcome));
@@ -159,4 +161,20 @@ test('a client acquires the lock even if the reply arrives when its lease may ha
   cluster.leaderId = 0;
   next.acquire();
   assert.equal(next.keeper.isHeld, true);
+});
+
+test('an attempt that does not wait is not refused because of its own key from a lost lease', () => {
+  const cluster = new FakeCluster(7);
+  const core = cluster.connected();
+  const write = core.write.bind(core);
+  let sets = 0;
+  // Drop the reply to the first write of the key, and all keep-alives until then. The client gives up the lease
+  // while the cluster still has it.
+  core.write = (request, done) => {
+    const op = request.ops.at(-1)?.op;
+    const isDropped = op === 'set' ? ++sets === 1 : op === 'lease-keep-alive' && sets === 1;
+    return write(request, isDropped ? () => undefined : done);
+  };
+  new Contender(cluster, 1_000, cluster.process.clock, core, true).acquire();
+  assert.equal(sets, 2);
 });

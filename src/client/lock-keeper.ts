@@ -17,6 +17,8 @@ export interface LockKeeperOptions {
   readonly ttlMs: number;
   /** The deadline on the monotonic clock, or Infinity to wait for the lock indefinitely. */
   readonly deadlineMs: number;
+  /** If true, `acquire` fails with `EXISTS` instead of waiting for another holder. */
+  readonly failsIfHeld?: boolean;
   /** Called once if an acquired lock is or may be lost, even if this is only discovered by `release`. */
   readonly onLost: (error: KvraftError) => void;
 }
@@ -39,6 +41,8 @@ export class LockKeeper implements PendingCall {
   #token = 0;
   /** The lease that the lock's key is attached to. */
   #leaseId = 0;
+  /** The leases under which this keeper has tried to create the key, if it does not wait. */
+  readonly #tried: number[] = [];
 
   constructor(options: LockKeeperOptions) {
     this.#options = options;
@@ -107,14 +111,17 @@ export class LockKeeper implements PendingCall {
 
   /** Tries to create the lock's key. */
   #take(lease: LeaseKeeper): void {
-    const { core, key, value } = this.#options;
+    const { core, key, value, failsIfHeld } = this.#options;
     const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease: lease.id } as const;
-    const request = { ops: [op], atomic: false, fence: null, deadlineMs: this.deadlineMs };
+    // An earlier attempt may have created the key under a lease that was then lost. That is not another holder.
+    const revokes = this.#tried.map((id) => ({ op: 'lease-revoke', lease: id }) as const);
+    if (failsIfHeld === true) this.#tried.push(lease.id);
+    const request = { ops: [...revokes, op], atomic: false, fence: null, deadlineMs: this.deadlineMs };
     this.#call = core.write(request, (outcome) => {
       if (this.#lease !== lease || this.#state !== 'acquiring') return;
       this.#call = null;
       if (!outcome.ok) return this.#fail(outcome.error);
-      const [result] = outcome.value;
+      const result = outcome.value.at(-1);
       if (result === undefined) return this.#fail(unexpected('no result'));
       this.#taken(lease, result);
     });
@@ -127,8 +134,10 @@ export class LockKeeper implements PendingCall {
       this.#token = version;
       this.#leaseId = lease.id;
       this.#done({ ok: true, value: version });
-    } else if (status === 'exists') this.#wait(lease, version);
-    else if (status === 'lease-not-found') {
+    } else if (status === 'exists') {
+      if (this.#options.failsIfHeld === true) this.#fail(new KvraftError('EXISTS', 'the lock is held', { version }));
+      else this.#wait(lease, version);
+    } else if (status === 'lease-not-found') {
       lease.abandon();
       this.#begin();
     } else this.#fail(unexpected(status));

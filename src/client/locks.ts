@@ -1,29 +1,52 @@
 import { KvraftError } from '../base/errors.ts';
 import type { Client } from './client.ts';
-import type { Election, ElectionOptions, HeldLock, Leadership, LockOptions } from './coordination.ts';
+import type { Election, ElectionOptions, HeldLock, Leadership, LockOptions, TryLockResult } from './coordination.ts';
 import type { Entry } from './entry.ts';
-import { deadlineOf, HeldKey, leaseTtlMs } from './held.ts';
-import { bytesText, checkOptions, invalid, keyText, valueBytes } from './input.ts';
+import { deadlineOf, HeldKey, leaseTtlMs, type HoldOptions } from './held.ts';
+import { checkOptions, invalid, keyText, shownBytes, valueBytes } from './input.ts';
 import { optionNames } from './option-names.ts';
 import type { Bytes, CallOptions, ReadOptions } from './options.ts';
 import type { ClientParts } from './parts.ts';
 
 const NOTHING = new Uint8Array(0);
 
-/**
- * Runs a function while holding a lock, and then releases the lock. Even if the function succeeds, this
- * rejects with `LOCK_LOST` if the lock was lost meanwhile, or with the release error if the release is
- * unconfirmed.
- */
-export async function withLock<T>(
+type Locked<T> = (lock: HeldLock) => T | Promise<T>;
+
+/** Waits for a lock, and runs a function while holding it. */
+export async function withLock<T>(parts: ClientParts, name: Bytes, options: LockOptions, run: Locked<T>): Promise<T> {
+  checkLock(options, run);
+  return runAndRelease(await hold(parts, name, NOTHING, leaseTtlMs(options.ttl), options), run);
+}
+
+/** Like `withLock`, but does not wait for another holder. */
+export async function withLockIfFree<T>(
   parts: ClientParts,
   name: Bytes,
   options: LockOptions,
-  run: (lock: HeldLock) => T | Promise<T>,
-): Promise<T> {
+  run: Locked<T>,
+): Promise<TryLockResult<T>> {
+  checkLock(options, run);
+  const { timeout = parts.timeoutMs, ttl } = options;
+  const wanted = holdOptions(parts, name, NOTHING, leaseTtlMs(ttl), { ...options, timeout });
+  const held = await parts.traced(['try-lock'], () =>
+    HeldKey.acquire(parts, { ...wanted, failsIfHeld: true }).catch((error: unknown) => {
+      if (error instanceof KvraftError && error.code === 'EXISTS') return null;
+      throw error;
+    }),
+  );
+  return held === null ? { acquired: false } : { acquired: true, value: await runAndRelease(held, run) };
+}
+
+function checkLock(options: LockOptions, run: unknown): void {
   checkOptions(options, optionNames.lock);
-  if (typeof run !== 'function') throw invalid('lock() requires a function to run while the lock is held');
-  const held = await hold(parts, name, NOTHING, leaseTtlMs(options.ttl), options);
+  if (typeof run !== 'function') throw invalid('a lock requires a function to run while it is held');
+}
+
+/**
+ * Even if the function succeeds, this rejects with `LOCK_LOST` if the lock was lost meanwhile, or with the release
+ * error if the release is unconfirmed.
+ */
+async function runAndRelease<T>(held: HeldKey, run: Locked<T>): Promise<T> {
   let result: T;
   try {
     result = await run(held);
@@ -57,11 +80,15 @@ function hold(
   ttlMs: number,
   options: CallOptions,
 ): Promise<HeldKey> {
+  const wanted = holdOptions(parts, name, value, ttlMs, options);
+  return parts.traced(['lock'], () => HeldKey.acquire(parts, wanted));
+}
+
+function holdOptions(parts: ClientParts, name: Bytes, value: Uint8Array, ttlMs: number, options: CallOptions): HoldOptions {
   const key = keyText(name);
   parts.core.checkSizes([{ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent' }]);
   const deadlineMs = deadlineOf(parts, options);
-  const wanted = { name, key, value, ttlMs, deadlineMs, signal: options.signal };
-  return parts.traced(['lock'], () => HeldKey.acquire(parts, wanted));
+  return { name, key, value, ttlMs, deadlineMs, failsIfHeld: false, signal: options.signal };
 }
 
 /** An election is a lock whose value identifies the holder. */
@@ -69,7 +96,6 @@ export class KeyElection implements Election {
   readonly #parts: ClientParts;
   readonly #client: Pick<Client, 'get' | 'watch'>;
   readonly #name: Bytes;
-  readonly #key: string;
   readonly #ttlMs: number;
 
   constructor(
@@ -81,8 +107,7 @@ export class KeyElection implements Election {
     checkOptions(options, optionNames.election);
     this.#parts = parts;
     this.#client = client;
-    this.#name = name;
-    this.#key = keyText(name);
+    this.#name = shownBytes(keyText(name));
     this.#ttlMs = leaseTtlMs(options.ttl);
   }
 
@@ -98,14 +123,13 @@ export class KeyElection implements Election {
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Entry | null, void> {
     checkOptions(options, optionNames.observe);
     for (;;) {
-      const watch = this.#client.watch({ ...options, prefix: this.#name });
+      const watch = this.#client.watch({ ...options, key: this.#name });
       try {
         await watch.started;
         let leader = await this.leader(options);
         yield leader;
         for await (const event of watch) {
-          const isOwn = event.type === 'flush' || bytesText(event.keyBytes, 'a key') === this.#key;
-          if (!isOwn || (leader !== null && event.version <= leader.version)) continue;
+          if (leader !== null && event.version <= leader.version) continue;
           const next = event.type === 'put' ? event : null;
           if (next === null && leader === null) continue;
           leader = next;

@@ -53,7 +53,7 @@ export const optionNames = {
   election: names<ElectionOptions>({ ttl: true }),
   observe: names<{ signal?: AbortSignal }>({ signal: true }),
   tls: names<TlsFiles>({ ca: true, cert: true, key: true }),
-  watch: names<WatchOptions>({ prefix: true, fromVersion: true, previous: true, signal: true }),
+  watch: names<WatchOptions>({ prefix: true, key: true, fromVersion: true, previous: true, signal: true }),
   connect: names<ConnectOptions>({
     servers: true,
     name: true,

@@ -167,6 +167,8 @@ export type RangeOptions = RangeSelection & {
 export interface WatchOptions {
   /** Watch only the keys with this prefix. Default: all keys. */
   readonly prefix?: Bytes;
+  /** Watch only this key. Cannot be combined with `prefix`. */
+  readonly key?: Bytes;
   /** The first version to deliver. By default, the watch starts with the next change (see `Watch.started`). */
   readonly fromVersion?: number;
   /** Include the key's previous value in each `WatchEvent`. Available once the cluster's upgrade is finished. */
@@ -177,10 +179,11 @@ export interface WatchOptions {
 
 /**
  * An operation in a batch. `check` changes nothing: it requires the key to have `version`, or not to exist if
- * that is `null`.
+ * that is `null`. `increment` works like `Client.increment`.
  */
 export type BatchOperation =
   | ({ readonly op: 'put'; readonly key: Bytes; readonly value: Bytes } & Lifetime & Flags & PutCondition)
   | { readonly op: 'append'; readonly key: Bytes; readonly value: Bytes }
+  | { readonly op: 'increment'; readonly key: Bytes; readonly by?: number; readonly ttl?: number }
   | { readonly op: 'delete'; readonly key: Bytes; readonly ifVersion?: number }
   | { readonly op: 'check'; readonly key: Bytes; readonly version: number | null };

@@ -1,6 +1,6 @@
 /** Validates the options that select keys and changes. All functions throw `INVALID_ARGUMENT`. */
 import { type Past, prefixEnd } from '../protocols/rpc/wire/rpc-requests.ts';
-import { bytesText, invalid, positiveInteger, versionNumber } from './input.ts';
+import { bytesText, invalid, keyText, positiveInteger, versionNumber } from './input.ts';
 import type { RangeOptions, ReadOptions, WatchOptions } from './options.ts';
 
 export function isStale(consistency: ReadOptions['consistency']): boolean {
@@ -44,17 +44,22 @@ export function rangeBounds({ prefix, start, end, reverse = false, limit }: Rang
   };
 }
 
-interface WatchStart {
+export interface WatchStart {
   readonly prefix: string;
+  /** True if only the key that equals `prefix` is watched. */
+  readonly isExact: boolean;
   /** The first version to deliver, or 0 to start with the next change. */
   readonly from: number;
   readonly previous: boolean;
 }
 
-export function watchStart({ prefix, fromVersion, previous = false }: WatchOptions): WatchStart {
+export function watchStart({ prefix, key, fromVersion, previous = false }: WatchOptions): WatchStart {
   if (typeof previous !== 'boolean') throw invalid('previous must be a boolean');
+  if (key !== undefined && prefix !== undefined) throw invalid('key cannot be combined with prefix');
+  const start = prefix === undefined ? '' : bytesText(prefix, 'prefix');
   return {
-    prefix: prefix === undefined ? '' : bytesText(prefix, 'prefix'),
+    prefix: key === undefined ? start : keyText(key),
+    isExact: key !== undefined,
     from: fromVersion === undefined ? 0 : versionNumber(fromVersion, 'fromVersion'),
     previous,
   };

@@ -3,7 +3,7 @@ import type { Fields } from '../base/fields.ts';
 import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { Op, RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { BatchResult } from './client.ts';
-import { fenceOf, timeoutMs } from './input.ts';
+import { fenceOf, timeoutMs, viewOf } from './input.ts';
 import type { CallOptions, WriteOptions } from './options.ts';
 import type { ClientParts } from './parts.ts';
 import { batchFailureOf, failureOf } from '../wire/op-failures.ts';
@@ -29,6 +29,9 @@ export function promised<T>(
     if (signal !== undefined) forget = onAbort(signal, () => call.end('ABORTED', signal.reason));
   });
 }
+
+/** The new value in the result of an increment. */
+export const counterOf = ({ value }: OpResult): bigint => BigInt(value ? viewOf(value).toString('latin1') : 0);
 
 /** Sends operations and requests with a call's options, and throws if they fail. */
 export class Sender {
@@ -63,6 +66,7 @@ export class Sender {
         versions: results.map(({ status, version }, i) =>
           status === 'not-found' || ops[i]?.op === 'check' ? null : version,
         ),
+        values: results.map((result, i) => (ops[i]?.op === 'increment' ? counterOf(result) : null)),
       };
     });
   }

@@ -6,14 +6,10 @@ import type { ClientCore } from './core.ts';
 import { PutEventView, ValueView } from './entry-view.ts';
 import { bytesOf, textOf } from './input.ts';
 import type { PendingCall } from './pending-call.ts';
+import type { WatchStart } from './selection.ts';
 import { promised } from './sender.ts';
 
-export interface WatcherOptions {
-  readonly prefix: string;
-  /** The first version to deliver, or 0 to start with the next change. */
-  readonly from: number;
-  /** Whether events include the previous value. */
-  readonly previous: boolean;
+export interface WatcherOptions extends WatchStart {
   readonly signal: AbortSignal | undefined;
 }
 
@@ -25,6 +21,8 @@ export class Watcher implements Watch {
   readonly started: Promise<number>;
   readonly #core: ClientCore;
   readonly #asked: Pick<WatchRequest, 'prefix' | 'previous'>;
+  /** The only key to report, or null. The protocol selects by prefix, so longer keys are filtered out here. */
+  readonly #key: string | null;
   readonly #signal: AbortSignal | undefined;
   readonly #events: AsyncGenerator<WatchEvent>;
   #from: number;
@@ -33,9 +31,10 @@ export class Watcher implements Watch {
   #pending: PendingCall | null = null;
   #isEnded = false;
 
-  constructor(core: ClientCore, { prefix, from, previous, signal }: WatcherOptions) {
+  constructor(core: ClientCore, { prefix, isExact, from, previous, signal }: WatcherOptions) {
     this.#core = core;
     this.#asked = previous ? { prefix, previous } : { prefix };
+    this.#key = isExact ? prefix : null;
     this.#signal = signal;
     this.#from = from;
     this.started = from === 0 ? this.#poll().then(({ next }) => next) : Promise.resolve(from);
@@ -59,7 +58,8 @@ export class Watcher implements Watch {
       await this.started;
       while (!this.#isEnded) {
         const { events } = await this.#poll();
-        for (const event of events) yield eventOf(event);
+        for (const event of events)
+ if (this.#key === null || event.key === this.#key || event.type === 'flush') yield eventOf(event);
       }
     } catch (error) {
       if (!this.#isEnded) throw error;
