@@ -1,4 +1,4 @@
-import type { Client, Entry } from '../client/index.ts';
+import type { Bytes, Client, Entry } from '../client/index.ts';
 
 /** A counter whose time window starts with its first increment. */
 export interface Count {
@@ -10,7 +10,7 @@ export interface Count {
 /** Adds `by`, which may be negative, to a counter that stops at 0. With a null window, the counter never resets. */
 export async function count(
   client: Client,
-  key: string,
+  key: Bytes,
   by: number,
   windowMs: number | null,
 ): Promise<Count> {

@@ -1,6 +1,7 @@
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import type { Client } from '../client/index.ts';
 import { count, countOf, type Count } from './count.ts';
+import { keyOf, type Key } from './keys.ts';
 
 export interface KvraftRateLimitOptions {
   /** The key prefix. Use a different one for each limiter. Default: `rate-limit:`. */
@@ -48,8 +49,8 @@ export class KvraftRateLimitStore implements Store {
     await this.#client.deletePrefix(this.prefix);
   }
 
-  #key(key: string): string {
-    return `${this.prefix}${key}`;
+  #key(key: string): Key {
+    return keyOf(this.#client, `${this.prefix}${key}`);
   }
 }
 

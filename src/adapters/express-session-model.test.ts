@@ -1,19 +1,18 @@
 import assert from 'node:assert/strict';
-import { after, test, type TestContext } from 'node:test';
+import { after, test } from 'node:test';
 import expressSession, { type SessionData, type Store } from 'express-session';
 import { createPrng } from '../base/prng.ts';
 import { startTestCluster } from '../testing/index.ts';
 import { KvraftSessionStore } from './express-session.ts';
+import { keyOf } from './keys.ts';
+import { controlTime, HOUR_MS, TOLERANCE_MS } from './model.test-support.ts';
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();
 after(() => cluster.close());
 
-const HOUR_MS = 3_600_000;
 const DEFAULT_TTL_MS = 10_000 * HOUR_MS;
-/** The cluster's clock keeps running while the stores' clock is frozen. */
-const TOLERANCE_MS = HOUR_MS / 4;
-const IDS = ['a', 'b', 'c'];
+const IDS = ['a', 'b', 'c'.repeat(300)];
 
 type Session = Record<string, unknown> & { cookie?: Record<string, unknown>; touch?: () => void };
 type Method = 'get' | 'load' | 'set' | 'touch' | 'destroy' | 'regenerate' | 'all' | 'length' | 'clear';
@@ -32,25 +31,12 @@ const asJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? n
 const cookieFor = (maxAge: number | null) =>
   Object.assign(new expressSession.Cookie(), { maxAge }) as unknown as Record<string, unknown>;
 
-/** Stops `Date.now`. Returns a function that advances it, and shortens the keys' lifetimes by as much. */
-function controlTime(t: TestContext, prefix: string): (ms: number) => Promise<void> {
-  let nowMs = Date.now();
-  t.mock.method(Date, 'now', () => nowMs);
-  return async (ms) => {
-    nowMs += ms;
-    for await (const { key, ttl } of client.range({ prefix })) {
-      const left = (ttl ?? 0) - ms;
-      await (left < TOLERANCE_MS ? client.delete(key) : client.touch(key, left));
-    }
-  };
-}
-
 for (let seed = 1; seed <= 4; seed++) {
   test(`random calls give the same results as in MemoryStore, seed ${seed}`, async (t) => {
     const prng = createPrng(seed);
     const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
     const prefix = `${seed}:`;
-    const advance = controlTime(t, prefix);
+    const advance = controlTime(t, client, prefix);
     const stores = [
       new KvraftSessionStore(client, { prefix, ttl: DEFAULT_TTL_MS }),
       new expressSession.MemoryStore(),
@@ -139,7 +125,7 @@ for (let seed = 1; seed <= 4; seed++) {
       for (const each of IDS) if (!ids.includes(each)) drop(each);
       for (const each of ids) {
         const expires = expected[each]?.cookie?.expires;
-        const ttl = (await client.get(prefix + each))?.ttl ?? 0;
+        const ttl = (await client.get(keyOf(client, prefix + each)))?.ttl ?? 0;
         if (expires)
           assert.ok(Math.abs(new Date(expires).getTime() - Date.now() - ttl) < TOLERANCE_MS, context);
         else assert.ok(ttl > DEFAULT_TTL_MS / 2, context);
@@ -149,7 +135,7 @@ for (let seed = 1; seed <= 4; seed++) {
 }
 
 test('saving an old copy of a session keeps the expiry that later requests have set', async (t) => {
-  const advance = controlTime(t, 'copy:');
+  const advance = controlTime(t, client, 'copy:');
   const store = new KvraftSessionStore(client, { prefix: 'copy:' });
   await call(store, 'set', 'a', { cookie: cookieFor(2 * HOUR_MS) });
   const old = await call(store, 'get', 'a');
@@ -168,7 +154,7 @@ test('a rolling session that version 0.2.0 has stored survives a save', async ()
 });
 
 test('parallel requests of one session write its new expiry once', async (t) => {
-  controlTime(t, 'parallel:');
+  controlTime(t, client, 'parallel:');
   const store = new KvraftSessionStore(client, { prefix: 'parallel:' });
   await call(store, 'set', 'a', { cookie: cookieFor(HOUR_MS) });
   const sessions = await Promise.all(Array.from({ length: 20 }, () => call(store, 'load', 'a')));

@@ -2,6 +2,7 @@ import { callbackify, isDeepStrictEqual } from 'node:util';
 import { Store, type SessionData } from 'express-session';
 import { nodeClock } from '../base/node-clock.ts';
 import { KvraftError, type Client, type Entry } from '../client/index.ts';
+import { keyOf } from './keys.ts';
 import { merge } from './merge.ts';
 
 export interface KvraftSessionOptions {
@@ -22,7 +23,8 @@ interface StoredSession {
 
 /** The stored session that a request's copy is based on. */
 interface Origin {
-  readonly key: string;
+  /** The prefix and the session ID. */
+  readonly name: string;
   readonly version: number;
   /** The session's JSON as this request last read or wrote it. */
   readonly own: string;
@@ -61,18 +63,18 @@ export class KvraftSessionStore extends Store {
   }
 
   override set(id: string, session: SessionData, callback: Callback = nothing): void {
-    callbackify(() => this.#set(this.#key(id), session))(callback);
+    callbackify(() => this.#set(this.#name(id), session))(callback);
   }
 
   override destroy(id: string, callback: Callback = nothing): void {
     callbackify(async () => {
-      await this.#client.delete(this.#key(id));
+      await this.#client.delete(keyOf(this.#client, this.#name(id)));
     })(callback);
   }
 
   /** Stores the session's cookie, and with it a new expiry. Leaves the other fields as they are. */
   override touch(id: string, session: SessionData, callback: () => void = nothing): void {
-    callbackify(() => this.#touch(this.#key(id), session))(callback);
+    callbackify(() => this.#touch(this.#name(id), session))(callback);
   }
 
   override all(callback: Callback<SessionData[]>): void {
@@ -107,40 +109,40 @@ export class KvraftSessionStore extends Store {
   }
 
   async #read(id: string): Promise<SessionData | null> {
-    const origin = await this.#fetch(this.#key(id));
+    const origin = await this.#fetch(this.#name(id));
     if (origin === null) return null;
     const data = JSON.parse(origin.stored) as SessionData;
     this.#origins.set(data, origin);
     return data;
   }
 
-  async #fetch(key: string): Promise<Origin | null> {
-    const entry = await this.#client.get(key);
+  async #fetch(name: string): Promise<Origin | null> {
+    const entry = await this.#client.get(keyOf(this.#client, name));
     if (entry === null) return null;
     const text = textOf(entry);
-    return { key, version: entry.version, own: text, stored: text };
+    return { name, version: entry.version, own: text, stored: text };
   }
 
-  async #set(key: string, session: SessionData): Promise<void> {
+  async #set(name: string, session: SessionData): Promise<void> {
     const own = JSON.stringify(session);
-    let origin = this.#originOf(key, session);
-    while (!(await this.#write(key, session, own, origin))) {
-      const current = await this.#fetch(key);
+    let origin = this.#originOf(name, session);
+    while (!(await this.#write(name, session, own, origin))) {
+      const current = await this.#fetch(name);
       if (current === null) return;
       origin = { ...current, own: origin?.own ?? own };
     }
   }
 
-  async #touch(key: string, session: SessionData): Promise<void> {
+  async #touch(name: string, session: SessionData): Promise<void> {
     const { cookie } = parse(JSON.stringify({ cookie: session.cookie }));
-    const known = this.#originOf(key, session);
-    let origin = known ?? (await this.#fetch(key));
+    const known = this.#originOf(name, session);
+    let origin = known ?? (await this.#fetch(name));
     if (origin === null) return;
     const own = JSON.stringify({ ...parse(origin.own), cookie });
     // A session that was not read from this key has none of its fields, and must not be merged with them later.
     const owner = known === null ? {} : session;
-    while (!(await this.#write(key, owner, own, origin))) {
-      const current = await this.#fetch(key);
+    while (!(await this.#write(name, owner, own, origin))) {
+      const current = await this.#fetch(name);
       // Parallel requests of one browser would otherwise all retry to store the same expiry.
       if (current === null || isSameCookie(parse(current.stored), parse(own))) return;
       origin = { ...current, own: origin.own };
@@ -148,17 +150,18 @@ export class KvraftSessionStore extends Store {
   }
 
   /** Writes `own`, merged with the changes of other requests. Returns false if the session has changed or ended since `origin`. */
-  async #write(key: string, session: object, own: string, origin: Origin | null): Promise<boolean> {
+  async #write(name: string, session: object, own: string, origin: Origin | null): Promise<boolean> {
     const stored = origin === null ? own : merged(origin.own, own, origin.stored);
     const condition = origin === null ? {} : { ifVersion: origin.version };
     const ttl = this.#ttlOf(parse(stored));
+    const key = keyOf(this.#client, name);
     try {
       if (ttl <= 0) {
         const { deleted } = await this.#client.delete(key, condition);
         if (deleted) this.#origins.delete(session);
       } else {
         const { version } = await this.#client.put(key, stored, { ttl, ...condition });
-        this.#origins.set(session, { key, version, own, stored });
+        this.#origins.set(session, { name, version, own, stored });
       }
       return true;
     } catch (error) {
@@ -170,9 +173,9 @@ export class KvraftSessionStore extends Store {
   }
 
   /** Null for a new session, and for one that is copied to another id. */
-  #originOf(key: string, session: SessionData): Origin | null {
+  #originOf(name: string, session: SessionData): Origin | null {
     const origin = this.#origins.get(session);
-    return origin?.key === key ? origin : null;
+    return origin?.name === name ? origin : null;
   }
 
   #ttlOf(session: StoredSession): number {
@@ -181,7 +184,7 @@ export class KvraftSessionStore extends Store {
     return typeof session.cookie?.maxAge === 'number' ? session.cookie.maxAge : this.#ttl;
   }
 
-  #key(id: string): string {
+  #name(id: string): string {
     return `${this.#prefix}${id}`;
   }
 }

@@ -14,15 +14,13 @@ test('a new store has no namespace property, so Keyv 6 separates namespaces itse
   assert.equal('namespace' in new KeyvKvraft(client), false);
 });
 
-test('Keyv 5 iterates over a namespace with a generated iterator', async () => {
-  const store = new KeyvKvraft(client);
-  const keyv = new Keyv({ store, namespace: 'users' });
+test('Keyv 5 iterates over a namespace', async () => {
+  const keyv = new Keyv({ store: new KeyvKvraft(client), namespace: 'users' });
   await new Keyv({ store: new KeyvKvraft(client), namespace: 'others' }).set('c', 3);
   await keyv.set('a', 1);
   await keyv.set('b:b', 2);
-  keyv.iterator = keyv.generateIterator((namespace: string) => store.iterator(namespace));
   const seen: unknown[] = [];
-  for await (const entry of keyv.iterator(undefined)) seen.push(entry);
+  for await (const entry of keyv.iterator?.(undefined) ?? []) seen.push(entry);
   assert.deepEqual(seen, [
     ['a', 1],
     ['b:b', 2],

@@ -1,8 +1,7 @@
 import { EventEmitter } from 'node:events';
-import type { Client, Entry } from '../client/index.ts';
+import type { Client } from '../client/index.ts';
 import { KvraftError } from '../base/errors.ts';
-import { readMany, writeMany } from './many.ts';
-import { putFor, writeOne } from './put.ts';
+import { Items, textOf, type Item } from './items.ts';
 
 export interface KeyvKvraftOptions {
   /** The key prefix, which keeps `clear` from deleting other keys. Default: `keyv:`. */
@@ -19,30 +18,28 @@ interface StoreOptions {
  * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvKvraft(client) })`. The caller must close the client.
  * TTLs use the cluster's clock, so a key expires on all servers at once, regardless of this machine's clock.
  *
- * Keyv 5 creates `keyv.iterator` only for stores that it knows by name. To create it for this store, use
- * `keyv.iterator = keyv.generateIterator((namespace) => store.iterator(namespace))`.
- *
  * Keyv 6 clears a namespace key by key. A store with its own `prefix` and no namespace is cleared faster.
  */
 export class KeyvKvraft extends EventEmitter {
-  readonly opts: StoreOptions = { dialect: 'kvraft', url: '' };
+  /** Keyv 5 creates `keyv.iterator` only if `url` mentions one of the stores that it knows. */
+  readonly opts: StoreOptions = { dialect: 'kvraft', url: 'kvraft:iterable-like-etcd' };
   /**
    * Set by Keyv 5, which also prepends it and a colon to its keys. The property is only declared, because
    * Keyv 6 expects a store that has it to separate namespaces itself.
    */
   declare namespace?: string | undefined;
-  readonly #client: Client;
+  readonly #items: Items;
   readonly #prefix: string;
   #isAskedByKeyv6 = false;
 
   constructor(client: Client, { prefix = 'keyv:' }: KeyvKvraftOptions = {}) {
     super();
-    this.#client = client;
+    this.#items = new Items(client);
     this.#prefix = prefix;
   }
 
   async get<Value>(key: string): Promise<Value | undefined> {
-    return valueOf(await this.#client.get(this.#key(key))) as Value | undefined;
+    return valueOf(await this.#items.get(this.#key(key))) as Value | undefined;
   }
 
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
@@ -51,7 +48,7 @@ export class KeyvKvraft extends EventEmitter {
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#client.get(this.#key(key))) !== null;
+    return (await this.#items.get(this.#key(key))) !== null;
   }
 
   async hasMany(keys: string[]): Promise<boolean[]> {
@@ -61,7 +58,7 @@ export class KeyvKvraft extends EventEmitter {
 
   /** `ttl` is in milliseconds. A negative `ttl` deletes the key. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    await writeOne(this.#client, putFor(this.#key(key), textOf(value), ttl));
+    await this.#items.write({ name: this.#key(key), value: serialized(value), ttl });
     return true;
   }
 
@@ -70,21 +67,20 @@ export class KeyvKvraft extends EventEmitter {
    * batches stay written, and the error says how many entries they contained.
    */
   async setMany(entries: { key: string; value: unknown; ttl?: number }[]): Promise<void> {
-    await writeMany(
-      this.#client,
-      entries.map(({ key, value, ttl }) => putFor(this.#key(key), textOf(value), ttl)),
+    await this.#items.writeMany(
+      entries.map(({ key, value, ttl }) => ({ name: this.#key(key), value: serialized(value), ttl })),
     );
+    // Keyv 5 returns this result to its caller as `boolean[]`, although its store interface declares `void`.
+    return entries.map(() => true) as unknown as void;
   }
 
   async delete(key: string): Promise<boolean> {
-    return (await this.#client.delete(this.#key(key))).deleted;
+    return this.#items.write({ name: this.#key(key), value: null });
   }
 
   /** Returns whether any key existed or, for Keyv 6, an array with one result per key. Batched like `setMany`. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    const deletes = keys.map((key) => ({ op: 'delete', key: this.#key(key) }) as const);
-    const versions = await writeMany(this.#client, deletes);
-    const deleted = versions.map((version) => version !== null);
+    const deleted = await this.#items.writeMany(keys.map((key) => ({ name: this.#key(key), value: null })));
     // Keyv 6 would apply a single result to every key, and Keyv 5 would treat any array as true.
     return this.#isAskedByKeyv6 ? (deleted as unknown as boolean) : deleted.includes(true);
   }
@@ -97,15 +93,13 @@ export class KeyvKvraft extends EventEmitter {
 
   /** Deletes all keys in the namespace. */
   async clear(): Promise<void> {
-    await this.#client.deletePrefix(this.#namespacePrefix(this.namespace));
+    await this.#items.clear(this.#namespacePrefix(this.namespace));
   }
 
   /** Yields the namespace's keys, without the store's prefix, and their values from one consistent snapshot. */
   async *iterator<Value>(namespace?: string): AsyncGenerator<[string, Value | undefined], void> {
-    const prefix = this.#namespacePrefix(namespace);
-    for await (const entry of this.#client.range({ prefix })) {
-      yield [entry.key.slice(this.#prefix.length), valueOf(entry) as Value];
-    }
+    for await (const item of this.#items.range(this.#namespacePrefix(namespace)))
+      yield [item.name.slice(this.#prefix.length), valueOf(item) as Value];
   }
 
   /** Does nothing, because the caller owns the client. */
@@ -113,11 +107,8 @@ export class KeyvKvraft extends EventEmitter {
     return Promise.resolve();
   }
 
-  #readMany(keys: readonly string[]): Promise<(Entry | null)[]> {
-    return readMany(
-      this.#client,
-      keys.map((key) => this.#key(key)),
-    );
+  #readMany(keys: readonly string[]): Promise<(Item | null)[]> {
+    return this.#items.getMany(keys.map((key) => this.#key(key)));
   }
 
   #key(key: string): string {
@@ -125,14 +116,14 @@ export class KeyvKvraft extends EventEmitter {
   }
 
   #namespacePrefix(namespace: string | undefined): string {
-    return namespace === undefined ? this.#prefix : `${this.#prefix}${namespace}:`;
+    return namespace ? `${this.#prefix}${namespace}:` : this.#prefix;
   }
 }
 
 /** Keyv serializes and parses values itself, so the store returns plain text. */
-const valueOf = (entry: Entry | null): string | undefined => entry?.string();
+const valueOf = (item: Item | null): string | undefined => (item === null ? undefined : textOf(item.value));
 
-function textOf(value: unknown): string {
+function serialized(value: unknown): string {
   if (typeof value === 'string') return value;
   throw new KvraftError(
     'INVALID_ARGUMENT',

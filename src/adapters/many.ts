@@ -1,13 +1,13 @@
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
-import type { BatchOperation, Client, Entry } from '../client/index.ts';
+import type { BatchOperation, Bytes, Client, Entry } from '../client/index.ts';
 import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
 
 /** The maximum size of the keys and values in one batch, slightly below the client's limit. */
 const BATCH_BYTES_MAX = limits.valueBytesCeiling;
 
 /** Reads any number of keys, in order. If they do not fit in one request, later keys come from a later snapshot. */
-export async function readMany(client: Client, keys: readonly string[]): Promise<(Entry | null)[]> {
+export async function readMany(client: Client, keys: readonly Bytes[]): Promise<(Entry | null)[]> {
   if (keys.length <= rpcLimits.keysMax) {
     try {
       return await client.getMany(keys);

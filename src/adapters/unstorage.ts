@@ -1,7 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
-import type { Client, Entry } from '../client/index.ts';
-import { readMany, writeMany } from './many.ts';
-import { putFor, writeOne } from './put.ts';
+import type { Client } from '../client/index.ts';
+import { headOf, Items, textOf, type Item, type ItemChange } from './items.ts';
 
 export interface KvraftDriverOptions {
   /** The kvraft client, which the caller must close. */
@@ -62,44 +61,34 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
       'INVALID_ARGUMENT',
       'the default ttl must not be negative: omit it for items that never expire',
     );
-  const put = (key: string, value: string | Uint8Array, own?: ItemOptions): ReturnType<typeof putFor> =>
-    putFor(inner(key), value, (own?.ttl ?? options.ttl ?? 0) * 1_000);
+  const items = new Items(client);
+  const put = (key: string, value: string | Uint8Array, own?: ItemOptions): ItemChange => ({
+    name: inner(key),
+    value,
+    ttl: (own?.ttl ?? options.ttl ?? 0) * 1_000,
+  });
   const watches = new Set<AbortController>();
   return {
     name: 'kvraft',
     flags: { ttl: true },
     options,
     getInstance: () => client,
-    hasItem: async (key) => (await client.get(inner(key))) !== null,
-    getItem: async (key) => (await client.get(inner(key)))?.string() ?? null,
-    getItems: async (items) => {
-      const entries = await readMany(
-        client,
-        items.map(({ key }) => inner(key)),
-      );
-      return items.map(({ key }, at) => ({ key, value: entries[at]?.string() ?? null }));
+    hasItem: async (key) => (await items.get(inner(key))) !== null,
+    getItem: async (key) => valueOf(await items.get(inner(key))),
+    getItems: async (wanted) => {
+      const found = await items.getMany(wanted.map(({ key }) => inner(key)));
+      return wanted.map(({ key }, at) => ({ key, value: valueOf(found[at] ?? null) }));
     },
-    getItemRaw: async (key) => (await client.get(inner(key)))?.value ?? null,
-    setItem: (key, value, own) => writeOne(client, put(key, value, own)),
-    setItems: async (items, common) => {
-      await writeMany(
-        client,
-        items.map(({ key, value, options: own }) => put(key, value, own ?? common)),
-      );
+    getItemRaw: async (key) => (await items.get(inner(key)))?.value ?? null,
+    setItem: async (key, value, own) => void (await items.write(put(key, value, own))),
+    setItems: async (given, common) => {
+      await items.writeMany(given.map(({ key, value, options: own }) => put(key, value, own ?? common)));
     },
-    setItemRaw: async (key, value, own) => writeOne(client, put(key, rawBytes(value), own)),
-    removeItem: async (key) => {
-      await client.delete(inner(key));
-    },
-    getMeta: async (key) => metaOf(await client.get(inner(key))),
-    getKeys: async (start = '') => {
-      const keys: string[] = [];
-      for await (const { key } of client.keys({ prefix: inner(start) })) keys.push(key.slice(prefix.length));
-      return keys;
-    },
-    clear: async (start = '') => {
-      await client.deletePrefix(inner(start));
-    },
+    setItemRaw: async (key, value, own) => void (await items.write(put(key, rawBytes(value), own))),
+    removeItem: async (key) => void (await items.write({ name: inner(key), value: null })),
+    getMeta: async (key) => metaOf(await items.get(inner(key))),
+    getKeys: async (start = '') => (await items.names(inner(start))).map((name) => name.slice(prefix.length)),
+    clear: (start = '') => items.clear(inner(start)),
     dispose: async () => {
       for (const watch of watches) watch.abort();
       return Promise.resolve();
@@ -107,12 +96,13 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
     watch: async (callback) => {
       const stopped = new AbortController();
       watches.add(stopped);
-      const watch = client.watch({ prefix, signal: stopped.signal });
+      const watch = client.watch({ prefix: headOf(prefix), signal: stopped.signal });
       const forward = async (): Promise<void> => {
         for await (const event of watch) {
-          // A flush removes all keys, so its event has no key.
-          const key = event.type === 'flush' ? '' : event.key.slice(prefix.length);
-          callback(event.type === 'put' ? 'update' : 'remove', key);
+          // An event without a key means that any item may have been removed.
+          const name = (await items.nameOf(event)) ?? prefix;
+          if (!stopped.signal.aborted && name.startsWith(prefix))
+            callback(event.type === 'put' ? 'update' : 'remove', name.slice(prefix.length));
         }
       };
       void forward().catch((error: Error) => {
@@ -135,9 +125,11 @@ function throwLater(error: Error): void {
   });
 }
 
-function metaOf(entry: Entry | null): { ttl?: number; version: number } | null {
-  if (entry === null) return null;
-  const { ttl, version } = entry;
+const valueOf = (item: Item | null): string | null => item && textOf(item.value);
+
+function metaOf(item: Item | null): { ttl?: number; version: number } | null {
+  if (item === null) return null;
+  const { ttl, version } = item;
   return { version, ...(ttl === null ? {} : { ttl: Math.ceil(ttl / 1_000) }) };
 }
 
