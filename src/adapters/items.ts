@@ -54,8 +54,9 @@ export class Items {
 
   /** Returns whether anything changed: deleting a missing item does not. */
   async write(change: ItemChange): Promise<boolean> {
-    const [write, other] = this.#writesOf(change);
-    if (write === undefined || other !== undefined) return (await this.writeMany([change])).includes(true);
+    const [key, other] = keysOf(this.#client, change.name);
+    if (other !== undefined) return (await this.writeMany([change])).includes(true);
+    const write = writeOf(key, change);
     // Concurrent plain calls share a request, whereas each batch needs its own.
     if (write.op === 'delete') return (await this.#client.delete(write.key)).deleted;
     await this.#client.put(write.key, write.value, write.ttl === undefined ? {} : { ttl: write.ttl });
@@ -64,7 +65,14 @@ export class Items {
 
   /** Like `write` for each change, and as atomic as `writeMany` in `many.ts`. */
   async writeMany(changes: readonly ItemChange[]): Promise<boolean[]> {
-    const writes = changes.map((change) => this.#writesOf(change));
+    const keyed = changes.map((change) => ({ change, keys: keysOf(this.#client, change.name) }));
+    // Delete the copy under another key only if there is one, because servers of 0.1.0 refuse to delete a long key.
+    const others = keyed.flatMap(({ keys }) => keys.slice(1));
+    const copies = others.length === 0 ? [] : await readMany(this.#client, others);
+    let copy = 0;
+    const writes = keyed.map(({ change, keys: [key, other] }): Write[] =>
+      other !== undefined && copies[copy++] ? [{ op: 'delete', key: other }, writeOf(key, change)] : [writeOf(key, change)],
+    );
     const versions = await writeMany(this.#client, writes.flat());
     let at = 0;
     return writes.map(({ length }) => versions.slice(at, (at += length)).some((version) => version !== null));
@@ -112,16 +120,13 @@ export class Items {
       throw error;
     }
   }
+}
 
-  #writesOf({ name, value, ttl = 0 }: ItemChange): Write[] {
-    const [key, other] = keysOf(this.#client, name);
-    const writes: Write[] = other === undefined ? [] : [{ op: 'delete', key: other }];
-    if (value === null || ttl < 0) return [...writes, { op: 'delete', key }];
-    const stored =
-      typeof key === 'string' ? value : Buffer.concat([`${JSON.stringify(name)}\n`, value].map(bufferOf));
-    const expires = ttl > 0 && ttl <= Number.MAX_SAFE_INTEGER;
-    return [...writes, { op: 'put', key, value: stored, ...(expires && { ttl }) }];
-  }
+function writeOf(key: Key, { name, value, ttl = 0 }: ItemChange): Write {
+  if (value === null || ttl < 0) return { op: 'delete', key };
+  const stored = typeof key === 'string' ? value : Buffer.concat([`${JSON.stringify(name)}\n`, value].map(bufferOf));
+  const expires = ttl > 0 && ttl <= Number.MAX_SAFE_INTEGER;
+  return { op: 'put', key, value: stored, ...(expires && { ttl }) };
 }
 
 /** The part of a prefix that hashed keys have too. */

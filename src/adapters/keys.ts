@@ -23,8 +23,7 @@ type Limited = Pick<Client, 'keyBytesMax'>;
  * different `keyBytesMax`, that key follows.
  */
 export function keysOf({ keyBytesMax }: Limited, name: string): [Key] | [Key, Key] {
-  // UTF-8 cannot encode unpaired surrogates.
-  if (name === '' || /\p{Surrogate}/u.test(name)) return [hashed(name)];
+  if (name === '' || !isEncodable(name)) return [hashed(name)];
   const bytes = Buffer.byteLength(name);
   if (bytes <= HASHED_BYTES) return [name];
   if (bytes <= keyBytesMax) return [name, hashed(name)];
@@ -33,6 +32,9 @@ export function keysOf({ keyBytesMax }: Limited, name: string): [Key] | [Key, Ke
 
 /** The key for short-lived data, which need not survive a change of `keyBytesMax`. */
 export const keyOf = (client: Limited, name: string): Key => keysOf(client, name)[0];
+
+/** UTF-8 cannot encode unpaired surrogates. */
+export const isEncodable = (name: string): boolean => !/\p{Surrogate}/u.test(name);
 
 export const isHashed = (key: Uint8Array): boolean =>
   key.length === HASHED_BYTES && key[HEAD_BYTES] === SEPARATOR;

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { deserialize, serialize } from 'node:v8';
 import { nodeClock } from '../base/node-clock.ts';
 import type { BatchOperation, Client } from '../client/index.ts';
+import { isEncodable } from './keys.ts';
 import { readMany, writeMany } from './many.ts';
 
 /** A client, or a function that connects one on first use. */
@@ -118,7 +119,8 @@ export class TaggedEntries {
 
   /** Hashes the name, because names and tags can exceed the key size limit. */
   #key(kind: string, name: string, cache = this.#cache): string {
-    return `${this.#prefix}${cache}:${kind}:${createHash('sha256').update(name).digest('base64url')}`;
+    const hash = createHash('sha256').update(name, isEncodable(name) ? 'utf8' : 'utf16le');
+    return `${this.#prefix}${cache}:${kind}:${hash.digest('base64url')}`;
   }
 
   #client(): Promise<Client> {
