@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildClientPackage } from './client-package.mjs';
+import { writeCommonJs } from './commonjs.mjs';
 import { buildLabPage } from './lab-page.mjs';
 import { BROWSER_FOLDERS, bundlePages } from './pages.mjs';
 
@@ -66,6 +67,7 @@ export function build() {
     modified(import.meta.filename),
     modified(join(import.meta.dirname, 'bundle.mjs')),
     modified(join(import.meta.dirname, 'client-package.mjs')),
+    modified(join(import.meta.dirname, 'commonjs.mjs')),
     modified(join(root, 'docs', 'client.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
     modified(join(import.meta.dirname, 'pages.mjs')),
@@ -74,6 +76,7 @@ export function build() {
   forgetLostSources();
   compile('src', '.');
   run(process.execPath, [join(import.meta.dirname, 'bundle.mjs')]);
+  writeCommonJs(root, JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).exports);
   buildClientPackage();
   for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
   bundlePages();

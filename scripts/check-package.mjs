@@ -16,11 +16,5 @@ run('npm', [...pack, '.', './dist/kvraft-client'], { stdio: ['ignore', 'ignore',
 for (const name of readdirSync(folder)) {
   const tarball = join(folder, name);
   run(process.execPath, [join(modules, 'publint', 'src', 'cli.js'), 'run', tarball, '--strict']);
-  // The package is ESM only. Every supported Node.js can `require` it, but this tool does not know that.
-  run(process.execPath, [
-    join(modules, '@arethetypeswrong', 'cli', 'dist', 'index.js'),
-    tarball,
-    '--ignore-rules',
-    'cjs-resolves-to-esm',
-  ]);
+  run(process.execPath, [join(modules, '@arethetypeswrong', 'cli', 'dist', 'index.js'), tarball]);
 }

@@ -3,6 +3,7 @@
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
+import { writeCommonJs } from './commonjs.mjs';
 
 const root = join(import.meta.dirname, '..');
 const folder = join(root, 'dist', 'kvraft-client');
@@ -91,9 +92,10 @@ export function buildClientPackage() {
   copyTypes(entries.map(([, { types }]) => join(root, types)));
 
   const { version, license, type, engines, keywords, peerDependencies, peerDependenciesMeta } = manifest;
-  const exports = entries.map(([name, { types }]) => [
+  const exports = entries.map(([name, { require, types }]) => [
     name,
     {
+      require,
       types: types.replace('./dist/', './dist/types/'),
       default: `./dist/library/${moduleOf(name)}.js`,
     },
@@ -118,6 +120,7 @@ export function buildClientPackage() {
     keywords,
   };
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(own, null, 2)}\n`);
+  writeCommonJs(folder, own.exports);
   mkdirSync(join(folder, 'bin'));
   writeFileSync(
     join(folder, 'bin', 'kvraft.js'),
