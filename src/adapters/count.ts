@@ -8,12 +8,7 @@ export interface Count {
 }
 
 /** Adds `by`, which may be negative, to a counter that stops at 0. With a null window, the counter never resets. */
-export async function count(
-  client: Client,
-  key: Bytes,
-  by: number,
-  windowMs: number | null,
-): Promise<Count> {
+export async function count(client: Client, key: Bytes, by: number, windowMs: number | null): Promise<Count> {
   // The calls can run concurrently: in either order, an existing window continues, and a new one starts now.
   const [{ value }, entry] = await Promise.all([
     client.increment(key, by, windowMs === null ? {} : { ttl: windowMs }),

@@ -16,7 +16,10 @@ const raised: Client = Object.defineProperty(KvClient.bringingBack(client), 'key
 test('a name that the servers accept is its own key, and the format of other keys is fixed', () => {
   assert.equal(keyOf(client, 'k'.repeat(250)), 'k'.repeat(250));
   assert.equal(keyOf(raised, 'k'.repeat(1_024)), 'k'.repeat(1_024));
-  assert.equal(Buffer.from(keyOf(client, 'k'.repeat(251))).toString('latin1'), `${'k'.repeat(206)}\xff9Ydblc8dvhaH4i7-cDjbrfE204YfB9DTp3mPEpEFoy0`);
+  assert.equal(
+    Buffer.from(keyOf(client, 'k'.repeat(251))).toString('latin1'),
+    `${'k'.repeat(206)}\xff9Ydblc8dvhaH4i7-cDjbrfE204YfB9DTp3mPEpEFoy0`,
+  );
 });
 
 test('items, also those of released adapters, survive a change of keyBytesMax in either direction', async () => {

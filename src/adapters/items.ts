@@ -71,7 +71,9 @@ export class Items {
     const copies = others.length === 0 ? [] : await readMany(this.#client, others);
     let copy = 0;
     const writes = keyed.map(({ change, keys: [key, other] }): Write[] =>
-      other !== undefined && copies[copy++] ? [{ op: 'delete', key: other }, writeOf(key, change)] : [writeOf(key, change)],
+      other !== undefined && copies[copy++]
+        ? [{ op: 'delete', key: other }, writeOf(key, change)]
+        : [writeOf(key, change)],
     );
     const versions = await writeMany(this.#client, writes.flat());
     let at = 0;
@@ -112,7 +114,10 @@ export class Items {
     if (event.type === 'put') return itemOf(event).name;
     if (!isHashed(event.keyBytes)) return event.key;
     try {
-      const [change] = await this.#client.history(event.keyBytes, { beforeVersion: event.version + 1, limit: 1 });
+      const [change] = await this.#client.history(event.keyBytes, {
+        beforeVersion: event.version + 1,
+        limit: 1,
+      });
       return change?.previous ? split(change.previous.value).name : null;
     } catch (error) {
       // The history has been compacted, or the servers are too old to have one.
@@ -124,7 +129,8 @@ export class Items {
 
 function writeOf(key: Key, { name, value, ttl = 0 }: ItemChange): Write {
   if (value === null || ttl < 0) return { op: 'delete', key };
-  const stored = typeof key === 'string' ? value : Buffer.concat([`${JSON.stringify(name)}\n`, value].map(bufferOf));
+  const stored =
+    typeof key === 'string' ? value : Buffer.concat([`${JSON.stringify(name)}\n`, value].map(bufferOf));
   const expires = ttl > 0 && ttl <= Number.MAX_SAFE_INTEGER;
   return { op: 'put', key, value: stored, ...(expires && { ttl }) };
 }

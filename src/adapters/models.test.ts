@@ -46,7 +46,9 @@ for (const seed of SEEDS) {
       'increment twice': (key: string) => increment(key).then(() => increment(key)),
       decrement: (key: string) => same((store) => store.decrement(key)),
       reset: (key: string) =>
-        pick([true, true, true, false]) ? same((store) => store.resetKey(key)) : same((store) => store.resetAll()),
+        pick([true, true, true, false])
+          ? same((store) => store.resetKey(key))
+          : same((store) => store.resetAll()),
       async wait() {
         await advance(HOUR_MS);
         // MemoryStore removes expired keys with a timer.
@@ -63,14 +65,18 @@ for (const seed of SEEDS) {
     const advance = controlTime(t, client, keyPrefix);
     const options = { keyPrefix, points: 3, duration: 3 * 3_600, blockDuration: seed === 1 ? 0 : 5 * 3_600 };
     const theirs = new RateLimiterMemory(options);
-    const same = comparer<RateLimiterAbstract>(new RateLimiterKvraft({ ...options, storeClient: client }), theirs);
+    const same = comparer<RateLimiterAbstract>(
+      new RateLimiterKvraft({ ...options, storeClient: client }),
+      theirs,
+    );
     const pick = picker(seed);
     const shown = (result: RateLimiterRes | null, hasFirst = true): unknown =>
       result && [
         ...[result.consumedPoints, result.remainingPoints, hoursOf(result.msBeforeNext)],
         hasFirst && result.isFirstInDuration,
       ];
-    const countOf = async (key: string): Promise<number | undefined> => (await theirs.get(key))?.consumedPoints;
+    const countOf = async (key: string): Promise<number | undefined> =>
+      (await theirs.get(key))?.consumedPoints;
     const add = (method: 'consume' | 'penalty') => async (key: string) => {
       const points = pick([undefined, 0.5, 1, 1.5, 2, 4]);
       const custom = pick([{}, {}, { customDuration: 0 }, { customDuration: 3_600 }]);
@@ -79,7 +85,9 @@ for (const seed of SEEDS) {
       await same((limiter) =>
         limiter[method](key, points, custom).then(
           (result) => shown(result, hasFirst),
-          (refusal: unknown) => ({ refusal: refusal instanceof RateLimiterRes ? shown(refusal, false) : refusal }),
+          (refusal: unknown) => ({
+            refusal: refusal instanceof RateLimiterRes ? shown(refusal, false) : refusal,
+          }),
         ),
       );
     };
@@ -89,7 +97,8 @@ for (const seed of SEEDS) {
       async reward(key: string) {
         // Only RateLimiterMemory counts below 0.
         const points = pick([0.5, 1, 2]);
-        if (((await countOf(key)) ?? 0) >= points) await same(async (each) => shown(await each.reward(key, points)));
+        if (((await countOf(key)) ?? 0) >= points)
+          await same(async (each) => shown(await each.reward(key, points)));
       },
       set(key: string) {
         const [points, seconds] = [pick([0, 1, 2.5, 9]), pick([-1, 0, 3_600])];

@@ -248,10 +248,14 @@ export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
    */
   lock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<T>;
   /**
-   * Like `lock`, but if the lock is held, resolves with `acquired: false` and does not run the function. The
-   * call does wait for the cluster during a leader election, and rejects if it cannot get an answer in time.
+   * Like `lock`, but if the lock is held, resolves with `acquired: false` and does not run the function. Like
+   * other calls, it waits during a leader election, and by default times out after the client's `timeout`.
    */
-  tryLock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<TryLockResult<T>>;
+  tryLock<T>(
+    name: Bytes,
+    options: LockOptions,
+    run: (lock: HeldLock) => T | Promise<T>,
+  ): Promise<TryLockResult<T>>;
   /**
    * Writes a key under a lease, and writes it again under a new lease whenever that one is lost. Use it to announce
    * a service, with a different key for each instance. Resolves once the key is written; `timeout` and `signal`

@@ -247,7 +247,11 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     return withLock(this.#parts, name, options, run);
   }
 
-  tryLock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<TryLockResult<T>> {
+  tryLock<T>(
+    name: Bytes,
+    options: LockOptions,
+    run: (lock: HeldLock) => T | Promise<T>,
+  ): Promise<TryLockResult<T>> {
     return withLockIfFree(this.#parts, name, options, run);
   }
 

@@ -135,7 +135,8 @@ export class LockKeeper implements PendingCall {
       this.#leaseId = lease.id;
       this.#done({ ok: true, value: version });
     } else if (status === 'exists') {
-      if (this.#options.failsIfHeld === true) this.#fail(new KvraftError('EXISTS', 'the lock is held', { version }));
+      if (this.#options.failsIfHeld === true)
+        this.#fail(new KvraftError('EXISTS', 'the lock is held', { version }));
       else this.#wait(lease, version);
     } else if (status === 'lease-not-found') {
       lease.abandon();

@@ -1,6 +1,13 @@
 import { KvraftError } from '../base/errors.ts';
 import type { Client } from './client.ts';
-import type { Election, ElectionOptions, HeldLock, Leadership, LockOptions, TryLockResult } from './coordination.ts';
+import type {
+  Election,
+  ElectionOptions,
+  HeldLock,
+  Leadership,
+  LockOptions,
+  TryLockResult,
+} from './coordination.ts';
 import type { Entry } from './entry.ts';
 import { deadlineOf, HeldKey, leaseTtlMs, type HoldOptions } from './held.ts';
 import { checkOptions, invalid, keyText, shownBytes, valueBytes } from './input.ts';
@@ -13,7 +20,12 @@ const NOTHING = new Uint8Array(0);
 type Locked<T> = (lock: HeldLock) => T | Promise<T>;
 
 /** Waits for a lock, and runs a function while holding it. */
-export async function withLock<T>(parts: ClientParts, name: Bytes, options: LockOptions, run: Locked<T>): Promise<T> {
+export async function withLock<T>(
+  parts: ClientParts,
+  name: Bytes,
+  options: LockOptions,
+  run: Locked<T>,
+): Promise<T> {
   checkLock(options, run);
   return runAndRelease(await hold(parts, name, NOTHING, leaseTtlMs(options.ttl), options), run);
 }
@@ -84,7 +96,13 @@ function hold(
   return parts.traced(['lock'], () => HeldKey.acquire(parts, wanted));
 }
 
-function holdOptions(parts: ClientParts, name: Bytes, value: Uint8Array, ttlMs: number, options: CallOptions): HoldOptions {
+function holdOptions(
+  parts: ClientParts,
+  name: Bytes,
+  value: Uint8Array,
+  ttlMs: number,
+  options: CallOptions,
+): HoldOptions {
   const key = keyText(name);
   parts.core.checkSizes([{ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent' }]);
   const deadlineMs = deadlineOf(parts, options);

@@ -31,7 +31,8 @@ export function promised<T>(
 }
 
 /** The new value in the result of an increment. */
-export const counterOf = ({ value }: OpResult): bigint => BigInt(value ? viewOf(value).toString('latin1') : 0);
+export const counterOf = ({ value }: OpResult): bigint =>
+  BigInt(value ? viewOf(value).toString('latin1') : 0);
 
 /** Sends operations and requests with a call's options, and throws if they fail. */
 export class Sender {

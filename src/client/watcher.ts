@@ -59,7 +59,7 @@ export class Watcher implements Watch {
       while (!this.#isEnded) {
         const { events } = await this.#poll();
         for (const event of events)
- if (this.#key === null || event.key === this.#key || event.type === 'flush') yield eventOf(event);
+          if (this.#key === null || event.key === this.#key || event.type === 'flush') yield eventOf(event);
       }
     } catch (error) {
       if (!this.#isEnded) throw error;

@@ -69,7 +69,14 @@ class Caches {
 
   async write(kind: Kind, key: string, tags: string[], text: string, timestamp: number): Promise<void> {
     if (kind === 'use cache') {
-      const entry = { value: new Blob([text]).stream(), tags, timestamp, stale: 30, revalidate: 9_000, expire: 9_999 };
+      const entry = {
+        value: new Blob([text]).stream(),
+        tags,
+        timestamp,
+        stale: 30,
+        revalidate: 9_000,
+        expire: 9_999,
+      };
       return this.directives.set(key, Promise.resolve(entry));
     }
     const handler = this.handler();
@@ -90,7 +97,13 @@ test('the handlers behave like those of Next.js', { skip: skipWithout(next) }, a
   );
   const FileSystemCache = load('incremental-cache/file-system-cache').default;
   const fs = { readFile: () => Promise.reject(new Error('no files')) };
-  const context = { fs, serverDistDir: '/none', flushToDisk: false, revalidatedTags: [], maxMemoryCacheSize: 1e7 };
+  const context = {
+    fs,
+    serverDistDir: '/none',
+    flushToDisk: false,
+    revalidatedTags: [],
+    maxMemoryCacheSize: 1e7,
+  };
   const theirs = new Caches(
     () => new FileSystemCache(context),
     load('cache-handlers/default').createDefaultCacheHandler(1e7),
@@ -112,10 +125,14 @@ test('the handlers behave like those of Next.js', { skip: skipWithout(next) }, a
     ...Object.fromEntries(KINDS.map((kind) => [`write ${kind}`, write(kind)])),
     async revalidate() {
       const tag = pick([...TAGS, ...TAGS, PATH_TAG]);
-      const durations = tag === PATH_TAG ? undefined : pick([undefined, { expire: 0 }, { expire: 9_000 }, {}]);
+      const durations =
+        tag === PATH_TAG ? undefined : pick([undefined, { expire: 0 }, { expire: 9_000 }, {}]);
       await tick();
       for (const { handler, directives } of [ours, theirs])
-        await Promise.all([directives.updateTags([tag], durations), handler().revalidateTag([tag], durations)]);
+        await Promise.all([
+          directives.updateTags([tag], durations),
+          handler().revalidateTag([tag], durations),
+        ]);
       await tick();
     },
   };

@@ -51,7 +51,13 @@ test('a CommonJS program compiles with "module": "node16" against both packages,
   const entries = [root, clientPackage].flatMap(entriesOf);
   const imports = entries.map((name, at) => `import * as entry${at} from '${name}';\n`).join('');
   const table = `const entries = { ${entries.map((name, at) => `'${name}': entry${at}`).join(', ')} };\n`;
-  const compilerOptions = { module: 'node16', target: 'es2022', strict: true, types: ['node'], skipLibCheck: false };
+  const compilerOptions = {
+    module: 'node16',
+    target: 'es2022',
+    strict: true,
+    types: ['node'],
+    skipLibCheck: false,
+  };
   writeFileSync(join(cwd, 'main.ts'), imports + table + PROGRAM);
   writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }');
   writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.ts'] }));
