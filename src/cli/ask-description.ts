@@ -6,6 +6,7 @@ import { Link } from '../client/link.ts';
 import { tcpDial } from '../client/tcp-dial.ts';
 import type { ServerDescription } from '../server/description.ts';
 import type { Tls } from '../tls/tls.ts';
+import { outgoingTls } from '../tls/tls-mode.ts';
 import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
 import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
 
@@ -26,7 +27,7 @@ export function askDescription(
   return new Promise((resolve, reject) => {
     const link = new Link({
       server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
-      dial: tcpDial(tls),
+      dial: tcpDial(outgoingTls(tls)),
       clock: nodeClock,
       clusterId: '',
       credentials: credentials && ((done) => done(credentials)),

@@ -8,6 +8,7 @@ import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import { leaderOf, memberAddresses, type MonitorRow, type StatusRow } from './status-rows.ts';
 import { tableOf } from './table.ts';
+import { formatTlsChange } from './tls-status.ts';
 import { programOf, releaseLine } from './upgrade-check.ts';
 import { unlistedLeader, unlistedVoters } from './unlisted-voters.ts';
 
@@ -44,6 +45,7 @@ export function registerStatus(program: Command): void {
                   ...formatLeaderless(rows),
                   ...unlistedVoters(rows),
                 ]),
+            ...formatTlsChange(rows, monitors),
             ...formatClusters(rows),
             ...formatDifferences(rows),
             ...formatMonitors(monitors),

@@ -10,6 +10,7 @@ import { PORT_MAX } from '../server/config-listeners.ts';
 import { parseTlsFiles, parseSecret, type SecretConfig } from '../server/config-security.ts';
 import { SERVER_ID_MAX } from '../server/config.ts';
 import type { TlsFiles } from '../tls/tls-files.ts';
+import type { TlsMode, TlsSettings } from '../tls/tls-mode.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** The id of a replica and the address at which the other replicas reach it. */
@@ -57,9 +58,9 @@ export interface OpenReplicaOptions<Result> {
   readonly logBytesMax?: number;
   /**
    * Paths of PEM files that enable mutual TLS between replicas. A peer must present a certificate that `ca`
-   * issued for one of the hosts in `servers`.
+   * issued for one of the hosts in `servers`. `mode` switches TLS on or off one replica at a time.
    */
-  readonly tls?: Required<TlsFiles>;
+  readonly tls?: Required<TlsFiles> & { readonly mode?: TlsMode };
   /**
    * A file with a shared secret that replicas use to authenticate each other. During rotation it may hold
    * several secrets.
@@ -86,7 +87,7 @@ export interface ReplicaConfig {
   readonly requestTimeoutMs: number;
   readonly replica: ReplicaOptions;
   /** Null if TLS is disabled. */
-  readonly tls: Required<TlsFiles> | null;
+  readonly tls: Required<TlsSettings> | null;
   /** Null if no cluster secret is configured. */
   readonly secret: SecretConfig | null;
 }

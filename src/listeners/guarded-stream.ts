@@ -2,13 +2,17 @@ import { Guard, type OnException } from '../base/guard.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Request } from './http1/http1-request.ts';
+import type { TlsUsage } from './tls-usage.ts';
 
 /** Delivers the events of a stream to its handler through a guard, whichever thread holds the socket. */
 export class GuardedStream implements ClientStream {
   readonly guard: Guard;
   readonly #stream: ClientStream;
+  readonly #usage: TlsUsage | null;
 
-  constructor(stream: ClientStream, onException: OnException) {
+  /** `usage` counts the stream while it is served. */
+  constructor(stream: ClientStream, onException: OnException, usage: TlsUsage | null = null) {
+    this.#usage = usage;
     this.#stream = stream;
     this.guard = new Guard(onException, () => stream.destroy());
   }
@@ -28,6 +32,7 @@ export class GuardedStream implements ClientStream {
     const requested = (request: Http1Request): void => handler.requested?.(request);
     const ended = (): void => handler.ended();
     const drained = (): void => handler.drained();
+    const leave = this.#usage?.add(this.#stream.peer);
     this.#stream.serve(
       {
         received: (chunk) => guard.run(received, chunk),
@@ -38,7 +43,10 @@ export class GuardedStream implements ClientStream {
         ended: () => guard.run(ended),
         drained: () => guard.run(drained),
       },
-      closed,
+      () => {
+        leave?.();
+        closed();
+      },
     );
   }
 

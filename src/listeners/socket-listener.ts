@@ -30,7 +30,7 @@ export function clientPort({ threads = null, tls = null, ...options }: ListenerO
     get port() {
       return port.port;
     },
-    open: (accept) => port.open((stream) => accept(new GuardedStream(stream, onException))),
+    open: (accept) => port.open((stream) => accept(new GuardedStream(stream, onException, tls?.usage))),
     close: (closed) => port.close(closed),
   };
 }

@@ -42,6 +42,7 @@ export class SocketPort implements ClientPort {
   readonly #server: Server;
   readonly #listening: ListeningPort;
   #http1: Http1Server | null = null;
+  #accept: Accept = () => false;
 
   constructor(options: SocketPortOptions) {
     this.#options = options;
@@ -54,8 +55,8 @@ export class SocketPort implements ClientPort {
     };
     this.#server =
       tls === null
-        ? createServer(serverOptions)
-        : tls.createServer({ ...serverOptions, ...(alpn && { ALPNProtocols: [...alpn] }) });
+        ? createServer(serverOptions, this.#onSocket)
+        : tls.createServer({ ...serverOptions, ...(alpn && { ALPNProtocols: [...alpn] }) }, this.#onSocket);
     this.#listening = new ListeningPort(this.#server, serverOptions);
   }
 
@@ -69,16 +70,9 @@ export class SocketPort implements ClientPort {
   }
 
   async open(accept: Accept): Promise<void> {
-    const { clock, logger, tls, http1, port } = this.#options;
+    const { logger, http1, port } = this.#options;
     if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
-    this.#server.on(tls === null ? 'connection' : 'secureConnection', (accepted: Socket) => {
-      // The HTTP/1.1 parser of Node.js reads the socket itself.
-      const socket = this.#http1 === null ? withDirectReads(accepted) : accepted;
-      // A client that disconnects abruptly is not a server error. `close` follows.
-      socket.on('error', () => undefined);
-      if (tls !== null) refuseRenegotiation(socket as TLSSocket);
-      if (accept(new SocketStream(socket, clock, this.#http1))) acceptedConnection();
-    });
+    this.#accept = accept;
     try {
       await this.#listen();
     } catch (error) {
@@ -96,6 +90,15 @@ export class SocketPort implements ClientPort {
       closed();
     });
   }
+
+  readonly #onSocket = (accepted: Socket): void => {
+    // The HTTP/1.1 parser of Node.js reads the socket itself.
+    const socket = this.#http1 === null ? withDirectReads(accepted) : accepted;
+    // A client that disconnects abruptly is not a server error. `close` follows.
+    socket.on('error', () => undefined);
+    if ('encrypted' in socket) refuseRenegotiation(socket as TLSSocket);
+    if (this.#accept(new SocketStream(socket, this.#options.clock, this.#http1))) acceptedConnection();
+  };
 
   async #listen(): Promise<void> {
     const { port, host, reusesPort = false } = this.#options;

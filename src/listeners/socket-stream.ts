@@ -41,7 +41,8 @@ export class SocketStream implements ClientStream {
 
   get peer(): Peer {
     const { remoteAddress: address = '', remotePort: port = 0 } = this.#socket;
-    return { address, port, certificate: certificateName(this.#socket) };
+    if (!('encrypted' in this.#socket)) return { address, port, certificate: null };
+    return { address, port, certificate: certificateName(this.#socket as TLSSocket), isEncrypted: true };
   }
 
   get unsentBytes(): number {
@@ -139,9 +140,7 @@ export class SocketStream implements ClientStream {
 }
 
 /** Returns the common name of the client certificate, but only if a configured CA signed it. */
-function certificateName(socket: Socket): string | null {
-  if (!('getPeerCertificate' in socket)) return null;
-  const tlsSocket = socket as TLSSocket;
-  const name: unknown = tlsSocket.authorized ? tlsSocket.getPeerCertificate().subject?.CN : null;
+function certificateName(socket: TLSSocket): string | null {
+  const name: unknown = socket.authorized ? socket.getPeerCertificate().subject?.CN : null;
   return typeof name === 'string' ? name : null;
 }

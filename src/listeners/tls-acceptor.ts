@@ -1,9 +1,10 @@
-import type { Server } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Handshakes } from '../tls/handshakes.ts';
 import type { Tls, TlsServerOpts } from '../tls/tls.ts';
 import type { AdmittedConnection, Admission } from './admission.ts';
+import { TlsUsage } from './tls-usage.ts';
 
 export interface TlsAcceptorOptions {
   readonly tls: Tls;
@@ -26,20 +27,23 @@ const idle: AdmittedConnection = { pressureChanged: nothing, onCapacity: nothing
 
 /** Accepts TLS clients. They count toward the connection limit from the start of the handshake. */
 export class TlsAcceptor {
+  /** Null if plaintext clients are refused. */
+  readonly usage: TlsUsage | null;
   readonly #tls: Tls;
   readonly #handshakes: Handshakes;
   readonly #admission: Admission;
   readonly #inProgress = new Set<PendingHandshake>();
 
   constructor({ tls, clock, logger, admission, wantsCertificate }: TlsAcceptorOptions) {
+    this.usage = tls.mode === 'require' ? null : new TlsUsage(clock);
     this.#tls = tls;
     this.#admission = admission;
     this.#handshakes = { clock, logger, wantsCertificate, begin: (socket) => this.begin(socket) };
   }
 
-  /** Creates a server that emits its sockets as `secureConnection` events. */
-  createServer(options: TlsServerOpts): Server {
-    return this.#tls.createServer(options, this.#handshakes);
+  /** See `Tls.createServer`. */
+  createServer(options: TlsServerOpts, onSocket: (socket: Socket) => void): Server {
+    return this.#tls.createServer(options, this.#handshakes, onSocket);
   }
 
   /** Aborts all handshakes, so that closing servers do not wait for them. */

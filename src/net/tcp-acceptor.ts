@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { KvraftError, decoded, protocolError } from '../base/errors.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../raft/types.ts';
+import { startsTls } from '../tls/tls-mode.ts';
 import { frameBytesMax, type Channel } from './transport.ts';
 import { newNonce, sealsOf, type ClusterSecret } from './cluster-secret.ts';
 import {
@@ -56,6 +57,9 @@ const notMember = "the certificate's subjectAltName matches no configured server
 const noSecret = 'the cluster secret is required: use the same clusterSecretFile as the other servers';
 const otherSecret = 'the cluster secrets differ: compare the clusterSecretFile on both sides';
 
+const unexpectedTls =
+  'the peer uses TLS, but this server does not: configure "tls" on both ends, or change tls.mode one step at a time';
+
 const adminClient = 'an admin client';
 
 const keyOf = (member: MemberId, channel: Channel): string => `${member} ${channel}`;
@@ -108,7 +112,11 @@ export class Acceptor {
     };
     this.#pending.add(incoming);
     this.#evictIfFull();
-    if (!isMember) this.#refuse(incoming, 'a connection', 'certificates', notMember);
+    if (!isMember) return this.#refuse(incoming, 'a connection', 'certificates', notMember);
+    // The caller cannot read this refusal, but its TLS library then reports that the server does not use TLS.
+    socket.prependOnceListener('data', (first: Buffer) => {
+      if (startsTls(first) === true) this.#refuse(incoming, 'a connection', 'modes', unexpectedTls);
+    });
   }
 
   /**

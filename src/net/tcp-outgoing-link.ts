@@ -1,6 +1,7 @@
 import type { Timer } from '../base/clock.ts';
 import { KvraftError, decoded } from '../base/errors.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
+import { tlsFault } from '../tls/tls-faults.ts';
 import { reconnectDelayMs } from './backoff.ts';
 import type { Channel } from './transport.ts';
 import { FIRST_VERSION, PROTOCOL_VERSION, refusalOfWelcome, type SpokenVersion } from './handshake.ts';
@@ -176,7 +177,11 @@ export class OutgoingLink {
     if (state.kind === 'calling') {
       this.#failures++;
       this.#wait();
-      this.#logOnce('info', 'cannot connect to a server', unansweredText(error));
+      this.#logOnce(
+        tlsFault(error) === null ? 'info' : 'warn',
+        'cannot connect to a server',
+        unansweredText(error),
+      );
       if (error !== null && isRefusedByMachine(error)) this.#events.onRefusedByMachine();
     } else {
       const uptimeMs = this.#context.clock.monotonicMs() - state.sinceMs;

@@ -1,9 +1,9 @@
-/** All sockets between servers are created in this module. */
+/** The sockets between servers. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { messageOf } from '../base/errors.ts';
 import { hostOptions } from '../base/host-options.ts';
-import type { Handshakes } from '../tls/handshakes.ts';
 import type { Tls } from '../tls/tls.ts';
+import { outgoingTls } from '../tls/tls-mode.ts';
 import type { ClusterSecret } from './cluster-secret.ts';
 
 const KEEP_ALIVE_MS = 10_000;
@@ -29,16 +29,11 @@ export const addressText = ({ host, port }: Address): string =>
 
 export function dial({ host, port, tls = null }: Address): Socket {
   const options = { host, port, ...socketOptions, ...hostOptions };
-  return tls === null ? connect(options) : tls.connect(options);
+  return outgoingTls(tls)?.connect(options) ?? connect(options);
 }
 
 export function openServer(onSocket: (socket: Socket) => void): Server {
   return createServer(socketOptions, onSocket);
-}
-
-/** Like `openServer`, with TLS. */
-export function openTlsServer(tls: Tls, handshakes: Handshakes, onSocket: (socket: Socket) => void): Server {
-  return tls.createServer(socketOptions, handshakes).on('secureConnection', onSocket);
 }
 
 /** Describes why a connection closed. */
@@ -48,7 +43,7 @@ export const faultText = (error: Error | null): string =>
 /** Describes why a connection closed before its hello was answered. */
 export const unansweredText = (error: Error | null): string =>
   error === null
-    ? 'connection closed without a response: the server is still starting, or only one end uses TLS'
+    ? 'connection closed without a response: the server is still starting, or only one end uses TLS (compare tls and tls.mode)'
     : faultText(error);
 
 /** Whether every address of the host refused the connection (`ECONNREFUSED`). */

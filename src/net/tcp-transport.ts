@@ -16,7 +16,7 @@ import { newCounters, type TcpContext, type TransportCounters } from './tcp-cont
 import type { FrameSender } from './tcp-frame-sender.ts';
 import type { OnAdmin } from './tcp-incoming.ts';
 import { PeerLinks } from './tcp-peer-links.ts';
-import { addressText, dial, openServer, openTlsServer, socketOptions, type Address } from './tcp-sockets.ts';
+import { addressText, dial, openServer, socketOptions, type Address } from './tcp-sockets.ts';
 
 /** The addresses of all servers, by server id. The local server's entry is ignored. */
 export type Peers = ReadonlyMap<number, readonly Address[]>;
@@ -24,7 +24,7 @@ export type Peers = ReadonlyMap<number, readonly Address[]>;
 export interface TcpTransportOptions {
   readonly serverId: number;
   /**
-   * A null host means all interfaces, and port 0 means any free port. With `tls`, a caller must present the
+   * A null host means all interfaces, and port 0 means any free port. Over `tls`, a caller must present the
    * certificate of one of the `peers`. With a required `secret`, it must prove that it knows the secret.
    */
   readonly listen: Omit<Address, 'host'> & { readonly host: string | null };
@@ -71,9 +71,9 @@ export class TcpTransport implements Transport {
     };
     if (tls === null) return openServer((socket) => accept(socket, true));
     const begin = (socket: Socket): (() => void) | null => this.#acceptor?.onHandshake(socket) ?? null;
-    return openTlsServer(tls, { clock, logger, wantsCertificate: true, begin }, (socket) => {
+    return tls.createServer(socketOptions, { clock, logger, wantsCertificate: true, begin }, (socket) => {
       const hosts = [...this.#configured.values()].flat().map(({ host }) => host);
-      accept(socket, tls.isOneOf(hosts, socket));
+      accept(socket, !('encrypted' in socket) || tls.isOneOf(hosts, socket));
     });
   }
 

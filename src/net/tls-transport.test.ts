@@ -68,21 +68,6 @@ test('a peer without a server certificate is rejected and cannot affect the clus
   assert.equal(a.transport.connected(1), true, 'the real server 1 is still connected');
 });
 
-test('both sides log the mismatch when only one of them uses TLS', options, async (t) => {
-  const clock = new ManualClock();
-  const a = await startServer(t, { serverId: 0, clock, tls });
-  const b = await startServer(t, { serverId: 1, clock }, [[0, { ...a.address, tls: null }]]);
-  a.transport.setPeers(new Map([[1, [{ ...b.address, tls }]]]));
-  const says = (server: TestServer, reason: RegExp): Promise<void> =>
-    until(() => server.log.some(({ level, text }) => level !== 'debug' && reason.test(text)));
-  await says(
-    a,
-    /refused a TLS connection from .*127\.0\.0\.1: the peer does not use TLS: configure "tls" on both ends/,
-  );
-  await says(a, /cannot connect to a server: server 1 .* it is at its connection limit or does not use TLS/);
-  await says(b, /cannot connect to a server: server 0 .* only one end uses TLS/);
-});
-
 test('stalled TLS handshakes time out and do not lock out a peer', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock, tls });

@@ -8,7 +8,7 @@ import { ReasonLog } from '../base/reason-log.ts';
 import { secretKey, type ClusterSecret, type SecretKey } from '../net/cluster-secret.ts';
 import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import { openTls } from '../tls/open-tls.ts';
-import type { TlsFiles } from '../tls/tls-files.ts';
+import type { TlsSettings } from '../tls/tls-mode.ts';
 import type { SecretConfig } from './config-security.ts';
 
 /** An eavesdropper on a handshake could brute-force a shorter secret offline. */
@@ -143,7 +143,7 @@ const invalid = (source: string, fault: string, cause?: unknown): KvraftError =>
  * `INVALID_CONFIG`.
  */
 export async function openClusterKeys(
-  { tls, secret }: { readonly tls: TlsFiles | null; readonly secret: SecretConfig | null },
+  { tls, secret }: { readonly tls: TlsSettings | null; readonly secret: SecretConfig | null },
   logger?: Logger,
 ): Promise<ClusterKeys> {
   return { tls: await openTls(tls, logger), secret: openSecret(secret, logger) };

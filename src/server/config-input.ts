@@ -120,4 +120,9 @@ export interface TlsInput {
   readonly ca: string;
   /** Whether clients must also present a certificate signed by the CA. */
   readonly clientCertAuth?: boolean;
+  /**
+   * For switching TLS on or off in a running cluster. With `allow` and `prefer`, all ports also accept plaintext.
+   * With `allow`, the server also connects to its peers in plaintext. Default: `require`.
+   */
+  readonly mode?: 'allow' | 'prefer' | 'require';
 }

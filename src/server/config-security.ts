@@ -2,10 +2,11 @@
 
 import { resolve } from 'node:path';
 import type { TlsFiles } from '../tls/tls-files.ts';
+import { tlsModes, type TlsSettings } from '../tls/tls-mode.ts';
 import { ConfigFields, Variables, type TopFields, type Environment } from './config-fields.ts';
 
 /** The TLS settings of a cluster, with absolute paths. */
-export interface TlsConfig extends Required<TlsFiles> {
+export interface TlsConfig extends Required<TlsSettings> {
   /** Whether clients must also present a certificate. */
   readonly clientCertAuth: boolean;
 }
@@ -19,21 +20,27 @@ export function parseTls(top: TopFields, directory: string): TlsConfig | null {
   return tls;
 }
 
-/** Reads the certificate, key and CA paths. All three are required, because servers use mutual TLS with one another. */
-export function parseTlsFiles(fields: ConfigFields, directory: string): Required<TlsFiles> {
+/** Reads the mode and the certificate, key and CA paths. All three files are required, because servers use mutual TLS with one another. */
+export function parseTlsFiles(fields: ConfigFields, directory: string): Required<TlsSettings> {
   const file = (name: string): string => {
     const path = fields.path(name, '');
     if (path === '') throw fields.fault(name, 'required setting is missing: give the path of a PEM file');
     return resolve(directory, path);
   };
-  return { cert: file('cert'), key: file('key'), ca: file('ca') };
+  return {
+    cert: file('cert'),
+    key: file('key'),
+    ca: file('ca'),
+    mode: fields.choice('mode', tlsModes, 'require'),
+  };
 }
 
 /**
  * The TLS files that a client needs. The certificate and key are included only if clients must present a certificate.
+ * Null in the mode `allow`, in which other servers may not have TLS.
  */
-export const clientFiles = ({ clientCertAuth, ca, cert, key }: TlsConfig): TlsFiles =>
-  clientCertAuth ? { ca, cert, key } : { ca };
+export const clientFiles = ({ mode, clientCertAuth, ca, cert, key }: TlsConfig): TlsFiles | null =>
+  mode === 'allow' ? null : clientCertAuth ? { ca, cert, key } : { ca };
 
 /** The shared secret with which servers authenticate one another, independently of certificates. */
 export interface SecretConfig {

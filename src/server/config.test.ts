@@ -216,7 +216,7 @@ test('environment variables override the settings in the file', () => {
   const { path, keyBytesMax, requestTimeoutMs, httpHosts, tls, variables } = config;
   assert.deepEqual([path, keyBytesMax, requestTimeoutMs, httpHosts], [resolve('b'), 20, 2_000, ['a', 'b']]);
   const files = { cert: '/etc/kvraft/a.pem', key: '/etc/kvraft/a.key', ca: resolve('ca.pem') };
-  assert.deepEqual(tls, { ...files, clientCertAuth: true });
+  assert.deepEqual(tls, { ...files, clientCertAuth: true, mode: 'require' });
   assert.deepEqual(variables.toSorted(), [
     'KVRAFT_HTTP_HOSTS',
     'KVRAFT_KEY_BYTES_MAX',
@@ -299,6 +299,7 @@ test('TLS paths are relative to the configuration file, and all three are requir
     cert: '/etc/kvraft/a.pem',
     key: '/keys/a',
     ca: '/etc/kvraft/ca.pem',
+    mode: 'require',
     clientCertAuth: false,
   });
   assert.equal(parseConfig(withServers(server(0, 1, 2)), 'config.json').tls, null);

@@ -32,7 +32,6 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
 
 /** Connects the etcd API's cluster methods to the administrative requests. */
 const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): EtcdCluster => ({
-  scheme: config.tls === null ? 'http' : 'https',
   async status(caller) {
     const { places: known = [], ...status } = await admin.request('status', {}, caller);
     // Until a server is added or moved, the addresses are those of the configuration, which outlasts a removal.

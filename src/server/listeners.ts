@@ -13,6 +13,7 @@ import { textListener } from '../protocols/text/text-listener.ts';
 import { ClientThreads } from '../listeners/threads/client-threads.ts';
 import { portSharing } from '../listeners/threads/shared-ports.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
+import type { TlsUsage } from '../listeners/tls-usage.ts';
 import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
 import { checkClientThreads } from './client-threads.ts';
 import { listenerName, type ListenerConfig, type Protocol } from './config-listeners.ts';
@@ -49,11 +50,11 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
   memcached: ({ port }, options, context) =>
     memcachedListener({ ...options, facts: memcachedFacts(port, context) }),
   http: (_listener, options, context) => {
-    const { config, directory, replicator, tls } = context;
+    const { config, directory, replicator } = context;
     return new HttpListener({
       ...options,
       cookie: new LoginCookie(() => replicator.status().clusterId),
-      hosts: tls === null ? new HttpHosts(() => namesOf(config, directory)) : null,
+      hosts: new HttpHosts(() => namesOf(config, directory)),
       routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
     });
   },
@@ -173,6 +174,11 @@ export class Listeners {
       this.#listeners.map(({ listener }) => new Promise<void>((resolve) => listener.stop(resolve))),
     ).then(() => this.#threads?.stop());
     return this.#stopped;
+  }
+
+  /** Null unless the ports accept both TLS and plaintext. */
+  get tlsUsage(): TlsUsage | null {
+    return this.#acceptor?.usage ?? null;
   }
 
   /** The status of each listener, in configuration order. */

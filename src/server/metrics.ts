@@ -4,6 +4,7 @@ import { memoryUsage } from '../base/memory-usage.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { Reply } from '../kv/replies.ts';
 import type { Admission } from '../listeners/admission.ts';
+import type { TlsUsage } from '../listeners/tls-usage.ts';
 import type { TcpTransport } from '../net/tcp-transport.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -26,6 +27,7 @@ export interface MeasuredParts {
   readonly redis: RedisService;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly tls: Tls | null;
+  readonly tlsUsage: TlsUsage | null;
   readonly audit: Pick<AuditLog, 'lost'> | null;
 }
 
@@ -42,6 +44,7 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
   addBackup(to, parts);
   addQuotas(to, parts, principal);
   addCertificate(to, parts);
+  addTlsMode(to, parts);
   addAudit(to, parts);
   addProcess(to);
   return to.text;
@@ -178,6 +181,24 @@ function addCertificate(to: PrometheusText, { tls }: MeasuredParts): void {
   if (expiresAtMs === null) return;
   const name = 'kvraft_certificate_expiry_timestamp_seconds';
   to.gauge(name, 'Unix time at which the certificate of this server expires.', expiresAtMs / MS_PER_S);
+}
+
+function addTlsMode(to: PrometheusText, { tls, tlsUsage }: MeasuredParts): void {
+  if (tls === null) return;
+  to.gauges('kvraft_tls_mode', 'The tls.mode of this server, as a label.', 'mode', [[tls.mode, 1]]);
+  if (tlsUsage === null) return;
+  const kinds = Object.entries(tlsUsage.report());
+  to.gauges(
+    'kvraft_tls_mode_connections',
+    'Number of open client connections while both TLS and plaintext are accepted.',
+    'transport',
+    kinds.map(([transport, { open }]) => [transport, open]),
+  );
+  to.counters(
+    'kvraft_tls_mode_accepted_total',
+    'Number of client connections accepted while both TLS and plaintext are accepted.',
+    kinds.map(([transport, { total }]) => [{ transport }, total]),
+  );
 }
 
 function addAudit(to: PrometheusText, { audit }: MeasuredParts): void {

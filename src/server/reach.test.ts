@@ -72,3 +72,14 @@ test('a server logs whether clients must authenticate only when it has caught up
   barriers.pop()?.({ ok: true } as ReadOutcome);
   assert.match(lines.join('\n'), /^reachable .* must authenticate$/);
 });
+
+test('certificates do not count as protection while plaintext is accepted', () => {
+  for (const mode of ['allow', 'prefer']) {
+    const reach = reachOf({ tls: { ...tls, clientCertAuth: true, mode } });
+    assert.match(
+      describeReach(reach),
+      /servers without authentication; .* with mutual TLS or without TLS and/,
+    );
+    assert.deepEqual(serverPortWarnings(reach), serverPortWarnings(reachOf({})));
+  }
+});

@@ -19,6 +19,11 @@ export interface Reach {
   readonly hasUsers: boolean;
 }
 
+type Mode = Pick<TlsConfig, 'mode'> | null;
+
+/** A certificate protects a port only if plaintext is refused. */
+const requiresTls = (tls: Mode): boolean => tls?.mode === 'require';
+
 interface StartingServer {
   readonly replica: Pick<Replica<unknown>, 'leaderServer' | 'readBarrier'> & {
     status(): { readonly commitIndex: number; readonly lastApplied: number };
@@ -68,14 +73,15 @@ export function describeReach({ bind, logPort, listeners, tls, secret, hasUsers 
   const from =
     bind === null ? 'from any machine' : isLoopback(bind) ? 'from this machine only' : `at ${bind}`;
   const ports = listeners.map((listener) => `${listenerName(listener)}:${listener.port}`).join(' ');
-  const wire = tls === null ? 'without TLS' : tls.clientCertAuth ? 'with mutual TLS' : 'with TLS';
+  const secured = tls?.clientCertAuth === true ? 'with mutual TLS' : 'with TLS';
+  const wire = tls === null ? 'without TLS' : requiresTls(tls) ? secured : `${secured} or without TLS`;
   const rights = hasUsers ? 'must authenticate' : 'can read and write all keys';
   return `reachable ${from}: port ${logPort} for servers ${proofOf({ tls, secret })}; ${ports} for clients, which connect ${wire} and ${rights}`;
 }
 
 function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
   const proofs = [
-    ...(tls === null ? [] : ['with a certificate']),
+    ...(requiresTls(tls) ? ['with a certificate'] : []),
     ...(secret?.isRequired === true ? ['with the cluster secret'] : []),
   ];
   return proofs.length === 0 ? 'without authentication' : proofs.join(' and ');
@@ -83,7 +89,7 @@ function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
 
 /** The warning about unprotected client ports, if one applies. */
 function clientPortWarnings({ isOpenByDefault, tls, hasUsers }: Reach): string[] {
-  const isMeant = !isOpenByDefault || tls?.clientCertAuth === true || hasUsers;
+  const isMeant = !isOpenByDefault || (requiresTls(tls) && tls?.clientCertAuth === true) || hasUsers;
   return isMeant ? [] : [openToClients];
 }
 
@@ -96,8 +102,8 @@ export function serverPortWarnings({
   logPort,
   tls,
   secret,
-}: Pick<Reach, 'bind' | 'logPort' | 'secret'> & { readonly tls: object | null }): string[] {
-  if ((bind !== null && isLoopback(bind)) || tls !== null || secret?.isRequired === true) return [];
+}: Pick<Reach, 'bind' | 'logPort' | 'secret'> & { readonly tls: Mode }): string[] {
+  if ((bind !== null && isLoopback(bind)) || requiresTls(tls) || secret?.isRequired === true) return [];
   const open = `any process that can reach port ${logPort} can act as a server of this cluster, and read and change all data`;
   return secret === null
     ? [`${open}: set clusterSecretFile on all servers (see docs/security.md)`]

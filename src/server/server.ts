@@ -334,6 +334,7 @@ class Server implements OpenServer {
       redis: this.#redis,
       exceptions: this.#exceptions,
       tls: this.#setup.tls,
+      tlsUsage: this.#listeners.tlsUsage,
       audit: this.#audit,
     };
   }
@@ -390,6 +391,8 @@ class Server implements OpenServer {
   status(): ServerStatus {
     const { replica, machine, wal } = this.#open;
     const status = replica.status();
+    const { tls } = this.#setup;
+    const clients = this.#listeners.tlsUsage?.report();
     return {
       id: status.serverId,
       role: status.role,
@@ -424,6 +427,7 @@ class Server implements OpenServer {
       places: this.#directory.addresses,
       arePlacesReplicated: addressBookOf(this.#open)?.isReplicated === true,
       differences: this.#directory.differences,
+      ...(tls && { tls: { mode: tls.mode, ...(clients && { clients }) } }),
     };
   }
 

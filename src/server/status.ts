@@ -1,5 +1,7 @@
+import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 import type { ServerEntry } from '../replica/envelope.ts';
 import type { Principal } from '../service/access/principal.ts';
+import type { TlsMode } from '../tls/tls-mode.ts';
 
 /** The status of one client port. */
 export interface ListenerStatus {
@@ -7,6 +9,12 @@ export interface ListenerStatus {
   readonly name: string;
   readonly port: number;
   readonly connections: number;
+}
+
+export interface TlsStatus {
+  readonly mode: TlsMode;
+  /** Present while the client ports accept both TLS and plaintext. */
+  readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
 }
 
 /** A server's current address and the target of its pending addition or move. */
@@ -70,17 +78,25 @@ export interface ServerStatus {
   readonly arePlacesReplicated?: boolean;
   /** One message for each server whose address in this server's configuration differs from the cluster's record. */
   readonly differences?: readonly string[];
+  /** Absent without TLS, and before version 0.3.0. */
+  readonly tls?: TlsStatus;
 }
 
 /** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
 export type StatusRow<Status = ServerStatus> =
   { readonly id: number; readonly up: false; readonly reason?: string } | ({ readonly up: true } & Status);
 
-/** Only administrators see the state hash: comparing it before and after a write lets a user test guesses of any key and value. */
+/**
+ * Only administrators see the addresses of clients and the state hash. Comparing the hash before and after a write lets a user
+ * test guesses of any key and value.
+ */
 export const visibleStatus = <S extends ServerStatus>(
   status: S,
   { enforcedPermissions: permissions }: Pick<Principal, 'enforcedPermissions'>,
-): S => (permissions === null || permissions.mayAll('manage') ? status : { ...status, stateHash: '' });
+): S =>
+  permissions === null || permissions.mayAll('manage')
+    ? status
+    : { ...status, stateHash: '', ...(status.tls && { tls: { mode: status.tls.mode } }) };
 
 /** The status that a monitor reports. Ids are those in the configuration. */
 export interface MonitorStatus {
@@ -110,4 +126,5 @@ export interface MonitorStatus {
   readonly program?: string;
   readonly release?: number;
   readonly upgrade?: string;
+  readonly tls?: TlsStatus;
 }

@@ -93,7 +93,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
       timings: config.timings,
       onFatal: setup.onFatal,
     });
-    viewServer = running(own, open, transport, lock);
+    viewServer = running(own, open, transport, lock, keys);
     open.viewServer.start();
     logger.info(viewServer.status(), 'listening');
     return viewServer;
@@ -146,6 +146,7 @@ function running(
   { viewServer, replica, store, wal }: OpenViewServer,
   transport: TcpTransport,
   lock: DirectoryLock,
+  { tls }: ClusterKeys,
 ): RunningViewServer {
   const startedMs = nodeClock.monotonicMs();
   return {
@@ -172,6 +173,7 @@ function running(
         program: programVersion,
         release,
         upgrade,
+        ...(tls && { tls: { mode: tls.mode } }),
       };
     },
     stop: () => closeMember({ replica: viewServer, transport, wal, store, lock }),

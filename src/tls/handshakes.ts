@@ -22,7 +22,7 @@ export interface Handshakes {
  * A normal handshake takes two messages. Node's own timeout covers only inactivity, so one byte a minute
  * would evade it.
  */
-const handshakeMsMax = 10_000;
+export const handshakeMsMax = 10_000;
 
 /** Limits the duration and number of handshakes, and logs why a handshake failed. */
 export function guardHandshakes(server: Server, { clock, logger, begin }: Handshakes): void {

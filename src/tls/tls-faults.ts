@@ -5,7 +5,8 @@
 
 const notTrusted =
   "the peer's certificate is not from a trusted CA: check the local tls.ca and the peer's tls.cert";
-const notTls = 'the peer does not use TLS: configure "tls" on both ends or on neither';
+const notTls =
+  'the peer does not use TLS: configure "tls" on both ends, or change tls.mode one step at a time';
 const otherUse =
   "the peer's certificate has the wrong purpose: its extendedKeyUsage must allow serverAuth, and clientAuth for outgoing connections";
 const notTaken = "the peer rejected the local certificate: check the local tls.cert and the peer's tls.ca";

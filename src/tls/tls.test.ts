@@ -30,12 +30,10 @@ class Log implements Logger {
   readonly error = this.info;
 }
 
-/** Starts a server that sends `hello` on every accepted connection. Returns its port. */
-async function listen(t: TestContext, server: Server, event = 'connection'): Promise<number> {
-  server.on(event, (socket: Socket) => {
-    socket.on('error', () => undefined);
-    socket.end('hello');
-  });
+const greet = (socket: Socket): void => void socket.on('error', () => undefined).end('hello');
+
+/** Starts a server, and returns its port. */
+async function listen(t: TestContext, server: Server): Promise<number> {
   server.listen(0, host);
   t.after(() => server.close());
   await once(server, 'listening');
@@ -50,7 +48,7 @@ const handshakes: Handshakes = {
 };
 
 const serve = (t: TestContext, tls: Tls, options: Partial<Handshakes> = {}): Promise<number> =>
-  listen(t, tls.createServer({}, { ...handshakes, ...options }), 'secureConnection');
+  listen(t, tls.createServer({}, { ...handshakes, ...options }, greet));
 
 /** Connects, and returns the server's response or the error message. */
 async function call(port: number, tls: Tls, name = host): Promise<string> {
@@ -108,7 +106,7 @@ test('a client is told why the TLS handshake failed', async (t) => {
   assert.match(await call(strict, stranger), /the client certificate may be missing or untrusted/);
 
   assert.match(
-    await call(await listen(t, createServer()), client),
+    await call(await listen(t, createServer(greet)), client),
     /does not use TLS: configure "tls" on both ends/,
   );
   const mute = createServer((socket) => socket.destroy()).listen(0, host);
@@ -125,10 +123,12 @@ test('a common name that matches the host does not count as a host certificate',
   assert.match(await call(await serve(t, named), named, 'localhost'), /is for no host, not for local/);
 
   const own = await openTls(files);
-  const server = own.createServer({}, { ...handshakes, wantsCertificate: true });
   const members: boolean[] = [];
-  server.on('secureConnection', (socket) => members.push(own.isOneOf(['localhost', host], socket)));
-  const port = await listen(t, server, 'secureConnection');
+  const server = own.createServer({}, { ...handshakes, wantsCertificate: true }, (socket) => {
+    members.push(own.isOneOf(['localhost', host], socket));
+    greet(socket);
+  });
+  const port = await listen(t, server);
   for (const tls of [named, own]) assert.equal(await call(port, tls), 'hello');
   assert.deepEqual(members, [false, true]);
 });
@@ -153,7 +153,7 @@ test('a refused connection is logged once for each remote address', async () => 
   let nowMs = 0;
   const logger = new Log();
   const clock = { ...nodeClock, monotonicMs: () => (nowMs += 1_000) };
-  const server = (await openTls(files)).createServer({}, { ...handshakes, clock, logger });
+  const server = (await openTls(files)).createServer({}, { ...handshakes, clock, logger }, greet);
   for (const remoteAddress of ['10.0.0.1', '10.0.0.1', '10.0.0.2']) {
     const error = Object.assign(new Error(), { code: 'CERT_HAS_EXPIRED' });
     server.emit('tlsClientError', error, { remoteAddress } as TLSSocket);

@@ -1,12 +1,12 @@
 import { constants } from 'node:crypto';
-import { isIP, type ServerOpts, type Socket, type TcpNetConnectOpts } from 'node:net';
+import { isIP, type Server, type ServerOpts, type Socket, type TcpNetConnectOpts } from 'node:net';
 import {
   checkServerIdentity,
   connect,
   createServer,
   type PeerCertificate,
   type SecureContextOptions,
-  type Server,
+  type Server as TlsServer,
   type TLSSocket,
   type TlsOptions,
 } from 'node:tls';
@@ -14,19 +14,29 @@ import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import { guardHandshakes, type Handshakes } from './handshakes.ts';
 import { KeyFiles, type Keys } from './key-files.ts';
-import type { TlsFiles } from './tls-files.ts';
+import { createMixedServer } from './mixed-server.ts';
 import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
+import type { TlsMode, TlsSettings } from './tls-mode.ts';
 
 /** Server options. `ALPNProtocols` lists the protocols advertised to clients. */
 export type TlsServerOpts = ServerOpts & Pick<TlsOptions, 'ALPNProtocols'>;
 
 /** Creates TLS sockets and servers with the same options as `node:net`. */
 export class Tls {
+  readonly mode: TlsMode;
   readonly #files: KeyFiles;
 
   /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
-  constructor(files: TlsFiles, clock: Clock, logger: Logger) {
+  constructor({ mode = 'require', ...files }: TlsSettings, clock: Clock, logger: Logger) {
+    this.mode = mode;
     this.#files = new KeyFiles(files, clock, logger);
+    if (mode === 'require') return;
+    const peers = mode === 'allow' ? ', and connections to peers are not encrypted' : '';
+    logger.warn(
+      {},
+      `tls.mode is "${mode}": all ports accept plaintext connections, which need no certificate${peers}. ` +
+        'Use this mode only while you switch TLS on or off (see docs/tls.md)',
+    );
   }
 
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
@@ -57,9 +67,14 @@ export class Tls {
     return socket;
   }
 
-  /** Creates a server that emits its sockets as `secureConnection` events. */
-  createServer(options: TlsServerOpts, handshakes: Handshakes): Server {
-    return this.#guarded(createServer({ ...options, ...this.#serverOptions(handshakes) }), handshakes);
+  /**
+   * Creates a server that calls `onSocket` after each successful handshake. Unless the mode is `require`, it
+   * also does so for plaintext connections.
+   */
+  createServer(options: TlsServerOpts, handshakes: Handshakes, onSocket: (socket: Socket) => void): Server {
+    const secure = createServer({ ...options, ...this.#serverOptions(handshakes) }, onSocket);
+    this.#guard(secure, handshakes);
+    return this.mode === 'require' ? secure : createMixedServer(options, handshakes, secure, onSocket);
   }
 
   /** Whether the peer presented a certificate for one of these hosts. */
@@ -76,7 +91,7 @@ export class Tls {
     };
   }
 
-  #guarded(server: Server, handshakes: Handshakes): Server {
+  #guard(server: TlsServer, handshakes: Handshakes): void {
     let keys = this.#files.current();
     server.prependListener('connection', () => {
       const current = this.#files.current();
@@ -85,7 +100,6 @@ export class Tls {
       server.setSecureContext(contextOptions(keys));
     });
     guardHandshakes(server, handshakes);
-    return server;
   }
 }
 

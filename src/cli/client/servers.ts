@@ -67,7 +67,8 @@ function configuredServers(file: string, environment: Environment): ClusterLocat
     const port = listeners.find(({ protocol }) => protocol === 'rpc')?.port ?? clientPort;
     return { host: hostname, port };
   });
-  return { servers: addresses, ...(tls !== null && { tls: clientFiles(tls) }) };
+  const files = tls && clientFiles(tls);
+  return { servers: addresses, ...(files !== null && { tls: files }) };
 }
 
 /** Returns the specified TLS files, or an empty object if there are none. */

@@ -101,7 +101,7 @@ export class ClientSockets {
       ...options,
       ...{ clock, logger: this.#logger },
       copies: options.descriptors?.map((descriptor) => () => copies.copy(descriptor, options.port)),
-      tls: tls && { createServer: (options) => tls.createServer(options, handshakes) },
+      tls: tls && { createServer: (options, onSocket) => tls.createServer(options, handshakes, onSocket) },
     });
     this.#ports.set(number, port);
     const report = (listening: Listening): void =>

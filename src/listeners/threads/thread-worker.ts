@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
-import type { TlsFiles } from '../../tls/tls-files.ts';
+import type { TlsSettings } from '../../tls/tls-mode.ts';
 import type { SocketSlotsSetup } from './socket-slots.ts';
 import type { PipeMemory } from './thread-pipe.ts';
 
@@ -11,7 +11,7 @@ export interface ThreadSetup {
   /** The zero-based thread number. */
   readonly thread: number;
   /** Null if clients do not use TLS. */
-  readonly tls: TlsFiles | null;
+  readonly tls: TlsSettings | null;
   readonly wantsCertificate: boolean;
 }
 

@@ -49,8 +49,6 @@ export interface EtcdStatus {
 
 /** The administrative requests of the etcd API. Each checks the caller's permission, and rejects only with a `KvraftError`. */
 export interface EtcdCluster {
-  /** The scheme of member URLs. */
-  readonly scheme: 'http' | 'https';
   /** Requires authentication. */
   status(caller: AdminCaller): Promise<EtcdStatus>;
   /** Requires an administrator, and records `action` in the audit log. */

@@ -52,7 +52,6 @@ export function backendOf(store: GuardedStore): EtcdBackend {
 
 /** A cluster with a single member. */
 export class LoneMember implements EtcdCluster {
-  readonly scheme = 'http';
   readonly program = '0.0.0';
   /** The changes that were requested. */
   readonly changes: MemberChange[] = [];

@@ -22,7 +22,7 @@ import {
 } from '../../listeners/socket-listener.ts';
 
 export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpConnectionSetup {
-  /** The server's host names, or null to skip the Host check. */
+  /** The server's host names, or null to skip the Host check. TLS connections always skip it. */
   readonly hosts: HttpHosts | null;
   /** Routes to serve in addition to the built-in ones. */
   readonly routes: readonly HttpRoute[];
@@ -90,8 +90,9 @@ export class HttpListener implements Listener {
   }
 
   #accept(stream: ClientStream): boolean {
-    const { hosts, tls = null } = this.#options;
-    const connection = new HttpConnection(stream, this.#options, tls !== null);
+    const isEncrypted = stream.peer.isEncrypted === true;
+    const hosts = isEncrypted ? null : this.#options.hosts;
+    const connection = new HttpConnection(stream, this.#options, isEncrypted);
     if (!connection.isAdmitted && this.#excess === excessConnectionsMax) {
       stream.destroy();
       return false;

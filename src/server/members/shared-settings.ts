@@ -2,7 +2,7 @@ import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
 import { REDIS_MASTER_NAME, type ClusterConfig } from '../config.ts';
 
-/** The configuration sent to a joining server. It omits the TLS files, which are local to each machine. */
+/** The configuration sent to a joining server. It omits the TLS files and mode, which are local to each machine. */
 export type JoinConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
 
 type SettingName = Exclude<keyof ConfigInput, 'servers'>;

@@ -8,6 +8,8 @@ export interface Peer {
   readonly port?: number;
   /** The common name of the client certificate, or null if there is no trusted certificate. */
   readonly certificate: string | null;
+  /** Set if the connection uses TLS. */
+  readonly isEncrypted?: true;
   /** Set for the program that embeds the server. It has all permissions unless it logs in as a user. */
   readonly isOwner?: true;
   /** The connection's guard; absent if exceptions are not caught. */

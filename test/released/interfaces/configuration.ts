@@ -60,7 +60,7 @@ const everyName = {
   redisMasterName: 'mymaster',
   founding: 'all',
   finishUpgrade: 'manual',
-  tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true },
+  tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true, mode: 'prefer' },
   clusterSecretFile: 'secret',
   clusterSecretRequired: false,
   auditLog: { file: 'audit.log', reads: ['secrets/'], writes: ['config/'] },

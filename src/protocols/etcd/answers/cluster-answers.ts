@@ -1,5 +1,5 @@
 import { KvraftError } from '../../../base/errors.ts';
-import type { MemberChange, ServerEntry } from '../../../service/admin.ts';
+import type { AdminCaller, MemberChange, ServerEntry } from '../../../service/admin.ts';
 import type { Answers, Call } from '../calls.ts';
 import {
   memberIdOf,
@@ -51,27 +51,28 @@ export async function changeMembers(
 
 export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Cluster'> {
   const { cluster, header } = backend;
-  const url = (host: string, port: number | string): string =>
-    `${cluster.scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`;
+  /** URLs have the scheme of the caller's connection, because a port can accept both TLS and plaintext. */
+  const url = ({ principal }: AdminCaller, host: string, port: number | string): string =>
+    `${principal.peer.isEncrypted === true ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 
   /** As in etcd, a member that has not started has no name and no client URL, and a member that is to move has its new peer URL. */
-  const memberOf = ({ id, at, to, copy }: Entry, learners: readonly number[]) => {
+  const memberOf = (caller: AdminCaller, { id, at, to, copy }: Entry, learners: readonly number[]) => {
     const peer = to ?? at;
     const port = at?.clients.find((client) => client.startsWith('etcd:'))?.slice('etcd:'.length);
     return {
       ID: memberIdOf(id),
       name: at === null ? '' : `server-${id}`,
-      peerURLs: peer === null ? [] : [url(peer.host, peer.logPort)],
-      clientURLs: at === null || port === undefined ? [] : [url(at.host, port)],
+      peerURLs: peer === null ? [] : [url(caller, peer.host, peer.logPort)],
+      clientURLs: at === null || port === undefined ? [] : [url(caller, at.host, port)],
       isLearner: copy === true || learners.includes(id),
     };
   };
 
   /** `changed` replaces the entry of its server, because this server may not have applied the change yet. */
-  const membersOf = ({ places, learners }: EtcdStatus, changed?: Entry) =>
+  const membersOf = (caller: AdminCaller, { places, learners }: EtcdStatus, changed?: Entry) =>
     [...places.filter(({ id }) => id !== changed?.id), ...(changed === undefined ? [] : [changed])]
       .toSorted((a, b) => a.id - b.id)
-      .map((entry) => memberOf(entry, learners));
+      .map((entry) => memberOf(caller, entry, learners));
 
   return {
     MemberAdd: asyncMethod(async ({ peerURLs, isLearner }, call) => {
@@ -82,7 +83,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       const { server, place } = newServerAt(peer, status);
       await changeMembers(cluster, { kind: 'add', server, place, copy: isLearner }, call);
       const added: Entry = { id: server, at: null, to: place, ...(isLearner && { copy: true }) };
-      return { header: header(), member: memberOf(added, []), members: membersOf(status, added) };
+      return { header: header(), member: memberOf(call, added, []), members: membersOf(call, status, added) };
     }),
 
     MemberRemove: asyncMethod(async ({ ID }, call) => {
@@ -91,7 +92,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       const server = serverIdOf(ID);
       if (!status.places.some(({ id }) => id === server)) throw refusal('memberNotFound');
       await changeMembers(cluster, { kind: 'remove', server }, call);
-      return { header: header(), members: membersOf(status).filter((member) => member.ID !== ID) };
+      return { header: header(), members: membersOf(call, status).filter((member) => member.ID !== ID) };
     }),
 
     MemberUpdate: asyncMethod(async ({ ID, peerURLs }, call) => {
@@ -104,7 +105,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       checkUnused(peer, others);
       await changeMembers(cluster, { kind: 'move', server, place }, call);
       const moved = { ...(status.places.find(({ id }) => id === server) as Entry), to: place };
-      return { header: header(), members: membersOf(status, moved) };
+      return { header: header(), members: membersOf(call, status, moved) };
     }),
 
     MemberList: asyncMethod(async ({ linearizable }, call) => {
@@ -116,12 +117,12 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
         });
         status = await cluster.status(call);
       }
-      return { header: header(), members: membersOf(status) };
+      return { header: header(), members: membersOf(call, status) };
     }),
 
     MemberPromote: asyncMethod(async ({ ID }, call) => {
       await cluster.authorize('member-promote', call);
-      const member = membersOf(await cluster.status(call)).find((member) => member.ID === ID);
+      const member = membersOf(call, await cluster.status(call)).find((member) => member.ID === ID);
       if (member === undefined) throw refusal('memberNotFound');
       if (!member.isLearner) throw refusal('memberNotLearner');
       // A server that was added as a voter is promoted automatically once it has caught up.
