@@ -161,23 +161,21 @@ export class Watches {
       ? [now + 1n, translation.revisions.exact(wanted)]
       : [wanted, int(translated, 'start_revision')];
     const requests = both((side) => ({ create_request: { ...create, start_revision: start[side] } }));
+    // The twins come first. etcd catches up all watches together, so once it reports progress, a compaction cannot cancel its twin.
+    const twins = request.json === undefined ? null : both((side) => this.#inbox(side, request, requests[side]));
+    if (twins !== null) session.check(request, await Promise.all(both((side) => twins[side].reply())));
     const { inboxes } = stream;
     for (const side of [ETCD, KVRAFT] as const) inboxes[side].call.send(requests[side]);
     const replies = await Promise.all(both((side) => inboxes[side].reply()));
     session.check({ ...request, json: undefined }, replies);
     const isCreated = replies.map((reply) => reply['created'] === true && reply['canceled'] !== true);
-    if (isCreated[ETCD] !== isCreated[KVRAFT] || replies[ETCD]['watch_id'] !== replies[KVRAFT]['watch_id']) {
-      this.close();
+    const isSame =
+      isCreated[ETCD] === isCreated[KVRAFT] && replies[ETCD]['watch_id'] === replies[KVRAFT]['watch_id'];
+    if (!isSame) this.close();
+    if (!isSame || isCreated[ETCD] !== true) {
+      for (const { call } of twins ?? []) call.cancel();
       return;
     }
-    let twins: Pair<Inbox> | null = null;
-    if (request.json !== undefined) {
-      const opened = both((side) => this.#inbox(side, request, requests[side]));
-      session.check(request, await Promise.all(both((side) => opened[side].reply())));
-      if (isCreated[ETCD] === true) twins = opened;
-      else for (const { call } of opened) call.cancel();
-    }
-    if (isCreated[ETCD] !== true) return;
     const id = int(replies[ETCD], 'watch_id');
     stream.watches.set(id, { request, start, twins });
     stream.settledAt = 0n;
