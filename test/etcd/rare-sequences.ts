@@ -57,6 +57,11 @@ export const rareSequences: Readonly<Record<string, readonly Step[]>> = {
       ],
     }),
   ],
+  'a permission on the range of one key': [
+    step('RoleAdd', { name: 'reader' }),
+    step('RoleGrantPermission', { name: 'reader', perm: { key: 'a', range_end: 'a\0' } }),
+    step('RoleGet', { role: 'reader' }),
+  ],
   'a denied branch with a compacted revision': [
     ...USERS,
     step(

@@ -170,6 +170,9 @@ export class SequenceRun {
   async #reasonToSkip(request: Request): Promise<Difference | null> {
     if (request.method === 'Txn' && keepsDeletedKey(request.request))
       return 'Keeping the value or lease of a deleted key';
+    // etcd keeps the range of exactly one key apart from that key, in every later call on the role.
+    const perm = child(request.request, 'perm');
+    if (perm['range_end'] === `${text(perm, 'key')}\0` && perm['key'] !== '') return 'Permissions';
     if (request.user === undefined) return null;
     if (await this.#namesForeignLease(request)) return 'Attaching a key to a lease';
     return (await this.#isDeniedAfterEntering(request)) ? 'Locks and elections' : null;

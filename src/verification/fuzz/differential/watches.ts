@@ -162,7 +162,8 @@ export class Watches {
       : [wanted, int(translated, 'start_revision')];
     const requests = both((side) => ({ create_request: { ...create, start_revision: start[side] } }));
     // The twins come first. etcd catches up all watches together, so once it reports progress, a compaction cannot cancel its twin.
-    const twins = request.json === undefined ? null : both((side) => this.#inbox(side, request, requests[side]));
+    const twins =
+      request.json === undefined ? null : both((side) => this.#inbox(side, request, requests[side]));
     if (twins !== null) session.check(request, await Promise.all(both((side) => twins[side].reply())));
     const { inboxes } = stream;
     for (const side of [ETCD, KVRAFT] as const) inboxes[side].call.send(requests[side]);
