@@ -9,6 +9,7 @@ const questions = [
   ['get', 'missing'],
   ['getm', 'missing'],
   ['delete', 'missing'],
+  ['delete', '--prefix', 'missing'],
   ['cas', 'there', '99999', 'value'],
   ['put', 'there', 'value', '--if-absent'],
   ['put', 'there', 'value', '--if-version', '99999'],

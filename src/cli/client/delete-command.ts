@@ -1,10 +1,14 @@
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
+import { KvraftError } from '../../base/errors.ts';
 import type { Fence } from '../../client/index.ts';
+import { exitCodes } from '../exit-codes.ts';
 import { fenceOption, ifVersionOption, jsonOption } from './arguments.ts';
 import { notFound } from './output.ts';
-import type { ClientSession } from './session.ts';
+import type { ClientAction, ClientSession } from './session.ts';
 
 interface DeleteOptions {
+  readonly prefix?: string;
+  readonly all?: true;
   readonly ifVersion?: number;
   readonly fence?: Fence;
   readonly json?: true;
@@ -13,22 +17,49 @@ interface DeleteOptions {
 export function registerDelete(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('delete').aliases(['del', 'rm']))
-    .summary('delete a key')
-    .description('delete a key; exit code 1 if it does not exist')
-    .argument('<key>')
+    .summary('delete keys')
+    .description('delete a key, or all keys with a prefix; exit code 1 if there was nothing to delete')
+    .argument('[key]')
+    .addOption(
+      new Option('--prefix <prefix>', 'delete all keys with this prefix, one by one').conflicts('ifVersion'),
+    )
+    .addOption(new Option('--all', 'delete all keys').conflicts(['prefix', 'ifVersion']))
     .addOption(ifVersionOption())
     .addOption(fenceOption())
     .addOption(jsonOption())
-    .action((key: string, { ifVersion, fence, json }: DeleteOptions, command: Command) =>
-      session.run(command, async (client, signal) => {
-        const { deleted } = await client.delete(key, {
-          signal,
-          ...(ifVersion === undefined ? {} : { ifVersion }),
-          ...(fence === undefined ? {} : { fence }),
-        });
-        if (json) await session.write(`${JSON.stringify({ deleted })}\n`);
-        else if (deleted) await session.write('DELETED\n');
-        return deleted ? 0 : notFound(session, key, undefined);
-      }),
-    );
+    .action((key: string | undefined, options: DeleteOptions, command: Command) => {
+      // An empty prefix is usually a shell variable that was not set.
+      if (options.prefix === '')
+        throw new KvraftError('INVALID_ARGUMENT', 'the prefix is empty: to delete all keys, use --all');
+      const prefix = options.all ? '' : options.prefix;
+      if (key !== undefined && prefix === undefined)
+        return session.run(command, deleteKey(session, key, options));
+      if (key === undefined && prefix !== undefined)
+        return session.run(command, deletePrefix(session, prefix, options));
+      throw new KvraftError('INVALID_ARGUMENT', 'specify either a key, --prefix or --all');
+    });
 }
+
+const deleteKey =
+  (session: ClientSession, key: string, { ifVersion, fence, json }: DeleteOptions): ClientAction =>
+  async (client, signal) => {
+    const { deleted } = await client.delete(key, {
+      signal,
+      ...(ifVersion === undefined ? {} : { ifVersion }),
+      ...(fence === undefined ? {} : { fence }),
+    });
+    if (json) await session.write(`${JSON.stringify({ deleted })}\n`);
+    else if (deleted) await session.write('DELETED\n');
+    return deleted ? exitCodes.done : notFound(session, key, undefined);
+  };
+
+const deletePrefix =
+  (session: ClientSession, prefix: string, { fence, json }: DeleteOptions): ClientAction =>
+  async (client, signal) => {
+    const { deleted } = await client.deletePrefix(prefix, {
+      signal,
+      ...(fence === undefined ? {} : { fence }),
+    });
+    await session.write(json ? `${JSON.stringify({ deleted })}\n` : `DELETED ${deleted}\n`);
+    return deleted > 0 ? exitCodes.done : exitCodes.failed;
+  };
