@@ -1,7 +1,6 @@
 /** Reads the collections of a backup with the commands of the state machine, as if they were in a cluster. */
 import { randomUUID } from 'node:crypto';
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync, ftruncateSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAnswer, ReplyError, type Send } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
@@ -22,6 +21,7 @@ import { Aborted, Work } from '../../kv/redis/work.ts';
 import { StateHash } from '../../kv/state-hash.ts';
 import type { StateKey, StateStorage } from '../../store/store.ts';
 import type { BackupHead } from '../../wire/backup/format.ts';
+import { temporaryDirectory } from '../own-directories.ts';
 
 /** The whole table would bring Lua into the client package. */
 const rows = [
@@ -54,7 +54,7 @@ export class SavedCollections implements Disposable {
 
   addPage([key, bytes]: BackupEntry): void {
     if (this.#file === null) {
-      const path = join(tmpdir(), `kvraft-restore-${randomUUID()}`);
+      const path = join(temporaryDirectory(), `kvraft-restore-${randomUUID()}`);
       this.#file = openSync(path, 'ax+', 0o600);
       unlinkSync(path);
     }

@@ -1,12 +1,11 @@
 import { readFileSync, statSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { join } from 'node:path';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { credentialsLines, doubtAboutLogin, tryPassword } from '../../base/input/credentials.ts';
 import { decodeLeniently, lineError } from '../../base/input/text.ts';
 import { addressText, parseAddress } from '../../client/address.ts';
 import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
 import type { Environment } from '../../server/config-fields.ts';
+import { inHome } from '../own-directories.ts';
 import { askSecret } from '../secret-input.ts';
 import type { ClusterLocation } from './servers.ts';
 
@@ -30,13 +29,26 @@ export async function findCredentials(
   if (token !== '') return { token };
   if (user !== '' && password !== '') return { user, password };
   if (password !== '') throw unusable('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
-  const file = environment['KVRAFT_CREDENTIALS'] ?? join(homedir(), '.kvraft_credentials');
-  const known = inFile(file, new Set(servers.map(normalAddress)), user);
+  const known = savedCredentials(servers, environment, user);
   if (known !== null || user === '') return known;
   if (process.stdin.isTTY) return { user, password: await (asked ??= askSecret(`Password for ${user}: `)) };
   throw unusable(
     `KVRAFT_USER is ${user}, but there is no password: set KVRAFT_PASSWORD, or use KVRAFT_TOKEN instead`,
   );
+}
+
+/** Whether a command would try to log in at these servers. */
+export const hasCredentials = (servers: ClusterLocation['servers'], environment: Environment): boolean =>
+  ['KVRAFT_TOKEN', 'KVRAFT_USER', 'KVRAFT_PASSWORD'].some((name) => (environment[name] ?? '') !== '') ||
+  savedCredentials(servers, environment, '') !== null;
+
+function savedCredentials(
+  servers: ClusterLocation['servers'],
+  environment: Environment,
+  user: string,
+): Credentials | null {
+  const file = environment['KVRAFT_CREDENTIALS'] ?? inHome('.kvraft_credentials');
+  return file === null ? null : inFile(file, new Set(servers.map(normalAddress)), user);
 }
 
 /** Calls `attempt` to log in, again if the password has stray blanks. A rejection gets its likely cause. */

@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import type { Command } from 'commander';
@@ -11,6 +10,7 @@ import { foreignEnvironment } from '../node-flags.ts';
 import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 import { wrongType } from './collections.ts';
+import { temporaryDirectory } from '../own-directories.ts';
 
 const NOTHING = new Uint8Array();
 
@@ -155,7 +155,10 @@ class Draft {
   static async create(key: string, value: Uint8Array): Promise<Draft> {
     const end = key.slice(key.lastIndexOf('/') + 1).slice(-NAME_CHARS_MAX);
     const name = end.replaceAll(/[^\w.-]/g, '_').replace(/^\.+/, '');
-    const path = join(await mkdtemp(join(tmpdir(), 'kvraft-edit-')), name === '' ? 'value' : name);
+    const path = join(
+      await mkdtemp(join(temporaryDirectory(), 'kvraft-edit-')),
+      name === '' ? 'value' : name,
+    );
     await writeFile(path, value);
     return new Draft(path);
   }

@@ -1,6 +1,6 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { devNull } from 'node:os';
+import { inHome } from '../own-directories.ts';
 
 export const HISTORY_LINES_MAX = 1_000;
 
@@ -12,7 +12,7 @@ export class ShellHistory {
   readonly #file: string;
 
   constructor(environment: Readonly<Record<string, string | undefined>>) {
-    this.#file = environment['KVRAFT_HISTORY'] ?? join(homedir(), '.kvraft_history');
+    this.#file = environment['KVRAFT_HISTORY'] ?? inHome('.kvraft_history') ?? devNull;
   }
 
   /** Returns the history, newest first, and trims the file if it has grown too long. */

@@ -4,7 +4,6 @@
  */
 import { randomUUID } from 'node:crypto';
 import { open, unlink, type FileHandle } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Grants } from '../../kv/access/access-change.ts';
 import type { User } from '../../kv/access/access.ts';
@@ -13,6 +12,7 @@ import { namespaces } from '../../kv/namespaces.ts';
 import { decodeRecord } from '../../kv/records.ts';
 import { isHidden } from '../../wire/own-keys.ts';
 import { BackupFile } from '../backup/reader.ts';
+import { temporaryDirectory } from '../own-directories.ts';
 
 export interface SavedKey {
   readonly key: Buffer;
@@ -52,7 +52,7 @@ export class SavedState implements AsyncDisposable {
 
   /** `prefix` selects the keys, as a latin1 string. */
   static async create(prefix: string): Promise<SavedState> {
-    const path = join(tmpdir(), `kvraft-export-${randomUUID()}`);
+    const path = join(temporaryDirectory(), `kvraft-export-${randomUUID()}`);
     const file = await open(path, 'ax+', 0o600);
     // Without a name, the file disappears even if the process is killed.
     await unlink(path);

@@ -1,0 +1,37 @@
+/** Finds the home and temporary directories, either of which a container may lack. */
+import { accessSync, constants, statSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { KvraftError } from '../base/errors.ts';
+
+/** Returns the path of a file in the user's home directory, or null if the user has no home directory that it can enter. */
+export function inHome(name: string): string | null {
+  try {
+    // This throws for a user ID without a passwd entry, unless HOME is set.
+    const home = homedir();
+    return isDirectory(home, constants.X_OK) ? join(home, name) : null;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Returns a directory for temporary files. A container with a read-only root can still write to its data volume and to
+ * /dev/shm. The latter comes last, because it is small and counts towards the memory limit.
+ */
+export function temporaryDirectory(): string {
+  const candidates = [tmpdir(), process.env['KVRAFT_PATH'] ?? '', '/dev/shm'];
+  const found = candidates.find((path) => isDirectory(path, constants.W_OK | constants.X_OK));
+  if (found !== undefined) return found;
+  const message = `this command needs a temporary file, but cannot write to ${tmpdir()}: set TMPDIR to a writable directory`;
+  throw new KvraftError('INVALID_CONFIG', message);
+}
+
+function isDirectory(path: string, access: number): boolean {
+  try {
+    accessSync(path, access);
+    return statSync(path).isDirectory();
+  } catch {
+    return false;
+  }
+}
