@@ -8,3 +8,7 @@ test('an exceeded storage quota exits with 2, and an exceeded rate limit with 4'
     exitCodeOf(new KvraftError('QUOTA_EXCEEDED', 'quota exceeded', { retryable }));
   assert.deepEqual([codeFor(false), codeFor(true)], [2, 4]);
 });
+
+test('a compacted version exits with 2, because 1 would mean that the keys did not exist', () => {
+  assert.equal(exitCodeOf(new KvraftError('COMPACTED', 'compacted')), 2);
+});

@@ -4,6 +4,7 @@ import { coloured, hasColours } from './colours.ts';
 import { asksForJson, reportError } from './errors.ts';
 import { configureHelp } from './help.ts';
 import type { LoadCommands } from './load-commands.ts';
+import { noticePatterns } from './patterns.ts';
 import { prepareSignals } from './signals.ts';
 import { escapeConsole, printable } from './terminal.ts';
 import { cleanArguments, cleanVariables, refuseInvalidBytes } from './typed-input.ts';
@@ -40,6 +41,7 @@ export async function run(
     .version(programVersion, '-v, --version')
     .showHelpAfterError('(run "kvraft --help" for a list of commands)')
     .exitOverride()
+    .hook('preAction', noticePatterns)
     .configureOutput({
       getOutHasColors: () => hasColours(process.stdout),
       getErrHasColors: () => hasColours(process.stderr),

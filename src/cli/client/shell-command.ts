@@ -5,6 +5,7 @@ import { decodeStream, isGarbled, NOT_UTF_8 } from '../../base/input/text.ts';
 import type { Client } from '../../client/index.ts';
 import { asksForJson, reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { noticePatterns } from '../patterns.ts';
 import { cleanArguments } from '../typed-input.ts';
 import { dataCommands } from './data-commands.ts';
 import { addConnectionOptions, connectBy, oneShotSession } from './one-shot-session.ts';
@@ -132,6 +133,7 @@ class Shell {
   async #program(): Promise<Command> {
     const program = new Command('kvraft')
       .exitOverride()
+      .hook('preAction', noticePatterns)
       .helpCommand('help [command]', 'show the help for a command');
     const session = this.#session();
     for (const load of Object.values(dataCommands)) (await load())(program, session);

@@ -3,6 +3,8 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment, StoredValue, Entry, Range, KeyEntry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { REDIS_PREFIX } from '../../kv/redis/request.ts';
+import { reportError } from '../errors.ts';
+import { exitCodes } from '../exit-codes.ts';
 import { atOption, jsonOption } from './arguments.ts';
 import { wrongType } from './collections.ts';
 import { isHidden } from '../../wire/own-keys.ts';
@@ -54,10 +56,20 @@ async function undoKey(
   session: ClientSession,
   client: Client,
   { key, to, json, signal }: KeyToUndo,
-): Promise<void> {
+): Promise<number | void> {
   const now = await client.get(key, { signal });
   const before =
-    to === undefined ? await previous(client, key, signal) : await client.get(key, { signal, at: to });
+    to === undefined
+      ? (await client.history(key, { signal, limit: 1 }))[0]?.previous
+      : await client.get(key, { signal, at: to });
+  if (before === undefined) {
+    // Unlike a compacted version, this is a negative result.
+    reportError(
+      new KvraftError('COMPACTED', `the history contains no change to ${JSON.stringify(key)}`),
+      json === true,
+    );
+    return exitCodes.failed;
+  }
   checkRevertible(key, before, now);
   const written = await revertKey(client, key, before, now, signal);
   if (written === null) return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
@@ -76,13 +88,6 @@ function checkRevertible(key: string, before: StoredValue | null, now: KeyEntry 
       now.collection,
       'its elements could not be brought back, so nothing was changed; delete it first',
     );
-}
-
-/** Returns the key's value before its last change, or null if the key did not exist. */
-async function previous(client: Client, key: string, signal: AbortSignal): Promise<StoredValue | null> {
-  const [last] = await client.history(key, { signal, limit: 1 });
-  if (last !== undefined) return last.previous;
-  throw new KvraftError('COMPACTED', `the history contains no change to ${JSON.stringify(key)}`);
 }
 
 interface Undone {

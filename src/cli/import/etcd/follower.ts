@@ -123,7 +123,7 @@ export class Follower {
   }: Response): Promise<void> {
     if (compact_revision > 0)
       throw new KvraftError(
-        'COMPACTED',
+        'ABORTED',
         'etcd has compacted changes that were not yet copied: run the import again with --existing replace',
       );
     if (canceled) throw new KvraftError('ABORTED', `etcd cancelled the watch: ${cancel_reason}`);

@@ -67,7 +67,7 @@ export class KeyExport {
       const found = await unlessRefused(request, /compacted/);
       if (found === null)
         throw new KvraftError(
-          'COMPACTED',
+          'ABORTED',
           'the history was compacted while the leases were being read: run the export again',
         );
       const id = found.kvs[0]?.lease ?? BigInt(lease);
