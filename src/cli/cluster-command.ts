@@ -9,9 +9,11 @@ import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
+import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
 import { NODE_FLAGS, serverEnvironment } from './node-flags.ts';
-import { configOption, DEFAULT_CONFIG, dialectOption, logLevelOption } from './options.ts';
+import { configOption, dialectOption, logLevelOption } from './options.ts';
+import { configText, variablesText } from './printed-commands.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
 import { askStatus, leaderOf, type StatusRow } from './status-rows.ts';
 import { unlistedVoters } from './unlisted-voters.ts';
@@ -31,6 +33,10 @@ export function registerCluster(program: Command): void {
     .addOption(configOption())
     .addOption(dialectOption())
     .option('--restart', 'restart servers that exit or are killed', false)
+    .option(
+      '--default-ports',
+      'let the first server also listen on 2379 for etcd clients and on 6379 for Redis clients, if these ports are free',
+    )
     .addOption(logLevelOption('warn'))
     .action(async (options: ClusterOptions) => {
       const config = readConfig(options.config, { dialect: options.dialect, environment: process.env });
@@ -44,6 +50,7 @@ interface ClusterOptions {
   readonly dialect?: TextDialectName;
   readonly logLevel: string;
   readonly restart: boolean;
+  readonly defaultPorts?: true;
 }
 
 /** How a process exited: a human-readable reason and the exit code. */
@@ -108,15 +115,28 @@ class Cluster {
 
   /** The command that starts this server or monitor manually. */
   #commandFor(name: string): string {
-    const { dialect } = this.#options;
-    const words = dialect !== undefined && name.startsWith('server') ? ` --dialect ${dialect}` : '';
-    return `npx kvraft ${name}${this.#configOption}${words}`;
+    return this.#printed([name, ...this.#flagsOf(name)].join(' '));
+  }
+
+  /** A kvraft command that uses the same configuration in another shell. The text of the secret is never printed. */
+  #printed(words: string): string {
+    const names = this.#config.variables.filter((name) => name !== 'KVRAFT_CLUSTER_SECRET');
+    const variables = variablesText(Object.fromEntries(names.map((name) => [name, process.env[name] ?? ''])));
+    return `${variables}npx kvraft ${words}${configText(this.#options.config)}`;
+  }
+
+  #flagsOf(name: string): string[] {
+    const { dialect, defaultPorts } = this.#options;
+    return [
+      ...(dialect !== undefined && name.startsWith('server') ? ['--dialect', dialect] : []),
+      ...(defaultPorts && name === `server ${this.#config.servers[0]?.id}` ? ['--default-ports'] : []),
+    ];
   }
 
   #runOnce(name: string): Promise<End> {
-    const { config: file, dialect, logLevel } = this.#options;
+    const { config: file, logLevel } = this.#options;
     const args = [...NODE_FLAGS, KVRAFT, ...name.split(' '), '--config', file, '--log-level', logLevel];
-    if (dialect !== undefined && name.startsWith('server')) args.push('--dialect', dialect);
+    args.push(...this.#flagsOf(name));
     // Each server gets its own process group, so Ctrl-C reaches only this process, which then shuts the
     // servers down cleanly. If this process dies, the IPC channel closes and the servers stop too. On Windows
     // a detached process would open a window.
@@ -138,12 +158,6 @@ class Cluster {
 
   get #isStopping(): boolean {
     return this.#stopped.signal.aborted;
-  }
-
-  /** The `--config` option that other commands need to find this cluster. */
-  get #configOption(): string {
-    const { config } = this.#options;
-    return config === DEFAULT_CONFIG ? '' : ` --config ${config}`;
   }
 
   /** Monitors cannot serve clients, so only servers count. */
@@ -174,7 +188,7 @@ class Cluster {
         patient = false;
         if (leader === undefined) {
           console.error('still waiting for a leader: check that the servers can reach each other');
-          for (const line of unlistedVoters(rows)) console.error(line);
+          for (const line of unlistedVoters(rows, configText(this.#options.config))) console.error(line);
         }
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -185,24 +199,21 @@ class Cluster {
     const { servers, path } = this.#config;
     const lines = servers.map((server, at) => {
       const note = noteOn(rows[at], leaderId);
-      return `  server ${server.id}  ${address(server)}${note}${furtherListeners(server)}`;
+      return `  server ${server.id}  ${address(server)}${note}${furtherListeners(server, rows[at])}`;
     });
-    const serving = servers.filter((_, at) => serves(rows[at]));
-    const [first] = serving;
-    const config = this.#configOption;
+    const serving = servers.flatMap(({ hostname: host }, at) => {
+      const row = rows[at];
+      return row?.up === true && serves(row) ? [{ host, listeners: row.listeners }] : [];
+    });
     return [
       `kvraft is running ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} is the leader.`,
       ...lines,
-      ...unlistedVoters(rows),
+      ...unlistedVoters(rows, configText(this.#options.config)),
       '',
-      serving.length === servers.length
-        ? 'You can connect to any server. Try:'
-        : 'You can connect to the other servers. Try:',
-      this.#config.tls === null
-        ? `  printf 'set greeting 0 5\\r\\nhello\\r\\nget greeting\\r\\n' | nc -q 1 ${first?.hostname} ${first?.clientPort}`
-        : `  npx kvraft put greeting hello${config}`,
-      `  npx kvraft status${config}`,
-      ...consoleLine(serving, this.#config),
+      `You can connect to ${serving.length === servers.length ? 'any server' : 'the other servers'}. In another shell, try:`,
+      `  ${this.#printed('status')}`,
+      `  ${this.#printed('put greeting hello')}`,
+      ...firstSteps(serving, this.#config.tls),
       'Ctrl-C stops all servers.',
     ].join('\n');
   }
@@ -230,16 +241,12 @@ function noteOn(row: StatusRow | undefined, leaderId: number): string {
 
 const address = ({ hostname, clientPort }: ServerConfig): string => `${hostname}:${clientPort}`;
 
-const furtherListeners = ({ listeners }: ServerConfig): string =>
-  listeners
+/** The ports after the ClientPort. A running server may have more than its configuration. */
+const furtherListeners = ({ listeners }: ServerConfig, row: StatusRow | undefined): string =>
+  (row?.up === true
+    ? row.listeners
+    : listeners.map((listener) => ({ ...listener, name: listenerName(listener) }))
+  )
     .slice(1)
-    .map((listener) => `  ${listenerName(listener)}:${listener.port}`)
+    .map(({ name, port }) => `  ${name}:${port}`)
     .join('');
-
-/** The line with the console's URL, or no line if no server has an HTTP port. */
-function consoleLine(serving: readonly ServerConfig[], { tls }: ClusterConfig): string[] {
-  const [first] = serving.flatMap(({ hostname, listeners }) =>
-    listeners.filter(({ protocol }) => protocol === 'http').map(({ port }) => `${hostname}:${port}`),
-  );
-  return first === undefined ? [] : [`  ${tls === null ? 'http' : 'https'}://${first} in a browser`];
-}

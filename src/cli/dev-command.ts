@@ -1,11 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { clientFiles } from '../server/config-security.ts';
 import type { ClusterConfig } from '../server/config.ts';
 import type { RunningServer } from '../server/server.ts';
 import { ALONE, multiServerError, startAlone } from '../server/start-alone.ts';
 import { startServer } from '../server/start-server.ts';
+import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
 import { logLevelOption } from './options.ts';
+import { variablesText } from './printed-commands.ts';
 import { serve } from './serve.ts';
 
 const POLL_MS = 10;
@@ -33,13 +36,19 @@ export function registerDev(program: Command): void {
 /** Prints connection instructions once the server is ready. */
 async function greet(config: ClusterConfig, server: RunningServer): Promise<void> {
   while (server.status().leaderId !== ALONE) await sleep(POLL_MS);
-  const portOf = (protocol: string): number =>
-    config.servers[0]?.listeners.find((listener) => listener.protocol === protocol)?.port ?? 0;
-  const ca = config.tls?.ca;
-  console.log(`kvraft is running at localhost:${portOf('text')}, data in ${config.path}. In another shell, try:
-  export KVRAFT_SERVERS=localhost:${portOf('text')}${ca === undefined ? '' : ` KVRAFT_CA=${ca}`}
-  npx kvraft put greeting hello
-  curl ${ca === undefined ? 'http' : `--cacert ${ca} https`}://localhost:${portOf('http')}/v1/keys/greeting
-or open ${ca === undefined ? 'http' : 'https'}://localhost:${portOf('http')} in a browser.
-Redis clients connect to ${ca === undefined ? 'redis' : 'rediss'}://localhost:${portOf('redis')}. Ctrl-C stops it.`);
+  const address = `localhost:${config.servers[0]?.clientPort}`;
+  const { ca, cert, key } = (config.tls && clientFiles(config.tls)) ?? {};
+  const variables = variablesText({
+    KVRAFT_SERVERS: address,
+    ...(ca !== undefined && { KVRAFT_CA: ca }),
+    ...(cert !== undefined && key !== undefined && { KVRAFT_CERT: cert, KVRAFT_KEY: key }),
+  });
+  const lines = [
+    `kvraft is running at ${address}, data in ${config.path}. In another shell, try:`,
+    `  export ${variables.trimEnd()}`,
+    '  npx kvraft put greeting hello',
+    ...firstSteps([{ host: 'localhost', listeners: server.status().listeners }], config.tls),
+    'Ctrl-C stops the server.',
+  ];
+  console.log(lines.join('\n'));
 }

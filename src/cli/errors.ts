@@ -56,6 +56,10 @@ function errorJson(error: unknown): object {
 
 /** Prints a notice, such as what the command is waiting for, to standard error as text or JSON. */
 export function reportNotice(command: Command, notice: string): void {
-  const { json } = command.opts<{ readonly json?: true }>();
+  printNotice(notice, command.opts());
+}
+
+/** Like `reportNotice`, for code that has only the command's options. */
+export function printNotice(notice: string, { json }: { readonly json?: true }): void {
   console.error(json ? JSON.stringify({ notice }) : `kvraft: ${notice}`);
 }

@@ -5,10 +5,11 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { parseConfig, type ClusterConfig } from '../server/config.ts';
-import { plainServers } from '../server/plain-config.ts';
+import { localServers, plainServers, type PlainServer } from '../server/plain-config.ts';
 import { counted } from './counted.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
-import { configOption, DEFAULT_CONFIG } from './options.ts';
+import { configOption } from './options.ts';
+import { configText } from './printed-commands.ts';
 
 /** The secret file is created in the same directory as the configuration. */
 const SECRET_FILE = 'cluster-secret';
@@ -38,7 +39,7 @@ export function registerInit(program: Command): void {
         const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
         throw new KvraftError('INVALID_ARGUMENT', message);
       }
-      const text = configText(hosts.length > 0 ? hosts : Array.from({ length: servers }, () => 'localhost'));
+      const text = fileText(hosts.length > 0 ? plainServers(hosts) : localServers(servers));
       const config = parseConfig(text, file);
       write(file, text, force);
       writeSecret(join(dirname(file), SECRET_FILE));
@@ -52,8 +53,8 @@ function parseSize(text: string): number {
 }
 
 /** Formats the configuration with one line per server, so that it is easy to read and edit. */
-function configText(hosts: readonly string[]): string {
-  const lines = plainServers(hosts).map((server) => {
+function fileText(servers: readonly PlainServer[]): string {
+  const lines = servers.map((server) => {
     const fields = Object.entries(server).map(
       ([name, value]) => `${JSON.stringify(name)}: ${JSON.stringify(value)}`,
     );
@@ -86,7 +87,7 @@ function writeSecret(file: string): void {
 }
 
 function nextSteps(file: string, { servers }: ClusterConfig): string {
-  const config = file === DEFAULT_CONFIG ? '' : ` --config ${file}`;
+  const config = configText(file);
   const hosts = new Set(servers.map(({ hostname }) => hostname));
   const named = `${file} defines ${counted(servers.length, 'server')}`;
   if (hosts.size === 1 && hosts.has('localhost'))

@@ -16,9 +16,11 @@ import { entryAt, type JoinAnswer } from '../server/members/join.ts';
 import { lastEndpoints } from '../server/members/known-addresses.ts';
 import type { JoinConfig } from '../server/members/shared-settings.ts';
 import type { NewIncarnation } from '../server/server.ts';
+import { outgoingTls } from '../tls/tls-mode.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { askDescription } from './ask-description.ts';
 import { findCredentials, tryLogin } from './client/credentials.ts';
+import { explainRefusal, SERVER_TLS } from './refusals.ts';
 
 /**
  * Caches the cluster's configuration, for a later start at which the cluster is unreachable or requires credentials.
@@ -89,7 +91,12 @@ export async function joinCluster(
       const received = JSON.parse(readFileSync(file, 'utf8')) as JoinConfig;
       return { config: withOwnAddress(received), joins: null, failure: error.message };
     }
-    throw isAnonymous ? withLogPortHint(target, error) : error;
+    if (isAnonymous) throw withLogPortHint(target, error);
+    throw await explainRefusal(error, {
+      addresses: [address],
+      usesTls: outgoingTls(own.tls) !== null,
+      tlsAdvice: SERVER_TLS,
+    });
   }
 }
 
@@ -100,21 +107,9 @@ const withLogPortHint = (target: string, { code, message }: KvraftError): Kvraft
     `${target}: ${message}. Alternatively, pass a server's LogPort to --join, which requires only the cluster secret`,
   );
 
-/** Adds a hint for the most common cause: a joining server has no configuration that could name the secret file. */
-const withoutSecret = ({ code, message, retryable }: Unwelcome): KvraftError =>
-  new KvraftError(
-    code,
-    `${message}. Set KVRAFT_CLUSTER_SECRET_FILE to the file that contains the cluster secret`,
-    { retryable },
-  );
-
 /** A server takes its TLS files from the environment, not from the options of a client. */
 const withServerTlsAdvice = ({ code, message, retryable }: KvraftError): KvraftError =>
-  new KvraftError(
-    code,
-    message.replace(TLS_ADVICE, 'set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA'),
-    { retryable },
-  );
+  new KvraftError(code, message.replace(TLS_ADVICE, SERVER_TLS), { retryable });
 
 type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
@@ -136,7 +131,7 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
   } catch (error) {
     if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') throw error;
     // The target is a LogPort, so retrying it as a client port would not help.
-    if (error instanceof Unwelcome) throw keys.secret === null ? withoutSecret(error) : error;
+    if (error instanceof Unwelcome) throw error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
     const credentials = await findCredentials([target], process.env);
     const { status, members } = await tryLogin(credentials, (login) =>

@@ -1,16 +1,19 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
-import type { ServerEndpoints } from '../net/server-address.ts';
-import type { MemberChange } from '../replica/members/changes.ts';
+import { portOf, type ServerEndpoints } from '../net/server-address.ts';
+import { takenBy, type MemberChange } from '../replica/members/changes.ts';
 import { askServers } from '../server/admin/client.ts';
 import { PORT_MAX } from '../server/config-listeners.ts';
+import { secretOfEnvironment } from '../server/config-security.ts';
+import { readConfig } from '../server/config.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../server/members/next-address.ts';
 import { planChange } from '../server/members/plan.ts';
 import type { KnownAddress } from '../server/status.ts';
 import type { ServerOptions } from './client/servers.ts';
-import { findMembers } from './members.ts';
+import { findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
 import { addClusterOptions, listenOption, parseServerId } from './options.ts';
-import { memberAddresses } from './status-rows.ts';
+import { variablesText } from './printed-commands.ts';
+import { absenceOf, memberAddresses, type StatusRow } from './status-rows.ts';
 
 const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
 
@@ -123,14 +126,16 @@ async function change(
     const message = `the primary-backup engine has no voters: ${alternatives[kind]}`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
-  const { rows } = await found.ask();
+  const { rows, addresses } = await reachPeerPorts(found);
   const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
-  if (up[0] === undefined) throw new KvraftError('UNREACHABLE', 'no server responded');
-  const places = memberAddresses(rows);
-  const addresses = found.locate(rows);
-  const plan = planChange(changeOf(places), {
+  // Release 1 can only remove a server.
+  const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
+  const wanted = changeOf(places);
+  if ('place' in wanted) checkPorts(wanted.server, wanted.place, places);
+  const plan = planChange(wanted, {
     addresses: places,
-    voters: up[0].voters,
+    voters: up[0]?.voters ?? [],
+    variables: joinVariables(found),
     running: up.map(({ id }) => id),
     hasSecret: addresses.some(({ secret }) => secret != null),
     hasTls: addresses.some(({ tls }) => tls != null),
@@ -139,12 +144,72 @@ async function change(
   console.log(plan.done(await askServers(plan.change, addresses)));
 }
 
+/** The member addresses. Throws with the reason if no server reports them. */
+function reportedAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {
+  const places = memberAddresses(rows);
+  if (places.length > 0) return places;
+  if (rows.some((row) => row.up && row.program === undefined)) {
+    const message = 'the servers run kvraft 0.1.0, which is too old for this command: upgrade them first';
+    throw new KvraftError('UNSUPPORTED_VERSION', message);
+  }
+  const refusing = rows.find(({ refused }) => refused);
+  throw refusing?.up === false
+    ? new KvraftError('INVALID_CONFIG', absenceOf('server', refusing))
+    : new KvraftError('UNREACHABLE', 'no server reported the member addresses');
+}
+
+/** Throws if other servers on the same host use some of these ports, and suggests options for ports that they do not use. */
+function checkPorts(server: number, wanted: ServerEndpoints, places: readonly KnownAddress[]): void {
+  const taken = takenBy(
+    server,
+    wanted,
+    places.map(({ id, at, to }) => [id, [at, to]] as const),
+  );
+  if (taken === null) return;
+  const portsOf = ({ logPort, clients }: ServerEndpoints): number[] => [logPort, ...clients.map(portOf)];
+  const others = places
+    .flatMap(({ id, at, to }) => (id === server ? [] : [at, to]))
+    .flatMap((other) => (other?.host === wanted.host ? portsOf(other) : []));
+  const used = new Set([...others, ...portsOf(wanted)]);
+  const suggest = (option: string, port: number): string[] => {
+    if (!others.includes(port)) return [];
+    let free = port;
+    while (used.has(free)) free++;
+    used.add(free);
+    return [`${option}${free}`];
+  };
+  const [first = '', ...further] = wanted.clients;
+  const options = [
+    ...suggest('--client-port ', portOf(first)),
+    ...suggest('--log-port ', wanted.logPort),
+    ...further.flatMap((client) => suggest(`--listen ${client.replace(/\d+$/, '')}`, portOf(client))),
+  ];
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `${taken}: choose other ports, for example with ${options.join(' ')}`,
+  );
+}
+
+/** The variables that name the secret and TLS files for a joining server, or undefined unless all of them are known. */
+function joinVariables({ file, tls: hasTls }: FoundMembers): string | undefined {
+  const { tls, secret } =
+    file === null
+      ? { tls: null, secret: secretOfEnvironment(process.env) }
+      : readConfig(file, { environment: process.env });
+  if (secret?.file === null || (tls === null && hasTls !== null)) return undefined;
+  return variablesText({
+    ...(secret !== null && { KVRAFT_CLUSTER_SECRET_FILE: secret.file }),
+    ...(secret?.isRequired === false && { KVRAFT_CLUSTER_SECRET_REQUIRED: 'false' }),
+    ...(tls !== null && { KVRAFT_TLS_CERT: tls.cert, KVRAFT_TLS_KEY: tls.key, KVRAFT_TLS_CA: tls.ca }),
+    ...(tls !== null && tls.mode !== 'require' && { KVRAFT_TLS_MODE: tls.mode }),
+  });
+}
+
 async function list(options: ServerOptions & { readonly json?: true }): Promise<void> {
   const found = await findMembers(options);
   const { rows } = await found.ask();
-  const places = memberAddresses(rows);
+  const places = reportedAddresses(rows);
   const voters = rows.find((row) => row.up && row.places === places);
-  if (places.length === 0) throw new KvraftError('UNREACHABLE', 'no server reported the member addresses');
   const votes = (id: number): boolean => voters?.up === true && voters.voters.includes(id);
   if (options.json)
     return console.log(JSON.stringify(places.map((place) => ({ ...place, votes: votes(place.id) }))));

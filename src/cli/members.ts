@@ -3,18 +3,32 @@ import { parseAddress, type ServerAddress } from '../client/address.ts';
 import { readConfig } from '../server/config.ts';
 import type { Members } from '../server/description.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
-import { serverAddress } from '../server/addresses.ts';
+import { monitorAddress, serverAddress } from '../server/addresses.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
 import { secretOfEnvironment } from '../server/config-security.ts';
+import { askAt, statusRow } from '../server/admin/client.ts';
+import { outgoingTls } from '../tls/tls-mode.ts';
 import { askDescription, type Described } from './ask-description.ts';
 import { findCredentials, tryLogin } from './client/credentials.ts';
 import { findCluster, findConfig, tlsOf, type ServerOptions } from './client/servers.ts';
-import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
+import { explainRefusal, refusalIn } from './refusals.ts';
+import {
+  absenceOf,
+  askMonitors,
+  askStatus,
+  replicatedServers,
+  type MonitorRow,
+  type StatusRow,
+} from './status-rows.ts';
+
+type MemberAddress = Address & { readonly id: number };
 
 /** The members of a cluster, as discovered by an administrative command. */
 export interface FoundMembers extends Members, ClusterKeys {
+  /** The configuration file, or null if the members were discovered through a client port. */
+  readonly file: string | null;
   /** Returns the LogPort addresses of all servers, preferring the addresses that the servers report. */
-  locate(rows: readonly StatusRow[]): readonly (Address & { readonly id: number })[];
+  locate(rows: readonly StatusRow[]): readonly MemberAddress[];
   /** Requests the status of all servers and monitors. */
   ask(): Promise<{ readonly rows: readonly StatusRow[]; readonly monitors: readonly MonitorRow[] }>;
 }
@@ -25,7 +39,7 @@ export async function findMembers(options: ServerOptions): Promise<FoundMembers>
   if (file === null) return askNamed(options);
   const config = readConfig(file, { environment: process.env });
   const keys = await openClusterKeys({ ...config, ...tlsOf(options) });
-  return found(config, keys, async () => {
+  return found({ ...config, file }, keys, async () => {
     const rows = await askStatus(config.servers, keys);
     return askMoved(rows, config.servers, keys);
   });
@@ -49,6 +63,8 @@ async function askMoved(
   return [...others, ...moved].toSorted((a, b) => a.id - b.id);
 }
 
+const OUTAGES = ['UNREACHABLE', 'TIMEOUT'];
+
 /** Discovers the members through the specified servers, at least one of which must respond. */
 async function askNamed(options: ServerOptions): Promise<FoundMembers> {
   const location = findCluster(options, process.env);
@@ -62,21 +78,22 @@ async function askNamed(options: ServerOptions): Promise<FoundMembers> {
   const described = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
   const [first] = described;
   if (first === undefined) {
-    const reasons = answers.flatMap((answer): unknown[] =>
-      answer.status === 'rejected' ? [answer.reason] : [],
+    const attempt = { addresses: given, usesTls: outgoingTls(keys.tls) !== null };
+    const reasons = await Promise.all(
+      answers.flatMap((answer) =>
+        answer.status === 'rejected' ? [explainRefusal(answer.reason, attempt)] : [],
+      ),
     );
-    const refusal = reasons.find(
-      (reason) => reason instanceof KvraftError && reason.code === 'UNAUTHENTICATED',
-    );
+    const refusal = reasons.find((reason) => reason instanceof KvraftError && !OUTAGES.includes(reason.code));
     throw refusal ?? new KvraftError('UNREACHABLE', reasons.map(messageOf).join('; '), { retryable: true });
   }
-  return found(first.members, keys, () =>
+  return found({ ...first.members, file: null }, keys, () =>
     Promise.all(first.members.servers.map((server) => askServer(server, { first, described, keys, ask }))),
   );
 }
 
 const found = (
-  members: Members,
+  members: Members & Pick<FoundMembers, 'file'>,
   keys: ClusterKeys,
   askServers: () => Promise<StatusRow[]>,
 ): FoundMembers => ({
@@ -89,9 +106,59 @@ const found = (
   },
   async ask() {
     const [rows, monitors] = await Promise.all([askServers(), askMonitors(members.monitors, keys)]);
-    return { rows, monitors };
+    const addresses = members.monitors.map((monitor) => ({
+      id: monitor.id,
+      ...monitorAddress(monitor, keys),
+    }));
+    return {
+      rows: await markRefusals(rows, this.locate(rows)),
+      monitors: await markRefusals(monitors, addresses),
+    };
   },
 });
+
+/** Marks the rows of members that refused the connection, and adds the remedy to their reason. */
+const markRefusals = <Row extends StatusRow | MonitorRow>(
+  rows: readonly Row[],
+  addresses: readonly MemberAddress[],
+): Promise<(Row & Pick<StatusRow, 'refused'>)[]> =>
+  Promise.all(
+    rows.map(async (row) => {
+      const address = addresses.find(({ id }) => id === row.id);
+      const { reason } = row as { readonly reason?: string };
+      if (reason === undefined || address === undefined) return row;
+      const refusal = await refusalIn(reason, {
+        addresses: [address],
+        usesTls: outgoingTls(address.tls ?? null) !== null,
+      });
+      return refusal === null ? row : { ...row, refused: true as const, reason: refusal };
+    }),
+  );
+
+/**
+ * Returns the status and the addresses of the members, for a command that sends requests to their peer ports. Throws
+ * with the reason if no server accepts a connection there.
+ */
+export async function reachPeerPorts(
+  members: FoundMembers,
+): Promise<Awaited<ReturnType<FoundMembers['ask']>> & { readonly addresses: readonly MemberAddress[] }> {
+  const { rows, monitors } = await members.ask();
+  const addresses = members.locate(rows);
+  const atPeerPorts =
+    members.file === null
+      ? await markRefusals(await Promise.all(addresses.map((at) => statusRow(at.id, askAt(at)))), addresses)
+      : rows;
+  const absent = atPeerPorts.flatMap((row) => (row.up ? [] : [row]));
+  if (absent.length < atPeerPorts.length) return { rows, monitors, addresses };
+  const refusing = absent.find(({ refused }) => refused);
+  if (refusing !== undefined) throw new KvraftError('INVALID_CONFIG', absenceOf('server', refusing));
+  const reasons = absent.flatMap(({ reason }) => reason ?? []).join('; ');
+  const message =
+    members.file === null
+      ? `this command needs the servers' peer port (LogPort), which cannot be reached from here: run it on a server's machine`
+      : 'no server responded';
+  throw new KvraftError('UNREACHABLE', reasons === '' ? message : `${message} (${reasons})`);
+}
 
 /** The responses of the specified servers, and the means to query the others. */
 interface Asked {

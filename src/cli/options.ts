@@ -17,7 +17,7 @@ export const addClusterOptions = (command: Command): Command =>
     .addOption(
       new Option(
         '-s, --servers <host:port,…>',
-        'servers to connect to; the others are discovered automatically',
+        'servers to connect to; the others are discovered automatically (default: localhost:8000, if no configuration is found)',
       ).conflicts('config'),
     )
     .option(

@@ -9,6 +9,7 @@ import { openTls } from '../tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 import { configOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
+import { explainRefusal } from './refusals.ts';
 
 /** The probe's timeout, which exceeds the time that a server needs for its readiness check. */
 const PATIENCE_MS = 3_000;
@@ -51,6 +52,9 @@ async function probe(given: number | undefined, { config: file, live }: ProbeOpt
     new KvraftError('UNREACHABLE', `server ${id} at ${address.host}:${port}: ${reason}`);
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get(options, resolve).once('error', (error) => reject(fault(messageOf(error))));
+  }).catch(async (error: unknown) => {
+    const tlsAdvice = 'use the tls setting of the configuration';
+    throw await explainRefusal(error, { addresses: [address], usesTls: secure !== null, tlsAdvice });
   });
   const answer = await text(response);
   if (response.statusCode !== 200) throw fault(answer.trim());

@@ -25,6 +25,7 @@ interface ServerOptions {
   readonly dialect?: TextDialectName;
   readonly rebuild: boolean;
   readonly listen: readonly ListenerConfig[];
+  readonly defaultPorts?: true;
   readonly join?: string;
   readonly adminToken?: string;
 }
@@ -50,6 +51,10 @@ export function registerServer(program: Command): void {
     )
     .addOption(dialectOption())
     .addOption(listenOption())
+    .option(
+      '--default-ports',
+      'also listen on 2379 for etcd clients and on 6379 for Redis clients, if these ports are free',
+    )
     .addOption(logLevelOption('info'))
     .action(runServer);
 }
@@ -94,11 +99,15 @@ async function runJoining(given: number | undefined, target: string, options: Se
 }
 
 async function started(
-  { adminToken }: ServerOptions,
+  { adminToken, defaultPorts }: ServerOptions,
   incarnation: ServerIncarnation,
   setup: Omit<ServerSetup, keyof ServerIncarnation>,
 ): Promise<RunningServer> {
-  const server = await startServer({ ...setup, ...incarnation });
+  const start = (listen = setup.listen ?? []): Promise<RunningServer> =>
+    startServer({ ...setup, ...incarnation, listen });
+  const server = await (defaultPorts
+    ? (await import('./default-ports.ts')).startWithDefaultPorts(setup, start)
+    : start());
   if (adminToken !== undefined) {
     const { writeAdminToken } = await import('./admin-token.ts');
     void writeAdminToken(server, adminToken, incarnation.logger);

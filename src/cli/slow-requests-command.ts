@@ -14,7 +14,7 @@ import { lineText } from './terminal.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
-import { findMembers } from './members.ts';
+import { findMembers, reachPeerPorts } from './members.ts';
 import { addClusterOptions, parseCount } from './options.ts';
 
 const SHOWN = 5;
@@ -40,7 +40,8 @@ export function registerSlowRequests(program: Command): void {
     .action(explain);
 }
 
-async function explain({ limit, json, ...options }: ExplainOptions): Promise<void> {
+async function explain(options: ExplainOptions): Promise<void> {
+  const { limit, json } = options;
   const requests = joinRequests(await ask(options)).slice(0, limit);
   if (json) return console.log(JSON.stringify({ requests: requests.map(jsonOf) }));
   if (requests.length === 0) return console.log('no requests in the last ten minutes');
@@ -49,12 +50,18 @@ async function explain({ limit, json, ...options }: ExplainOptions): Promise<voi
 
 /** Collects the slow requests from every server. Unreachable servers are reported and skipped. */
 async function ask(options: ServerOptions): Promise<readonly ServerResponse<SlowAnswer>[]> {
-  const members = await findMembers(options);
-  const { rows } = await members.ask();
-  const addresses = new Map(members.locate(rows).map(({ id, ...address }) => [id, address]));
+  const reached = await reachPeerPorts(await findMembers(options));
+  const addresses = new Map(reached.addresses.map(({ id, ...address }) => [id, address]));
   const askOne = (server: number): Promise<unknown> => askAt(addresses.get(server) as Address)(SLOW_QUESTION);
   const { responses, silent } = await askAll<SlowAnswer>([...addresses.keys()], askOne, 'requests');
-  if (responses.length === 0) throw new KvraftError('UNREACHABLE', 'no server responded');
+  if (responses.length === 0) {
+    throw reached.rows.some((row) => row.up && row.program === undefined)
+      ? new KvraftError(
+          'UNSUPPORTED_VERSION',
+          'the servers are too old to record slow requests: upgrade them',
+        )
+      : new KvraftError('UNREACHABLE', 'no server responded');
+  }
   for (const { server, why } of silent)
     console.error(`server ${server} ${why}: its requests are not included`);
   return responses;

@@ -6,7 +6,15 @@ import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
-import { leaderOf, memberAddresses, type MonitorRow, type StatusRow } from './status-rows.ts';
+import { clusterOptionsText } from './printed-commands.ts';
+import {
+  absenceExitCode,
+  absenceOf,
+  leaderOf,
+  memberAddresses,
+  type MonitorRow,
+  type StatusRow,
+} from './status-rows.ts';
 import { tableOf } from './table.ts';
 import { formatTlsChange } from './tls-status.ts';
 import { programOf, releaseLine } from './upgrade-check.ts';
@@ -20,6 +28,7 @@ export function registerStatus(program: Command): void {
     withExitCodes(program.command('status'), {
       ...basicExitCodes,
       1: 'there is no leader',
+      2: 'invalid usage or configuration, or the servers refused the connection',
       4: 'no server responds',
     }),
   )
@@ -43,7 +52,7 @@ export function registerStatus(program: Command): void {
               : [
                   ...formatField(rows, 'waiting', 'is waiting'),
                   ...formatLeaderless(rows),
-                  ...unlistedVoters(rows),
+                  ...unlistedVoters(rows, clusterOptionsText(options)),
                 ]),
             ...formatTlsChange(rows, monitors),
             ...formatClusters(rows),
@@ -51,7 +60,7 @@ export function registerStatus(program: Command): void {
             ...formatMonitors(monitors),
           ].join('\n'),
         );
-      if (!rows.some(({ up }) => up)) process.exitCode = exitCodes.unreachable;
+      if (!rows.some(({ up }) => up)) process.exitCode = absenceExitCode(rows);
       else if (leaderOf(rows) === undefined) process.exitCode = exitCodes.failed;
     });
 }
@@ -87,7 +96,7 @@ function formatStatus(rows: readonly StatusRow[]): string {
             programOf(row),
             listens(row),
           ]
-        : [row.id, 'down', '', '', '', '', '', '', '', ''],
+        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', '', ''],
     ),
   ];
   return formatTable(table);
@@ -95,9 +104,7 @@ function formatStatus(rows: readonly StatusRow[]): string {
 
 /** Returns a line for each unresponsive member whose reason is known. */
 const formatReasons = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
-  rows.flatMap((row) =>
-    !row.up && row.reason !== undefined ? [`${what} ${row.id} is not responding: ${row.reason}`] : [],
-  );
+  rows.flatMap((row) => (!row.up && row.reason !== undefined ? [absenceOf(what, row)] : []));
 
 /** A line for each server whose field is not empty. */
 const formatField = (rows: readonly StatusRow[], field: 'refusal' | 'waiting', verb: string): string[] =>
@@ -133,7 +140,7 @@ function formatMonitors(rows: readonly MonitorRow[]): string[] {
     ...rows.map((row) =>
       row.up
         ? [row.id, row.role, row.term, row.view, row.primary ?? '-', row.backup ?? '-', row.inSync, row.pid]
-        : [row.id, 'down', '', '', '', '', '', ''],
+        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', ''],
     ),
   ];
   const waiting = rows.flatMap((row) => (row.up && row.waiting !== '' ? [row.waiting] : []));
@@ -156,6 +163,6 @@ function formatTable(rows: readonly (readonly unknown[])[]): string {
 
 /** Colours the role in a table row, so that the leader and any server that is down stand out. */
 const withRole = (line: string): string =>
-  line.replace(/ (?:(leader)|down)\b/, (role, leads) =>
+  line.replace(/ (?:(leader)|down|refused)\b/, (role, leads) =>
     coloured(process.stdout, leads ? 'green' : 'red', role),
   );

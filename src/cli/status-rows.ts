@@ -2,9 +2,11 @@ import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import { monitorAddress, serverAddress } from '../server/addresses.ts';
 import { askAt, statusRow } from '../server/admin/client.ts';
 import type { Members } from '../server/description.ts';
-import type { KnownAddress, MonitorStatus, StatusRow } from '../server/status.ts';
+import type { KnownAddress, MonitorStatus, ServerStatus, StatusRow as Row } from '../server/status.ts';
+import { exitCodes } from './exit-codes.ts';
 
-export type { StatusRow };
+/** `refused` marks a member that is running, but refused this command's certificate or secret. */
+export type StatusRow<Status = ServerStatus> = Row<Status> & { readonly refused?: true };
 export type MonitorRow = StatusRow<MonitorStatus>;
 
 export const askStatus = (servers: Members['servers'], keys: ClusterKeys): Promise<StatusRow[]> =>
@@ -37,3 +39,13 @@ export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'
 /** Returns the server that reports itself as the leader. Followers may still name a leader that has failed. */
 export const leaderOf = (rows: readonly StatusRow[]): StatusRow | undefined =>
   rows.find((row) => row.up && row.leaderId === row.id);
+
+/** Says why a member gave no status. `what` is `server` or `monitor`. */
+export function absenceOf(what: string, row: (StatusRow | MonitorRow) & { readonly up: false }): string {
+  const state = row.refused ? 'refused the connection' : 'is not responding';
+  return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
+}
+
+/** The exit code if no server gave its status. */
+export const absenceExitCode = (rows: readonly StatusRow[]): number =>
+  rows.some(({ refused }) => refused) ? exitCodes.usage : exitCodes.unreachable;

@@ -10,7 +10,7 @@ type Row =
  * voter is no longer started but still counts towards the quorum, so the cluster tolerates fewer failures
  * than it appears to.
  */
-export function unlistedVoters(rows: readonly Row[]): string[] {
+export function unlistedVoters(rows: readonly Row[], optionsText = ''): string[] {
   const up = rows.filter((row) => row.up);
   // Prefer the leader's voter list. Without a leader, the server with the highest commit index has the most recent one.
   up.sort(
@@ -22,7 +22,7 @@ export function unlistedVoters(rows: readonly Row[]): string[] {
     id === leader
       ? `server ${id} is the leader but is missing from the configuration: add it back`
       : `server ${id} is a voter but is missing from the configuration: ` +
-        `remove it with "kvraft member remove ${id}", or add it back and start it`,
+        `remove it with "kvraft member remove ${id}${optionsText}", or add it back and start it`,
   );
 }
 

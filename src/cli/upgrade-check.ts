@@ -1,7 +1,7 @@
 import { RELEASE, versionFor } from '../base/releases.ts';
 import { programVersion } from '../server/program-version.ts';
 import { unlistedLeader } from './unlisted-voters.ts';
-import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
+import { absenceOf, leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 /** The maximum number of entries by which a server may lag behind the leader before an upgrade. */
 const LAG_MAX = 10_000;
@@ -16,7 +16,8 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
   const unlisted = unlistedLeader(servers);
   if (unlisted !== null)
     blockers.push(`server ${unlisted} is the leader but is missing from the configuration`);
-  else if (leader === undefined) blockers.push('there is no leader');
+  else if (leader === undefined && !servers.some(({ refused }) => refused))
+    blockers.push('there is no leader');
   for (const row of servers) {
     if (!row.up) continue;
     const name = `server ${row.id}`;
@@ -34,9 +35,7 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
 }
 
 const downMembers = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
-  rows.flatMap((row) =>
-    row.up ? [] : [`${what} ${row.id} is not responding${row.reason === undefined ? '' : `: ${row.reason}`}`],
-  );
+  rows.flatMap((row) => (row.up ? [] : [absenceOf(what, row)]));
 
 /** Returns the kvraft version that a server runs. Servers of release 1 do not report it. */
 export const programOf = ({ program }: { readonly program?: string }): string => program ?? versionFor(1);

@@ -8,9 +8,9 @@ import type { Address } from '../net/tcp-sockets.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
-import { findMembers } from './members.ts';
+import { findMembers, reachPeerPorts } from './members.ts';
 import { addClusterOptions } from './options.ts';
-import type { MonitorRow, StatusRow } from './status-rows.ts';
+import { absenceExitCode, leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 import { outdatedLeader, programOf, releaseLine, upgradeBlockers } from './upgrade-check.ts';
 
 interface UpgradeOptions extends ServerOptions {
@@ -40,7 +40,12 @@ export function registerUpgrade(program: Command): void {
       const members = await findMembers(options);
       if (options.finish) {
         const { monitors } = members;
-        const status = await members.ask();
+        const status = await reachPeerPorts(members);
+        const leader = leaderOf(status.rows);
+        if (leader?.up === true && leader.program === undefined) {
+          const message = `the leader runs kvraft ${programOf(leader)}, which is too old to finish an upgrade: first upgrade all servers to ${versionFor(RELEASE)}`;
+          throw new KvraftError('UNSUPPORTED_VERSION', message);
+        }
         // The monitors of the primary-backup engine form a separate cluster.
         if (monitors.length > 0)
           await finish(
@@ -48,7 +53,7 @@ export function registerUpgrade(program: Command): void {
             monitors.map((monitor) => monitorAddress(monitor, members)),
             status.monitors,
           );
-        return finish('the cluster', members.locate(status.rows), status.rows);
+        return finish('the cluster', status.addresses, status.rows);
       }
       const { rows, monitors } = await members.ask();
       for (const row of rows) if (row.up) console.log(`server ${row.id} runs kvraft ${programOf(row)}`);
@@ -61,7 +66,7 @@ export function registerUpgrade(program: Command): void {
         return console.log(next);
       }
       for (const blocker of blockers) console.log(`blocked: ${blocker}`);
-      process.exitCode = rows.some(({ up }) => up) ? exitCodes.failed : exitCodes.unreachable;
+      process.exitCode = rows.some(({ up }) => up) ? exitCodes.failed : absenceExitCode(rows);
     });
 }
 

@@ -292,7 +292,7 @@ describe('an embedded server', () => {
     );
     try {
       const ports = await Promise.all(servers.map(portsOf));
-      assert.equal(new Set(ports.flat()).size, 6, 'each server has its own ports');
+      assert.equal(new Set(ports.flat()).size, 8, 'each server has its own ports');
       for (const [at, [clientPort = 0, httpPort = 0]] of ports.entries()) {
         await using client = await connect({ servers: `localhost:${clientPort}` });
         await client.put('where', String(at));

@@ -5,10 +5,26 @@ export interface PlainServer {
   readonly ClientPort: number;
   readonly LogPort: number;
   readonly HttpPort: number;
+  readonly EtcdPort?: number;
+  readonly RedisPort?: number;
 }
 
 /** The ports of the first server on a machine. Further servers on that machine use the following ports. */
 export const FIRST_PORTS = { ClientPort: 8_000, LogPort: 9_000, HttpPort: 8_100 } as const;
+
+/** The ports that etcd and Redis clients use by default. A real etcd or Redis may have them. */
+export const DEFAULT_PORTS = { etcd: 2_379, redis: 6_379 } as const;
+
+/** The servers of a local cluster also have these ports, which do not conflict with a real etcd or Redis. */
+const LOCAL_PORTS = { EtcdPort: 8_700, RedisPort: 8_800 } as const;
+
+/** Creates the entries of a cluster on this machine. */
+export const localServers = (count: number): PlainServer[] =>
+  plainServers(Array.from({ length: count }, () => 'localhost')).map((server, id) => ({
+    ...server,
+    EtcdPort: LOCAL_PORTS.EtcdPort + id,
+    RedisPort: LOCAL_PORTS.RedisPort + id,
+  }));
 
 /** Creates one server entry per host, with ids from 0. A host may appear more than once. */
 export const plainServers = (hosts: readonly string[]): PlainServer[] =>

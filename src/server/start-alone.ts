@@ -2,7 +2,7 @@ import { KvraftError } from '../base/errors.ts';
 import { isTakenPort } from '../base/listening-port.ts';
 import type { Environment } from './config-fields.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from './config.ts';
-import { FIRST_PORTS, plainServers, type PlainServer } from './plain-config.ts';
+import { FIRST_PORTS, plainServers, DEFAULT_PORTS, type PlainServer } from './plain-config.ts';
 import type { ServerStatus } from './status.ts';
 
 export interface AloneOptions {
@@ -14,7 +14,7 @@ export interface AloneOptions {
 /** The Id of a server without a configuration. */
 export const ALONE = 0;
 
-const ALONE_PORTS = { ...FIRST_PORTS, RedisPort: 6_379 } as const;
+const ALONE_PORTS = { ...FIRST_PORTS, EtcdPort: DEFAULT_PORTS.etcd, RedisPort: DEFAULT_PORTS.redis } as const;
 
 /**
  * The limit of start attempts. Other processes may be probing for free ports at the same time, and hold each

@@ -82,3 +82,9 @@ export const silenceFaults = {
   secured:
     'the peer closed the connection after the TLS handshake: the client certificate may be missing or untrusted',
 } as const;
+
+/** Whether a message, which may describe several connections, includes a TLS failure that a retry does not fix. */
+export const namesTlsFault = (message: string): boolean =>
+  [...Object.values(faults), silenceFaults.secured, "the peer's certificate is for "].some((fault) =>
+    message.includes(fault),
+  );

@@ -59,7 +59,7 @@ async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
   const env = { KVRAFT_CLUSTER_SECRET: OLD, KVRAFT_CLUSTER_SECRET_REQUIRED: 'true' };
   const { stdout } = await kvraftIn({ env }, 'status', '--config', cluster.configFile);
   const lines = stdout.matchAll(
-    /^server (\d) is not responding: .* does not have the required cluster secret/gm,
+    /^server (\d) refused the connection: .* does not have the required cluster secret/gm,
   );
   return [...lines].map(([, id]) => Number(id));
 }
@@ -100,8 +100,8 @@ async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
     await restart(id);
   }
   const stranger = await kvraft('status', '--config', cluster.configFile);
-  assert.equal(stranger.code, 4);
-  assert.match(stranger.stdout, /server 0 is not responding: .* the cluster secret is required/);
+  assert.equal(stranger.code, 2);
+  assert.match(stranger.stdout, /server 0 refused the connection: .* the cluster secret is required/);
 
   // Rotate without a restart: add the new secret everywhere, then remove the old one.
   for (const id of cluster.ids) write(id, OLD, NEW);

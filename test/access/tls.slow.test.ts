@@ -105,7 +105,7 @@ test('an embedded server requires client certificates, and misconfigured clients
   const configFile = join(folder, 'plain.json');
   writeFileSync(configFile, JSON.stringify({ servers: config.servers }));
   const status = await kvraft('status', '--config', configFile);
-  assert.match(status.stdout, /server 0 is not responding: .* only one end uses TLS/);
+  assert.match(status.stdout, /server 0 refused the connection: .* requires TLS/);
   const plain = connect({ servers, connectTimeout: 1_000 });
   await assert.rejects(plain, { code: 'UNREACHABLE', message: /may require TLS \(use the tls option/ });
 });

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { commandIn, kvraftIn, type Program } from '../support/command.ts';
+import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import { commandIn, kvraftIn, Program } from '../support/command.ts';
+import { run } from '../support/installed.ts';
 import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
+import { executableOf, until } from '../support/processes.ts';
+import { programFile, whyWithout } from '../support/programs.ts';
+import { root } from '../support/root.ts';
 
 /** An empty temporary working directory. */
 class TempDirectory {
@@ -41,40 +45,126 @@ async function paste(greeting: string, cwd: string): Promise<string> {
   return (await fetch(url)).text();
 }
 
+/** Runs the other clients' commands from the startup message and returns them. The test itself plays redis-cli. */
+async function pasteOthers(greeting: string, visits = 1): Promise<string> {
+  const [etcdctl = '', options = ''] = /^ {2}etcdctl (.+)$/m.exec(greeting) ?? assert.fail(greeting);
+  if (whyWithout('etcdctl') === false)
+    assert.equal(await run('.', programFile('etcdctl'), options.split(' ')), 'greeting\nhello\n');
+  const [redisCli = '', port] =
+    /^ {2}redis-cli -p (\d+) incr visits$/m.exec(greeting) ?? assert.fail(greeting);
+  using redis = new RawRedis(Number(port));
+  await redis.expect([['incr', 'visits'], `:${visits}`]);
+  const [, url = ''] = /^The web console is at (\S+)$/m.exec(greeting) ?? assert.fail(greeting);
+  assert.match(await (await fetch(url, { headers: { accept: 'text/html' } })).text(), /<html/);
+  return etcdctl + redisCli;
+}
+
+/** Listens on a port, unless another process already does. */
+async function occupy(port: number): Promise<Server> {
+  const server = createServer().unref();
+  await new Promise<void>((resolve) =>
+    server.once('error', () => resolve()).listen(port, '127.0.0.1', resolve),
+  );
+  return server;
+}
+
+test('without a configuration, commands reach a development server on its default port', async (t) => {
+  using directory = new TempDirectory();
+  const surroundings = {
+    cwd: directory.path,
+    env: { HOME: directory.path, KVRAFT_SERVERS: '', KVRAFT_CONFIG: '' },
+  };
+  using dev = commandIn(surroundings, 'dev');
+  // Never send a command to a server that this test did not start.
+  if (!(await greeted(dev)).includes('running at localhost:8000,')) return t.skip('port 8000 is in use');
+  const put = await kvraftIn(surroundings, 'put', 'k', 'v');
+  assert.equal(put.stdout, 'OK 1\n');
+  assert.match(put.stderr, /^kvraft: no cluster specified, trying localhost:8000; /);
+  assert.match(
+    (await kvraftIn(surroundings, 'status', '--json')).stderr,
+    /^\{"notice":"no cluster specified.*\}\n$/,
+  );
+  const withToken = await kvraftIn(
+    { ...surroundings, env: { ...surroundings.env, KVRAFT_TOKEN: 't' } },
+    'get',
+    'k',
+  );
+  writeFileSync(join(directory.path, '.kvraft_credentials'), '* ada secret\n', { mode: 0o600 });
+  for (const { code, stderr } of [withToken, await kvraftIn(surroundings, 'get', 'k')]) {
+    assert.equal(code, 2);
+    assert.match(stderr, /credentials are sent only to a server that you name/);
+  }
+  await stop(dev);
+});
+
+test('the printed commands work with an awkward path, a cluster secret and a host that already has servers', async () => {
+  using directory = new TempDirectory();
+  const cwd = directory.path;
+  const config = "it's a config.json";
+  const shell = (line: string): string[] => [
+    '-c',
+    line.trim().replace(/(npx )?kvraft /, `exec "${process.execPath}" "${executableOf(root)}" `),
+  ];
+  const start = (line: string): Program => new Program('-e', shell(line), { cwd, runtime: 'sh' });
+  const made = await kvraftIn({ cwd }, 'init', '--config', config);
+  const ports = await freePorts(7);
+  const text = readFileSync(join(cwd, config), 'utf8');
+  writeFileSync(
+    join(cwd, config),
+    text.replaceAll(/(?<=Port": )\d+/g, () => String(ports.pop())),
+  );
+  using cluster = start(made.stdout.trimEnd().split('\n').at(-1) ?? '');
+  for (const line of (await greeted(cluster)).match(/^ {2}npx kvraft .*/gm) ?? assert.fail())
+    await run(cwd, 'sh', shell(line));
+
+  const add = (...options: string[]) =>
+    kvraftIn({ cwd }, 'member', 'add', '1', 'localhost', '--config', config, ...options);
+  const [, taken = ''] = /"ClientPort": (\d+)/.exec(readFileSync(join(cwd, config), 'utf8')) ?? [];
+  const refused = await add('--client-port', taken);
+  assert.match(
+    refused.stderr,
+    /already uses port \d+ on localhost: choose other ports, for example with --client-port \d+\n$/,
+  );
+  const added = await add('--client-port', String(ports.pop()), '--log-port', String(ports.pop()));
+  using joined = start(
+    /^ {2}KVRAFT_CLUSTER_SECRET_FILE=.*/m.exec(added.stdout)?.[0] ?? assert.fail(added.stdout),
+  );
+  await until('the new server has caught up', async () => {
+    assert.equal(joined.process.exitCode, null, joined.stderr);
+    return joined.stderr.includes('"reachable ');
+  });
+  cluster.process.kill('SIGINT');
+  await cluster.ended();
+});
+
 test('a development server can grow into a cluster and keep its data', async () => {
   using directory = new TempDirectory();
   const cwd = directory.path;
-  // Occupy the default port, unless another process already has it.
-  const other = createServer().unref();
-  await new Promise<void>((resolve) => {
-    other.once('error', () => resolve());
-    other.listen(8_000, '127.0.0.1', resolve);
-  });
+  const others = await Promise.all([8_000, 2_379, 6_379].map(occupy));
   using dev = commandIn({ cwd }, 'dev');
   using second = commandIn({ cwd, env: { KVRAFT_PATH: 'second' } }, 'dev');
   const [first, further] = await Promise.all([greeted(dev), greeted(second)]);
   assert.equal(await paste(first, cwd), 'hello');
   assert.equal(await paste(further, cwd), 'hello');
-  const [redisUrl, otherUrl] = [first, further].map((text) => /redis:\/\/localhost:\d+/.exec(text)?.[0]);
-  assert.ok(redisUrl !== undefined && otherUrl !== undefined && redisUrl !== otherUrl);
+  assert.notEqual(await pasteOthers(first), await pasteOthers(further));
   assert.match(first, new RegExp(`data in ${cwd}/data\\.`));
   assert.match(further, new RegExp(`data in ${cwd}/second\\.`));
   await Promise.all([stop(dev), stop(second)]);
-  other.close();
 
   const made = await kvraftIn({ cwd }, 'init', '--servers', '3');
   assert.equal(made.stdout, 'config.json defines 3 servers on this machine. Run:\n  npx kvraft cluster\n');
   const file = join(cwd, 'config.json');
-  const ports = await freePorts(9);
+  const ports = await freePorts(15);
   const text = readFileSync(file, 'utf8').replaceAll(
     /(Port": )\d+/g,
     (_, head: string) => `${head}${ports.pop()}`,
   );
   writeFileSync(file, text);
-  using cluster = commandIn({ cwd }, 'cluster');
-  await greeted(cluster);
+  using cluster = commandIn({ cwd }, 'cluster', '--default-ports');
+  await pasteOthers(await greeted(cluster), 2);
   assert.equal((await kvraftIn({ cwd }, 'get', 'greeting')).stdout, 'hello');
   await stop(cluster);
+  for (const other of others) other.close();
 
   const { code, stderr } = await kvraftIn({ cwd }, 'dev');
   assert.equal(code, 2);

@@ -41,10 +41,10 @@ test('every step of the tutorial prints what the page shows', async (t) => {
     rmSync(cwd, { recursive: true, force: true });
   });
   // The machine may be using the default ports.
-  const defaults = [8_000, 8_100, 9_000].flatMap((first) => [first, first + 1, first + 2]);
+  const defaults = [8_000, 8_100, 8_700, 8_800, 9_000].flatMap((first) => [first, first + 1, first + 2]);
   const free = await freePorts(defaults.length);
   const withFreePorts = (text: string): string =>
-    text.replaceAll(/\b(?:80|81|90)0[012]\b/g, (port) => String(free[defaults.indexOf(Number(port))]));
+    text.replaceAll(/\b(?:80|81|87|88|90)0[012]\b/g, (port) => String(free[defaults.indexOf(Number(port))]));
 
   let output = '';
   for (const [, language, block = ''] of page.matchAll(/^```(\w*)\n(.*?)^```$/gms)) {

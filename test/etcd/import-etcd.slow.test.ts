@@ -305,7 +305,7 @@ test('an import promptly reports why it cannot connect to etcd', async () => {
   const [closed = 0] = await freePorts(1);
   for (const [endpoint, reason] of [
     [`127.0.0.1:${closed}`, /is not responding: retrying \(.*ECONNREFUSED/],
-    [`https://${at}`, /retrying \(.*the peer does not use TLS/],
+    [`https://${at}`, /^kvraft: .*the peer does not use TLS.*--etcd-ca/],
     [`http://${at}`, /retrying \(.*if the server uses TLS, specify the endpoint with https/],
   ] as const) {
     using command = new Command('import', 'etcd', endpoint, '--to', at);

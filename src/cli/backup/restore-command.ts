@@ -137,7 +137,7 @@ function explained(error: unknown): unknown {
       ? 'use --prefix "" to restore all keys alongside the existing ones'
       : code === 'RESTORING'
         ? 'resume that restore, or abandon it with kvraft restore --discard'
-        : code === 'UNSUPPORTED_VERSION' || code === 'INVALID_ARGUMENT'
+        : ['UNSUPPORTED_VERSION', 'INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(code)
           ? null
           : 'run the same command again to resume; until then the cluster may hold part of the backup and reject clients';
   const message = next === null ? error.message : `${error.message}; ${next}`;

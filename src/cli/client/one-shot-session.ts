@@ -1,10 +1,12 @@
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
+import { parseAddress } from '../../client/address.ts';
 import type { Client, ConnectOptions, ServerAddress } from '../../client/index.ts';
 import { reportError, reportNotice } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { addClusterOptions, durationOption } from '../options.ts';
+import { explainRefusal } from '../refusals.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
 import { printable } from '../terminal.ts';
 import { findCredentials, logIn } from './credentials.ts';
@@ -65,17 +67,22 @@ export async function connectBy(
     timeout,
     ...(signal === undefined ? {} : { signal }),
   };
+  const attempt = { addresses: given.servers.map(parseAddress), usesTls: location.tls !== undefined };
+  const connectWithin = (connectTimeout: number): Promise<Client> =>
+    logIn({ ...given, connectTimeout }).catch(async (error: unknown) => {
+      throw await explainRefusal(error, attempt);
+    });
   let connectTimeout = timeout;
   if (timeout > 2 * SILENT_MS_MAX) {
     try {
-      return await logIn({ ...given, connectTimeout: SILENT_MS_MAX });
+      return await connectWithin(SILENT_MS_MAX);
     } catch (error) {
       if (!(error instanceof KvraftError && error.code === 'UNREACHABLE' && error.retryable)) throw error;
       connectTimeout -= SILENT_MS_MAX;
       reportNotice(command, `retrying for up to ${connectTimeout / 1_000} s: ${error.message}`);
     }
   }
-  return logIn({ ...given, connectTimeout });
+  return connectWithin(connectTimeout);
 }
 
 /** Runs the action with a new client and closes the client afterwards. */

@@ -5,13 +5,23 @@ import { splitList } from '../../base/input/words.ts';
 import { clientFiles } from '../../server/config-security.ts';
 import type { Environment } from '../../server/config-fields.ts';
 import { readConfig } from '../../server/config.ts';
+import { FIRST_PORTS } from '../../server/plain-config.ts';
 import type { TlsFiles } from '../../tls/tls-files.ts';
+import { printNotice } from '../errors.ts';
 import { DEFAULT_CONFIG } from '../options.ts';
+import { hasCredentials } from './credentials.ts';
+
+/** The address of `kvraft dev` and of the first server of a local cluster. */
+const DEFAULT_SERVER = `localhost:${FIRST_PORTS.ClientPort}`;
+
+/** A command that connects several times mentions the default only once. */
+let isDefaultMentioned = false;
 
 /** The command-line options that locate the cluster. */
 export interface ServerOptions extends TlsFiles {
   readonly servers?: string;
   readonly config?: string;
+  readonly json?: true;
 }
 
 /** The addresses and TLS settings of a cluster. */
@@ -23,7 +33,7 @@ export interface ClusterLocation {
 
 /**
  * Finds the servers in `--servers`, `--config`, KVRAFT_SERVERS, KVRAFT_CONFIG or ./config.json, in that
- * order. The TLS files come from the command line, or else from the same source as the servers.
+ * order, and otherwise uses localhost:8000. The TLS files come from the command line, or else from the same source as the servers.
  */
 export function findCluster(options: ServerOptions, environment: Environment): ClusterLocation {
   return { ...findServers(options, environment), ...tlsOf(options) };
@@ -49,10 +59,16 @@ function findServers(options: ServerOptions, environment: Environment): ClusterL
   });
   if (options.servers !== undefined) return named(options.servers, '--servers');
   if (KVRAFT_SERVERS !== '') return named(KVRAFT_SERVERS, 'KVRAFT_SERVERS');
-  throw new KvraftError(
-    'INVALID_CONFIG',
-    'no cluster specified: use --servers host:port, --config file or KVRAFT_SERVERS',
-  );
+  const advice = 'use --servers host:port, --config file or KVRAFT_SERVERS';
+  // Any program could be listening on the default port, so it must never receive credentials.
+  if (hasCredentials([DEFAULT_SERVER], environment)) {
+    const message = `no cluster specified, and credentials are sent only to a server that you name: ${advice}`;
+    throw new KvraftError('INVALID_CONFIG', message);
+  }
+  if (!isDefaultMentioned)
+    printNotice(`no cluster specified, trying ${DEFAULT_SERVER}; to choose one, ${advice}`, options);
+  isDefaultMentioned = true;
+  return named(DEFAULT_SERVER, 'the default');
 }
 
 function splitServers(text: string, where: string): string[] {

@@ -15,6 +15,8 @@ export interface PresentMembers {
   readonly hasSecret: boolean;
   /** True if a server needs a certificate to join. */
   readonly hasTls: boolean;
+  /** The shell assignments that name the secret and TLS files, each followed by a space. Undefined if the paths are unknown. */
+  readonly variables?: string | undefined;
 }
 
 /** A validated membership change with its description. */
@@ -127,21 +129,32 @@ export function remainingSteps(
   const isMove = at !== null;
   return [
     `server ${server} is expected at ${to.host}. ${isMove ? 'Unless that is the same machine under a new name, run this there:' : 'Run this there:'}`,
-    `  ${joinLine(server, members)}`,
-    ...(members.hasSecret
-      ? ['First copy the cluster secret to a file there, and set KVRAFT_CLUSTER_SECRET_FILE to its path.']
-      : []),
-    ...(members.hasTls
-      ? [
-          `The cluster uses TLS: first set KVRAFT_TLS_CERT and KVRAFT_TLS_KEY to the files of a certificate for ${to.host}, and KVRAFT_TLS_CA to the CA file.`,
-        ]
-      : []),
+    `  ${members.variables ?? ''}${joinLine(server, members)}`,
+    ...preparations(to.host, members),
     ...(isMove
       ? [
           `The new server copies all data from the others and takes over.${members.running.includes(server) ? ' Then stop the server at the old address.' : ''}`,
         ]
       : []),
   ].join('\n');
+}
+
+/** What the new server's machine needs before the command can run. */
+function preparations(
+  host: string,
+  { hasSecret, hasTls, variables }: Omit<PresentMembers, 'voters'>,
+): string[] {
+  const [secret, tls] =
+    variables === undefined
+      ? [
+          'First copy the cluster secret to a file there, and set KVRAFT_CLUSTER_SECRET_FILE to its path.',
+          `The cluster uses TLS: first set KVRAFT_TLS_CERT and KVRAFT_TLS_KEY to the files of a certificate for ${host}, and KVRAFT_TLS_CA to the CA file.`,
+        ]
+      : [
+          'If that is another machine, first copy the cluster secret to the same path there.',
+          `The TLS files must exist there, and the certificate must be valid for ${host}.`,
+        ];
+  return [...(hasSecret ? [secret] : []), ...(hasTls ? [tls] : [])];
 }
 
 /**

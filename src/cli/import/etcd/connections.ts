@@ -1,12 +1,14 @@
 /** Connects to etcd and to the EtcdPorts of kvraft, and checks the pair before anything is copied. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../../base/errors.ts';
 import { readPem } from '../../../base/input/files.ts';
-import { addressText } from '../../../client/address.ts';
+import { addressText, parseAddress } from '../../../client/address.ts';
 import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
 import { clientFiles } from '../../../server/config-security.ts';
 import { readConfig } from '../../../server/config.ts';
 import { findCredentials } from '../../client/credentials.ts';
 import { findConfig } from '../../client/servers.ts';
+import { CLIENT_TLS, refusalIn } from '../../refusals.ts';
 import { askSecret } from '../../secret-input.ts';
 import { endpointsOf } from './endpoints.ts';
 import { EtcdClient, refusalOf, type EtcdConnection } from './etcd-client.ts';
@@ -49,24 +51,39 @@ export async function clientsOf(
 
 /** Fails if both clients reach the same cluster. Returns the identity of etcd. */
 export async function refuseItself(etcd: EtcdClient, kvraft: EtcdClient, flag: string): Promise<Identity> {
-  const identity = await identityOf(etcd);
-  const { clusterId } = await identityOf(kvraft);
+  const identity = await identityOf(etcd, 'use --etcd-ca, --etcd-cert and --etcd-key');
+  const { clusterId } = await identityOf(kvraft, CLIENT_TLS);
   if (clusterId !== identity.clusterId || clusterId === 0) return identity;
   const message = `${etcd.endpoint} and ${kvraft.endpoint} are the same cluster: pass the etcd endpoints as the argument, and kvraft's with ${flag}`;
   throw new KvraftError('INVALID_ARGUMENT', message);
 }
 
-async function identityOf(client: EtcdClient): Promise<Identity> {
-  const reportTimer = setTimeout(
-    () => console.error(`${client.endpoint} is not responding: retrying${because(client.fault)}`),
-    PATIENCE_MS,
+async function identityOf(client: EtcdClient, tlsAdvice: string): Promise<Identity> {
+  const status = client.ask('etcdserverpb.Maintenance', 'Status', {});
+  const settled = status.then(
+    () => true,
+    () => true,
   );
-  try {
-    const { header, version } = await client.ask('etcdserverpb.Maintenance', 'Status', {});
-    return { clusterId: header?.cluster_id ?? 0, version };
-  } finally {
-    clearTimeout(reportTimer);
+  for (let round = 0; !(await Promise.race([settled, sleep(PATIENCE_MS, false, { ref: false })])); round++) {
+    await throwIfRefused(client, tlsAdvice);
+    if (round === 0) console.error(`${client.endpoint} is not responding: retrying${because(client.fault)}`);
   }
+  const { header, version } = await status.catch(async (error: unknown) => {
+    if (refusalOf(error) === null) await throwIfRefused(client, tlsAdvice);
+    throw error;
+  });
+  return { clusterId: header?.cluster_id ?? 0, version };
+}
+
+/** Throws if all endpoints have failed, the last one because of its TLS settings. */
+async function throwIfRefused(client: EtcdClient, tlsAdvice: string): Promise<void> {
+  const { fault, choice, connection } = client;
+  if (fault === null || choice < connection.endpoints.length) return;
+  const addresses = connection.endpoints.map((url) => parseAddress(url.replace(/^https?:\/\//, '')));
+  const refusal = await refusalIn(fault, { addresses, usesTls: fault.startsWith('https:'), tlsAdvice });
+  if (refusal === null) return;
+  client.close();
+  throw new KvraftError('INVALID_CONFIG', refusal);
 }
 
 export const because = (fault: string | null): string => (fault === null ? '' : ` (${fault})`);
@@ -125,6 +142,7 @@ async function etcdConnection(endpoints: string, options: ConnectionOptions): Pr
       name === undefined
         ? null
         : { name, password: password ?? (await askSecret(`etcd password for ${name}: `)) },
+    loginAdvice: 'use --etcd-user',
     timeoutMs: options.timeout,
   };
 }
@@ -160,6 +178,7 @@ async function kvraftConnection(
       credentials === null || 'token' in credentials
         ? credentials
         : { name: credentials.user, password: credentials.password },
+    loginAdvice: 'set KVRAFT_USER and KVRAFT_PASSWORD, or KVRAFT_TOKEN',
     timeoutMs: options.timeout,
   };
 }

@@ -21,6 +21,8 @@ export interface EtcdConnection {
   readonly tls: SecureClientSessionOptions;
   /** The credentials, or null to connect anonymously. */
   readonly login: { readonly token: string } | { readonly name: string; readonly password: string } | null;
+  /** How the user provides credentials, for the error that they are missing. */
+  readonly loginAdvice?: string;
   /** How long a server can stay silent before a request fails over to the next. */
   readonly timeoutMs: number;
 }
@@ -118,7 +120,7 @@ export class EtcdClient {
 
   /** Repeats an action that uses `open` until it succeeds. Throws a `KvraftError` in place of an `EtcdRefusal`. */
   async retry<T>(action: () => Promise<T>): Promise<T> {
-    const { endpoints, timeoutMs } = this.connection;
+    const { endpoints, timeoutMs, login, loginAdvice = 'log in' } = this.connection;
     const endMs = performance.now() + TIMEOUTS_MAX * timeoutMs;
     const lastChoice = this.choice + endpoints.length - 1;
     let loggedInAt = -1;
@@ -137,7 +139,11 @@ export class EtcdClient {
           await this.failOver(choice, error.message);
         } else {
           const code = error.isTransient ? 'UNREACHABLE' : 'INVALID_ARGUMENT';
-          throw new KvraftError(code, `${endpoint}: ${error.message}`, { cause: error });
+          const reason =
+            error.needsLogin && login === null
+              ? `authentication required: ${loginAdvice} (${error.message})`
+              : error.message;
+          throw new KvraftError(code, `${endpoint}: ${reason}`, { cause: error });
         }
       }
     }

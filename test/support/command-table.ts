@@ -1,0 +1,133 @@
+/** One valid invocation of every command. Tests check this table against the command line's own. */
+import { Command } from 'commander';
+import { loadCommands } from '#dist/cli/commands.js';
+
+export interface Invocation {
+  /** The command with its subcommand, such as `user add`. */
+  readonly name: string;
+  /** Separated by spaces. `{name}` stands for a value that the test provides. */
+  readonly args: string;
+  /**
+   * The port on which the command contacts a cluster. `status` is the peer port with a configuration file, and otherwise
+   * the client port. `join` is the peer port, without the usual options.
+   */
+  readonly port: 'client' | 'peer' | 'status' | 'join' | 'etcd' | 'http' | null;
+  /** The first release whose servers support it. Default: 1. */
+  readonly since?: number;
+  /** The content of standard input. `{backup}` stands for a backup. */
+  readonly input?: string;
+  readonly env?: Readonly<Record<string, string>>;
+  /** For a command that keeps running, the output that shows that it works. */
+  readonly until?: RegExp;
+}
+
+type Details = Omit<Invocation, 'name' | 'args' | 'port'>;
+
+const on =
+  (port: Invocation['port']) =>
+  (name: string, args = '', details: Details = {}): Invocation => ({ name, args, port, ...details });
+const [client, peer, status, local] = [on('client'), on('peer'), on('status'), on(null)];
+
+const since2 = { since: 2 };
+const asAda = { since: 2, env: { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'second' } };
+/** Enough fields that the hash is stored in pages, which a restore keeps in a temporary file. */
+const FIELDS = Array.from({ length: 100 }, (_, at) => `field-${at} ${'v'.repeat(100)}`).join(' ');
+const HISTORY = '{"client":"a","kind":"put","key":"k","value":"v","callMs":0,"returnMs":1,"outcome":"ok"}\n';
+
+/** In this order, all of them succeed on a new cluster of one server. */
+export const invocations: readonly Invocation[] = [
+  client('put', 'k -', { input: '1' }),
+  client('cas', 'k 1 2'),
+  client('get', 'k'),
+  client('get', 'k --at 1', since2),
+  client('getm', 'k'),
+  client('append', 'k 0'),
+  client('incr', 'k'),
+  client('touch', 'k 1h'),
+  client('getset', 'k 3', since2),
+  client('put-hash', 'hash v'),
+  client('ls'),
+  client('range'),
+  client('range', '--at 1', since2),
+  client('watch', '--from-version 1 --count 1'),
+  client('watch', '--from-version 1 --count 1 --previous', since2),
+  client('history', 'k', since2),
+  client('undo', 'k', since2),
+  client('redis', `HSET hash ${FIELDS}`, { since: 3 }),
+  client('edit', 'k', { env: { EDITOR: 'echo edited >' } }),
+  client('lock', 'lock true'),
+  client('shell', '', { input: 'get k\n' }),
+  client('export'),
+  client('load', '-', { input: '{"key":"loaded/1","value":"v"}\n' }),
+  client('backup', '{volume}/backup', since2),
+  client('delete', 'k'),
+  client('delete', '--prefix redis/'),
+  client('restore', '- --prefix redis/', { input: '{backup}' }),
+  client('restore', '{volume}/backup --prefix k'),
+  client('import redis', 'redis://{otherRedis} --delete-others', { since: 3 }),
+  on('etcd')('import etcd', '{otherEtcd} --once'),
+  on('etcd')('export', 'etcd {otherEtcd} --overwrite --prefix loaded/'),
+
+  client('role set', 'reader --read k', since2),
+  client('role list', '', since2),
+  client('user add', 'ada --role admin', { since: 2, input: 'first\n' }),
+  client('user password', 'ada', { since: 2, input: 'second\n' }),
+  client('user roles', 'ada admin reader', since2),
+  client('user list', '', since2),
+  client('user may', 'ada read k', since2),
+  client('token create', 'ada', since2),
+  client('token list', '', since2),
+  client('token remove', '{token}', since2),
+  client('auth watch', '', { since: 2, until: /anonymously/ }),
+  client('auth on', '', asAda),
+  client('auth off', '', asAda),
+  client('auth status', '', since2),
+  client('user remove', 'ada', since2),
+  client('role remove', 'reader', since2),
+  client('quota set', 'k --keys 10', since2),
+  client('quota list', '', since2),
+  client('quota remove', 'k', since2),
+
+  status('status'),
+  status('upgrade'),
+  status('member list', '', since2),
+  peer('upgrade', '--finish', since2),
+  peer('slow-requests', '', since2),
+  peer('leader transfer', '0', since2),
+  peer('transfer', '0', since2),
+  peer('member add', '1 127.0.0.1 --read-replica --client-port {port0} --log-port {port1}', since2),
+  on('join')('server', '1 --join {peer}', {
+    since: 2,
+    env: { KVRAFT_PATH: '{volume}' },
+    until: /"reachable /,
+  }),
+  peer('member move', '1 127.0.0.1', since2),
+  peer('member remove', '1'),
+  peer('remove', '1'),
+  on('http')('probe', '0'),
+
+  local('check-store', '{volume}/server-1'),
+  local('wal dump', '{volume}/server-1'),
+  local('init', '--config {volume}/config.json'),
+  local('dev', '', { env: { KVRAFT_PATH: '{volume}/dev' }, until: /Ctrl-C/ }),
+  local('cluster', '--config {clusterConfig}', { until: /Ctrl-C/ }),
+  local('monitor', '--config {monitorConfig}', { until: /"listening"/ }),
+  local('check', '-', { input: HISTORY }),
+  local('tester', '--config {config} --only basic/delete'),
+  local('lab', '', { until: /Ctrl-C/ }),
+  local('sim'),
+  local('soak', '--seeds 1 --first-seed 1 --workers 1'),
+  local('completion', 'bash'),
+];
+
+/** All commands that have no subcommands, by their full names. */
+export async function allCommands(): Promise<Map<string, Command>> {
+  const program = new Command('kvraft');
+  await loadCommands(program, '');
+  const leaves = ({ commands }: Command, before: string): [string, Command][] =>
+    commands.flatMap((command) => {
+      const name = `${before}${command.name()}`;
+      return command.commands.length === 0 ? [[name, command]] : leaves(command, `${name} `);
+    });
+  return new Map(leaves(program, ''));
+}
