@@ -1,7 +1,18 @@
 // Brings a checkout up to date: installs dependencies if the lock file has changed, and compiles and bundles
 // if a source file has changed. Prints nothing if there is nothing to do.
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { buildClientPackage } from './client-package.mjs';
 import { writeCommonJs } from './commonjs.mjs';
@@ -11,6 +22,8 @@ import { BROWSER_FOLDERS, bundlePages } from './pages.mjs';
 const root = join(import.meta.dirname, '..');
 /** The stamp file's mtime is the time of the last build, and it lists that build's source files. */
 const stamp = join(root, 'dist', '.built');
+/** The same for a build of only the server. */
+const serverStamp = join(root, 'dist', '.built-server');
 const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 
 /** Runs a command in the checkout. If it fails, this process exits with the same code. */
@@ -33,14 +46,73 @@ function newestBelow(folder) {
   return newest;
 }
 
-/** Installs from the lock file when nothing is installed or the lock file is newer. */
-export function install() {
-  const installed = join(root, 'node_modules', '.package-lock.json');
-  if (modified(installed) > 0 && modified(installed) >= modified(join(root, 'package-lock.json'))) return;
+/** The development dependencies without which the server, the console and the lab cannot be built. */
+const BUILD_TOOLS = [
+  'typescript',
+  '@types/node',
+  'esbuild',
+  'rolldown',
+  '@noble/hashes',
+  '@preact/signals',
+  'buffer',
+  'node-diff3',
+  'preact',
+  'uplot',
+];
+
+const modules = join(root, 'node_modules');
+const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const isInstalled = (name) => existsSync(join(modules, name));
+
+/** False after `installBuildTools`, which leaves out what only tests, benchmarks and checks need. */
+const hasAllTools = () => Object.keys(manifest.devDependencies).every(isInstalled);
+
+/** Runs an installation if nothing is installed, `isComplete` is false, or the lock file is newer. */
+function installWith(isComplete, installation) {
+  const installed = join(modules, '.package-lock.json');
+  const isCurrent =
+    modified(installed) > 0 && modified(installed) >= modified(join(root, 'package-lock.json'));
+  if (isCurrent && isComplete) return;
   console.error('installing dependencies …');
-  run('npm', ['ci', '--no-audit', '--no-fund'], { stdio: ['ignore', 'ignore', 'inherit'] });
+  installation(isCurrent);
   const now = new Date();
   if (existsSync(installed)) utimesSync(installed, now, now);
+}
+
+const npm = (args, options = {}) =>
+  run('npm', [...args, '--no-audit', '--no-fund'], { stdio: ['ignore', 'ignore', 'inherit'], ...options });
+
+/** Installs all dependencies from the lock file. */
+export function install() {
+  // `npm ci` would first delete the modules of a cluster that `npm start` is running.
+  installWith(hasAllTools(), (isCurrent) =>
+    npm(isCurrent ? ['install', '--no-save', '--include=dev'] : ['ci']),
+  );
+}
+
+/**
+ * Installs only what is needed to build and run a server. npm cannot select among development dependencies, so it
+ * installs for a copy of package.json that lists fewer of them, with the versions of the lock file.
+ */
+export function installBuildTools() {
+  installWith([...BUILD_TOOLS, ...Object.keys(manifest.dependencies)].every(isInstalled), () => {
+    // Keep the installation of a developer complete.
+    if (hasAllTools()) return npm(['ci', '--loglevel=error']);
+    const { name, version, dependencies, overrides, allowScripts } = manifest;
+    const devDependencies = Object.fromEntries(
+      BUILD_TOOLS.map((tool) => [tool, manifest.devDependencies[tool]]),
+    );
+    const directory = join(root, '.build', 'tools');
+    rmSync(directory, { recursive: true, force: true });
+    mkdirSync(directory, { recursive: true });
+    const reduced = { name, version, dependencies, devDependencies, overrides, allowScripts };
+    writeFileSync(join(directory, 'package.json'), JSON.stringify(reduced));
+    copyFileSync(join(root, 'package-lock.json'), join(directory, 'package-lock.json'));
+    npm(['ci', '--include=dev', '--prefix', directory], { cwd: directory });
+    rmSync(modules, { recursive: true, force: true });
+    renameSync(join(directory, 'node_modules'), modules);
+    rmSync(directory, { recursive: true });
+  });
 }
 
 /** Compiles a directory incrementally. */
@@ -53,12 +125,16 @@ const SOURCE_FOLDERS = ['src', 'test', 'bench', 'examples'];
 
 /** Removes `dist` if a source file was deleted, because tsc leaves stale output behind. */
 function forgetLostSources() {
-  const known = existsSync(stamp) ? readFileSync(stamp, 'utf8').split('\n') : [];
+  const last = [stamp, serverStamp].find((file) => existsSync(file));
+  const known = last === undefined ? [] : readFileSync(last, 'utf8').split('\n');
   if (known.length > 1 && known.every((file) => existsSync(join(root, file)))) return;
   rmSync(join(root, 'dist'), { recursive: true, force: true });
 }
 
-/** Compiles `src`, `test`, `bench` and `examples` when something there is newer than the last build. */
+/**
+ * Compiles `src`, `test`, `bench` and `examples` when something there is newer than the last build. After
+ * `installBuildTools`, it builds only the server and its pages, without type checks.
+ */
 export function build() {
   const sources = Math.max(
     ...SOURCE_FOLDERS.map((folder) => newestBelow(join(root, folder))),
@@ -72,19 +148,30 @@ export function build() {
     modified(join(import.meta.dirname, 'lab-page.mjs')),
     modified(join(import.meta.dirname, 'pages.mjs')),
   );
-  if (modified(stamp) >= sources) return;
+  const isWhole = hasAllTools();
+  if (modified(stamp) >= sources || (!isWhole && modified(serverStamp) >= sources)) return;
   forgetLostSources();
-  compile('src', '.');
+  if (isWhole) compile('src', '.');
+  else {
+    // This overwrites the output of a whole build, which then has to start over.
+    for (const file of [stamp, join(root, 'dist', '.compiled')])
+      rmSync(file, { recursive: true, force: true });
+    run(process.execPath, [tsc, '-p', 'tsconfig.server.json']);
+  }
   run(process.execPath, [join(import.meta.dirname, 'bundle.mjs')]);
-  writeCommonJs(root, JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).exports);
-  buildClientPackage();
-  for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
+  writeCommonJs(root, manifest.exports);
+  if (isWhole) {
+    buildClientPackage();
+    for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page'])
+      compile(folder);
+  }
   bundlePages();
   buildLabPage();
   const files = SOURCE_FOLDERS.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true }).map((file) => join(folder, file)),
   );
-  writeFileSync(stamp, files.join('\n'));
+  rmSync(serverStamp, { force: true });
+  writeFileSync(isWhole ? stamp : serverStamp, files.join('\n'));
 }
 
 /** True when npm is about to pack this checkout (also for an install from git) or has installed its dependencies. */

@@ -1,12 +1,14 @@
 // `npm start`: installs and builds if needed, then starts the cluster in config.json.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { build, install } from './build.mjs';
+import { build, installBuildTools } from './build.mjs';
 
-install();
+installBuildTools();
 build();
 const kvraft = join(import.meta.dirname, '..', 'bin', 'kvraft.js');
-const child = spawn(process.execPath, [kvraft, 'cluster', ...process.argv.slice(2)], { stdio: 'inherit' });
+const child = spawn(process.execPath, [kvraft, 'cluster', '--default-ports', ...process.argv.slice(2)], {
+  stdio: 'inherit',
+});
 // The terminal also sends Ctrl-C to the cluster, so wait for it to exit.
 process.on('SIGINT', () => undefined);
 process.on('SIGTERM', () => child.kill('SIGTERM'));

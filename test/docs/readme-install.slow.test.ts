@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -25,7 +25,11 @@ async function withFreePorts(from: string, to: string) {
 }
 
 /** Starts a command that runs servers, calls `use`, and then presses Ctrl-C. */
-async function whileServing(cwd: string, command: string, use: (client: Client) => Promise<void>) {
+async function whileServing(
+  cwd: string,
+  command: string,
+  use: (client: Client, output: string) => Promise<void>,
+) {
   const shell = spawn('bash', ['-c', command], { cwd, detached: true });
   const closed = once(shell, 'close');
   let output = '';
@@ -35,10 +39,10 @@ async function whileServing(cwd: string, command: string, use: (client: Client) 
     await until(
       `${command} is ready`,
       async () => output.includes('Ctrl-C') || shell.exitCode !== null,
-      120_000,
+      600_000,
     );
     const [, servers] = /(localhost:\d+)/.exec(output) ?? assert.fail(output);
-    await use((client) => run(cwd, 'bash', ['-c', client], { KVRAFT_SERVERS: servers }));
+    await use((client) => run(cwd, 'bash', ['-c', client], { KVRAFT_SERVERS: servers }), output);
   } finally {
     if (shell.exitCode === null) process.kill(-shell.pid!, 'SIGINT');
     await closed;
@@ -59,9 +63,18 @@ test('the shell commands of the README work in the order in which they are print
   assert.equal(runTests, 'npm test');
   const put = async (client: Client) => assert.equal(await client('npx kvraft put greeting hello'), 'OK 1\n');
 
-  const config = join(directory, 'config.json');
-  await withFreePorts(join(root, 'config.json'), config);
-  await whileServing(root, `KVRAFT_PATH=${directory}/data ${start} -- --config ${config}`, put);
+  const clone = join(directory, 'clone');
+  await run(directory, 'git', ['clone', '--quiet', '--shared', root, clone]);
+  await withFreePorts(join(clone, 'config.json'), join(clone, 'config.json'));
+  await whileServing(clone, start, async (client, output) => {
+    assert.doesNotMatch(output, /warn/i);
+    for (const line of [/^ {2}curl /m, /^ {2}etcdctl /m, /^ {2}redis-cli /m]) assert.match(output, line);
+    await put(client);
+    const [, url = ''] = /The web console is at (\S+)/.exec(output) ?? [];
+    assert.equal((await fetch(`${url}/console/main.js`)).status, 200);
+  });
+  for (const name of ['playwright-core', 'prettier', '@nats-io'])
+    assert.ok(!existsSync(join(clone, 'node_modules', name)), `npm start does not install ${name}`);
 
   await run(root, 'bash', ['-c', pack], { npm_config_pack_destination: directory });
   await run(project, 'bash', ['-c', install.replace('/path/to/kvraft', directory)]);
