@@ -314,7 +314,7 @@ for (const { release, commit } of releasedVersions) {
   );
 }
 
-test('delete removes the keys with a prefix, and all keys only when told to', async () => {
+test('delete removes the keys with a prefix, and all keys only with --all', async () => {
   await using client = await connect({ servers: other.client });
   for (const key of ['tmp/a', 'tmp/b', 'tmp0']) await client.put(key, 'v');
   const remove = (...args: string[]) => kvraft('delete', '--servers', other.client, ...args);

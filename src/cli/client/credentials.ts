@@ -2,12 +2,11 @@ import { readFileSync, statSync } from 'node:fs';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { credentialsLines, doubtAboutLogin, tryPassword } from '../../base/input/credentials.ts';
 import { decodeLeniently, lineError } from '../../base/input/text.ts';
-import { addressText, parseAddress } from '../../client/address.ts';
+import { addressText, parseAddress, type ServerAddress } from '../../client/address.ts';
 import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
 import type { Environment } from '../../server/config-fields.ts';
 import { inHome } from '../own-directories.ts';
 import { askSecret } from '../secret-input.ts';
-import type { ClusterLocation } from './servers.ts';
 
 /** The group and other permission bits. Any user who can read the credentials file can impersonate its owner. */
 const OTHERS = 0o077;
@@ -22,7 +21,7 @@ const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONF
  * Returns null if there are none. If a user is set without a password, prompts for it on a terminal.
  */
 export async function findCredentials(
-  servers: ClusterLocation['servers'],
+  servers: readonly (string | ServerAddress)[],
   environment: Environment,
 ): Promise<Credentials | null> {
   const { KVRAFT_TOKEN: token = '', KVRAFT_USER: user = '', KVRAFT_PASSWORD: password = '' } = environment;
@@ -38,12 +37,15 @@ export async function findCredentials(
 }
 
 /** Whether a command would try to log in at these servers. */
-export const hasCredentials = (servers: ClusterLocation['servers'], environment: Environment): boolean =>
+export const hasCredentials = (
+  servers: readonly (string | ServerAddress)[],
+  environment: Environment,
+): boolean =>
   ['KVRAFT_TOKEN', 'KVRAFT_USER', 'KVRAFT_PASSWORD'].some((name) => (environment[name] ?? '') !== '') ||
   savedCredentials(servers, environment, '') !== null;
 
 function savedCredentials(
-  servers: ClusterLocation['servers'],
+  servers: readonly (string | ServerAddress)[],
   environment: Environment,
   user: string,
 ): Credentials | null {
