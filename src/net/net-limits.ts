@@ -37,6 +37,8 @@ export const netLimits = {
   handshakeTicksMax: 5,
   /** A connection that makes no progress for this long is closed. */
   silentTicksMax: 10,
+  /** The longest time for which a peer can have a heartbeat repeated. It is the maximum of `diskStallMsMax`. */
+  repeatMsMax: 600_000,
   reconnectMsMin: 50,
   reconnectMsMax: 2_000,
   /** A connection that stayed up this long resets the backoff, so the next attempt is immediate. */

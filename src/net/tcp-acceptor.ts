@@ -23,6 +23,7 @@ import { Guard, type OnException } from '../base/guard.ts';
 import type { TcpContext } from './tcp-context.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
 import { AdminConversation, PeerConversation, type OnAdmin } from './tcp-incoming.ts';
+import { StandbyConversation } from './tcp-standby.ts';
 
 export interface AcceptorOptions {
   readonly context: TcpContext;
@@ -212,7 +213,9 @@ export class Acceptor {
     incoming.member = member;
     incoming.socket.frameBytesMax = frameBytesMax[hello.kind];
     const conversation = new PeerConversation(context, incoming.socket, hello);
-    incoming.onFrame = (payload) => conversation.onFrame(payload);
+    const deliver = (payload: Buffer): void => conversation.onFrame(payload);
+    const standby = hello.kind === 'standby' ? new StandbyConversation(context.clock, incoming.socket, deliver) : null;
+    incoming.onFrame = standby === null ? deliver : (payload) => standby.onFrame(payload);
     incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
     context.reasons.settle(`from server ${serverId}`);
     onPeer(serverId);

@@ -40,6 +40,10 @@ export class FramedSocket {
     this.#decoder.seal = other;
   }
 
+  get isDestroyed(): boolean {
+    return this.#socket.destroyed;
+  }
+
   get isSealed(): boolean {
     return this.#seal !== null;
   }

@@ -3,7 +3,7 @@ import { KvraftError, decoded } from '../base/errors.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
 import { tlsFault } from '../tls/tls-faults.ts';
 import { reconnectDelayMs } from './backoff.ts';
-import type { Channel } from './transport.ts';
+import type { Channel, PeerIdentity } from './transport.ts';
 import { FIRST_VERSION, PROTOCOL_VERSION, refusalOfWelcome, type SpokenVersion } from './handshake.ts';
 import { Introduction } from './introduction.ts';
 import { netLimits } from './net-limits.ts';
@@ -20,7 +20,7 @@ export interface LinkTarget {
 
 export interface LinkEvents {
   /** The peer answered and was admitted. */
-  onEstablished(member: MemberId): void;
+  onEstablished(peer: PeerIdentity): void;
   /** An established connection was lost. */
   onLost(): void;
   /** The peer's host refused the connection, so no process is listening. */
@@ -79,6 +79,11 @@ export class OutgoingLink {
   /** Null while disconnected. */
   get sender(): FrameSender | null {
     return this.#state.kind === 'established' ? this.#state.sender : null;
+  }
+
+  /** Null while disconnected. */
+  get socket(): FramedSocket | null {
+    return this.#state.kind === 'established' ? this.#state.socket : null;
   }
 
   /** Skips the reconnect delay, because the peer has just been seen to be up. */
@@ -143,7 +148,7 @@ export class OutgoingLink {
     if (answer.kind === 'unfit') return this.#refuse(socket, answer.reason);
     const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, this.#context.handler);
     if (refusal !== null) return this.#refuse(socket, refusal);
-    this.#establish(socket, answer.identity.member);
+    this.#establish(socket, answer.identity);
   }
 
   /** Redials a release 1 server with the first protocol version. Later reconnects try the newest version again. */
@@ -153,14 +158,15 @@ export class OutgoingLink {
     socket.destroy(null);
   }
 
-  #establish(socket: FramedSocket, member: MemberId): void {
+  #establish(socket: FramedSocket, peer: PeerIdentity): void {
+    const { member } = peer;
     const { clock, counters, reasons } = this.#context;
     const sender = new FrameSender(socket, this.#target.channel, counters);
     this.#state = { kind: 'established', socket, member, sender, sinceMs: clock.monotonicMs() };
     this.#lastMember = member;
     reasons.settle(this.#subject);
     this.#log(this.#level, 'connected to a server', null);
-    this.#events.onEstablished(member);
+    this.#events.onEstablished(peer);
   }
 
   #refuse(socket: FramedSocket, reason: string): void {
@@ -209,7 +215,7 @@ export class OutgoingLink {
     return this.#lastMember !== NO_MEMBER && this.#events.hasOther(this.#lastMember);
   }
 
-  /** The key that deduplicates log messages. Both channels share it, because they fail for the same reason. */
+  /** The key that deduplicates log messages. All channels share it, because they fail for the same reason. */
   get #subject(): string {
     return `to server ${this.#target.serverId}`;
   }

@@ -1,9 +1,11 @@
 import type { MemberId } from '../raft/types.ts';
-import type { Channel } from './transport.ts';
+import { outgoingTls } from '../tls/tls-mode.ts';
+import type { QueuedChannel } from './transport.ts';
 import type { TcpContext } from './tcp-context.ts';
 import type { FrameSender } from './tcp-frame-sender.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import type { Address } from './tcp-sockets.ts';
+import { STANDBY_RELEASE, StandbyLink } from './tcp-standby.ts';
 
 /**
  * The control and bulk links to one address of a server. Only the control link reports connection changes to
@@ -11,7 +13,9 @@ import type { Address } from './tcp-sockets.ts';
  */
 export class PeerLinks {
   readonly address: Address;
-  readonly #links: Readonly<Record<Channel, OutgoingLink>>;
+  readonly #links: Readonly<Record<QueuedChannel, OutgoingLink>>;
+  /** Exists while the control link is connected with TLS. */
+  standby: StandbyLink | null = null;
   /** True from the loss of a connection until it is re-established or a refused reconnect has been reported. */
   #lost = false;
 
@@ -28,12 +32,16 @@ export class PeerLinks {
       context,
       { serverId, channel: 'control', address },
       {
-        onEstablished: (member) => {
+        onEstablished: ({ member, release }) => {
           this.#lost = false;
+          if (outgoingTls(address.tls ?? null) !== null && release >= STANDBY_RELEASE)
+ this.standby = new StandbyLink(context, serverId, address);
           handler.onConnected(member);
         },
         onLost: () => {
           this.#lost = true;
+ this.standby?.close();
+ this.standby = null;
           handler.onDisconnected(serverId, false);
         },
         onRefusedByMachine: () => {
@@ -63,7 +71,7 @@ export class PeerLinks {
   }
 
   /** Returns the sender for a channel, or null unless that channel is connected to the member `to`. */
-  senderTo(to: MemberId, channel: Channel): FrameSender | null {
+  senderTo(to: MemberId, channel: QueuedChannel): FrameSender | null {
     const link = this.#links[channel];
     return link.member === to ? link.sender : null;
   }
@@ -71,15 +79,18 @@ export class PeerLinks {
   hurry(): void {
     this.#links.control.hurry();
     this.#links.bulk.hurry();
+    this.standby?.hurry();
   }
 
   tick(): void {
     this.#links.control.tick();
     this.#links.bulk.tick();
+    this.standby?.tick();
   }
 
   close(): void {
     this.#links.control.close();
     this.#links.bulk.close();
+    this.standby?.close();
   }
 }

@@ -8,7 +8,7 @@ import type { Logger } from '../base/logger.ts';
 import type { Prng } from '../base/prng.ts';
 import { ReasonLog } from '../base/reason-log.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
-import { channelOf, type PeerMessage, type Transport, type TransportHandler } from './transport.ts';
+import { channelOf, type PeerMessage, type Repetition, type Transport, type TransportHandler } from './transport.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
 import { Acceptor } from './tcp-acceptor.ts';
@@ -37,7 +37,7 @@ export interface TcpTransportOptions {
   readonly onException?: OnException;
 }
 
-/** Sends messages over two TCP connections to each peer. See `docs/internals/peer-protocol.md`. */
+/** Sends messages over TCP connections to each peer. See `docs/internals/peer-protocol.md`. */
 export class TcpTransport implements Transport {
   readonly counters: TransportCounters = newCounters();
   /** The number of dropped messages, by the id of the server that they were for. */
@@ -193,7 +193,10 @@ export class TcpTransport implements Transport {
     return false;
   }
 
-  flush(): void {
+  sendWhileBlocked(to: MemberId, message: PeerMessage, repetition: Repetition): void {
+    for (const { standby } of this.#linksTo(serverOf(to)))
+      standby?.repeat(to, this.#encoder.encode(message), repetition);
+    this.send(to, message);
     this.#sendWaiting();
   }
 

@@ -15,7 +15,7 @@ import { encodeHello, encodeWelcome } from './handshake.ts';
 import type { OnAdmin } from './tcp-incoming.ts';
 import type { Address } from './tcp-sockets.ts';
 import { TcpTransport } from './tcp-transport.ts';
-import type { PeerIdentity, PeerMessage, TransportHandler } from './transport.ts';
+import type { Channel, PeerIdentity, PeerMessage, TransportHandler } from './transport.ts';
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef';
 const HOST = '127.0.0.1';
@@ -250,7 +250,7 @@ export class RawPeer {
     t: TestContext,
     target: TestServer,
     identity: PeerIdentity,
-    kind: 'control' | 'bulk' = 'control',
+    kind: Channel = 'control',
     address = target.address,
   ): Promise<RawPeer> {
     const peer = await RawPeer.dial(t, address);

@@ -112,6 +112,12 @@ export interface TransportHandler {
   onDisconnected(serverId: number, refused: boolean): void;
 }
 
+/** How often, and for how much longer at most, a blocked server will send a heartbeat. */
+export interface Repetition {
+  readonly intervalMs: number;
+  readonly forMs: number;
+}
+
 /**
  * Carries messages between servers. Delivery is unreliable: a message may be lost, but is never altered. Each
  * pair of servers has two channels, each ordered for the lifetime of its connection. One carries
@@ -123,8 +129,12 @@ export interface Transport {
   start(handler: TransportHandler): void;
   /** Queues a message to be sent at the end of this event-loop iteration. Returns false if it was dropped. */
   send(to: MemberId, message: PeerMessage): boolean;
-  /** Sends queued messages now, as far as possible. Absent in transports whose event-loop iterations take no time. */
-  flush?(): void;
+  /**
+   * Sends a heartbeat, and the queued messages as far as possible, while the event loop is blocked. The peer may
+   * receive it repeatedly and out of order. The caller must then not block again for a whole event-loop
+   * iteration. Absent in transports whose event-loop iterations take no time.
+   */
+  sendWhileBlocked?(to: MemberId, message: PeerMessage, repetition: Repetition): void;
   /** Whether an outgoing connection to the server is established. */
   connected(serverId: number): boolean;
   /** Disconnects a server, forcing a new handshake. */
@@ -133,14 +143,16 @@ export interface Transport {
 }
 
 /**
- * The two connections that a server opens to each peer. Small messages have their own, so that heartbeats and
- * votes never wait behind log entries.
+ * The connections that a server opens to each peer. Small messages have their own, so that heartbeats and
+ * votes never wait behind log entries. `standby` exists only with TLS (see `tcp-standby.ts`).
  */
-export type Channel = 'control' | 'bulk';
+export type Channel = 'control' | 'bulk' | 'standby';
 
-export const channels: readonly Channel[] = ['control', 'bulk'];
+export const channels: readonly Channel[] = ['control', 'bulk', 'standby'];
 
-export function channelOf(message: PeerMessage): Channel {
+export type QueuedChannel = Exclude<Channel, 'standby'>;
+
+export function channelOf(message: PeerMessage): QueuedChannel {
   switch (message.type) {
     case 'AppendEntries':
       // An empty message without a commit index is a probe for the entries before it, and must not overtake them.
@@ -159,10 +171,12 @@ export function channelOf(message: PeerMessage): Channel {
 export const frameBytesMax: Readonly<Record<Channel, number>> = {
   control: netLimits.controlFrameBytesMax,
   bulk: limits.frameBytesMax,
+  standby: netLimits.controlFrameBytesMax,
 };
 
 /** The send queue limit of each channel, in bytes. */
 export const queueBytesMax: Readonly<Record<Channel, number>> = {
   control: netLimits.controlQueueBytesMax,
   bulk: netLimits.bulkQueueBytesMax,
+  standby: 0,
 };

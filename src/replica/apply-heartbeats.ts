@@ -1,4 +1,5 @@
 import type { Clock } from '../base/clock.ts';
+import type { Repetition } from '../net/transport.ts';
 
 /** Reading the clock at every step would add about 1% to the cost of a write. */
 const STEPS_PER_CLOCK_READ = 16;
@@ -8,24 +9,30 @@ interface HeartbeatParts {
   readonly intervalMs: number;
   /** No more heartbeats are sent once a single apply has taken this long. */
   readonly durationMsMax: number;
+  /** Called when `mustYield` has become false again. */
+  readonly resume: () => void;
 }
 
 /**
  * Sends heartbeats while the server applies entries and timers cannot run. An entry is applied synchronously
  * and can touch thousands of keys; reading those from disk can take longer than an election timeout. After
- * the disk stall limit the heartbeats stop, so that another server takes over. With TLS they arrive too late,
- * because Node.js completes TLS writes in a later event-loop iteration.
+ * the disk stall limit the heartbeats stop, so that another server takes over.
  */
 export class ApplyHeartbeats {
+  /**
+   * True from a heartbeat until the event loop has completed an iteration. No further entry may be applied in
+   * that time, so that several long entries do not add up to the disk stall limit.
+   */
+  mustYield = false;
   readonly #parts: HeartbeatParts;
-  readonly #send: () => void;
+  readonly #send: (repetition: Repetition) => void;
   /** The number of steps in the current apply, or null outside of one. */
   #steps: number | null = null;
   #beganMs = 0;
   #sentMs = 0;
 
   /** `send` must send a heartbeat immediately. */
-  constructor(parts: HeartbeatParts, send: () => void) {
+  constructor(parts: HeartbeatParts, send: (repetition: Repetition) => void) {
     this.#parts = parts;
     this.#send = send;
   }
@@ -45,6 +52,15 @@ export class ApplyHeartbeats {
     if (this.#steps === 1) this.#beganMs = this.#sentMs = nowMs;
     if (nowMs - this.#sentMs < intervalMs || nowMs - this.#beganMs > durationMsMax) return;
     this.#sentMs = nowMs;
-    this.#send();
+    this.#send({ intervalMs, forMs: durationMsMax - (nowMs - this.#beganMs) });
+    if (this.mustYield) return;
+    this.mustYield = true;
+    // The first callback can run in this iteration, before any timer or input.
+    clock.nextTurn(() => clock.nextTurn(this.#resume));
   }
+
+  readonly #resume = (): void => {
+    this.mustYield = false;
+    this.#parts.resume();
+  };
 }

@@ -66,9 +66,9 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     return this.#parts.pingIntervalMs;
   }
 
-  sendHeartbeats(): void {
-    for (const message of this.node.applyHeartbeats()) this.#parts.transport.send(message.to, message);
-    this.#pinger.ping();
+  sendHeartbeats(send: (to: MemberId, message: PeerMessage) => void): void {
+    for (const message of this.node.applyHeartbeats()) send(message.to, message);
+    this.#pinger.ping(send);
   }
 
   /**
@@ -238,12 +238,12 @@ class Pinger {
     return space.refusal !== '' && node.hearsLeader && (node.sync ?? 'in-sync') === 'in-sync';
   }
 
-  ping(): void {
-    const { node, wal, transport, options } = this.#parts;
+  ping(send = (to: MemberId, ping: Ping): void => void this.#parts.transport.send(to, ping)): void {
+    const { node, wal, options } = this.#parts;
     // A server with a stalled disk stops pinging, so that it counts as dead and is replaced.
     if (wal.stalledMs > options.diskStallMsMax) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
-    for (const viewServer of this.#viewServers.values()) transport.send(viewServer, ping);
+    for (const viewServer of this.#viewServers.values()) send(viewServer, ping);
   }
 }

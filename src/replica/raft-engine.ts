@@ -125,8 +125,8 @@ export class RaftEngine implements ReplicaEngine {
     return this.#parts.options.heartbeatIntervalMs;
   }
 
-  sendHeartbeats(): void {
-    for (const message of this.node.applyHeartbeats()) this.#parts.transport.send(message.to, message);
+  sendHeartbeats(send: (to: MemberId, message: PeerMessage) => void): void {
+    for (const message of this.node.applyHeartbeats()) send(message.to, message);
   }
 
   status(): ReturnType<ReplicaEngine['status']> {

@@ -72,7 +72,7 @@ export interface ReplicaEngine {
    * Sends heartbeats so that peers do not presume this server dead. Called while an entry is being applied,
    * so it must not change any state.
    */
-  sendHeartbeats(): void;
+  sendHeartbeats(send: (to: MemberId, message: PeerMessage) => void): void;
   status(): Pick<ReplicaStatus, 'role' | 'voters' | 'learners' | 'members' | 'waiting'>;
   /** See `Replica.handOver`. */
   handOver(): boolean;

@@ -104,9 +104,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     this.engine = engineOf({ requests: this.#requests, logTime, release, schedule });
     const timings = { intervalMs: this.engine.heartbeatIntervalMs, durationMsMax: options.diskStallMsMax };
-    this.#heartbeats = new ApplyHeartbeats({ clock, ...timings }, () => {
-      this.engine.sendHeartbeats();
-      parts.transport.flush?.();
+    this.#heartbeats = new ApplyHeartbeats({ clock, ...timings, resume: schedule }, (repetition) => {
+      const { transport } = parts;
+      this.engine.sendHeartbeats((to, message) => {
+        if (transport.sendWhileBlocked === undefined) transport.send(to, message);
+        else transport.sendWhileBlocked(to, message, repetition);
+      });
     });
     store.onGet = () => this.#heartbeats.step();
     const onCheckpoint = store.onCheckpoint;
@@ -340,7 +343,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.next();
   };
 
-  readonly #apply = (): void => this.#unapplied.apply();
+  readonly #apply = (): void => this.#unapplied.apply(this.#heartbeats);
 
   #notifyApplied(): void {
     const { index } = this.#parts.store.position;

@@ -31,12 +31,12 @@ export class Unapplied {
     this.#entries = [];
   }
 
-  /** Applies entries until the store reaches its limit of dirty bytes. */
-  apply(): void {
+  /** Applies entries until the store reaches its limit of dirty bytes, or until the event loop has to run. */
+  apply(loop: { readonly mustYield: boolean }): void {
     const { node, store, options } = this.#parts;
     let count = 0;
     for (const entry of this.#entries) {
-      if (store.dirtyBytes > options.dirtyBytesMax) break;
+      if (store.dirtyBytes > options.dirtyBytesMax || loop.mustYield) break;
       if (entry.index !== store.position.index + 1)
         assert(false, `entry ${entry.index} follows the applied state`);
       this.#execute(entry);
