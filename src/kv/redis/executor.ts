@@ -74,6 +74,7 @@ export class RedisExecutor {
   /** Called at the start of each log entry. */
   renewBudget(): void {
     this.#entryWork = 0;
+    this.#parts.state.chargedScripts.clear();
   }
 
   /**
@@ -105,7 +106,7 @@ export class RedisExecutor {
     const reply = isChanged ? NULL_ARRAY : execute(db, request);
     this.#entryWork += db.work.used + COST.command;
     // Work above the limit was refused before it was done.
-    this.spentMs += Math.min(db.work.used, limits.redisWorkMax) / UNITS_PER_MS;
+    this.spentMs += (Math.min(db.work.used, limits.redisWorkMax) - db.work.saved) / UNITS_PER_MS;
     const isAborted = reply instanceof Aborted;
     const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
     if (!txn.fitsReply(value.length)) return failed('deferred');

@@ -33,12 +33,14 @@ const PULSE_UNITS = 20_000;
 
 export class Work {
   used = 0;
+  /** The part of `used` that a cache has saved this server. It must not affect any result. */
+  saved = 0;
   #pulseAt = PULSE_UNITS;
-  readonly pulse: () => void;
+  readonly #pulse: () => void;
 
   /** `pulse` is called regularly, so that a leader can send heartbeats. */
   constructor(pulse: () => void) {
-    this.pulse = pulse;
+    this.#pulse = pulse;
   }
 
   get left(): number {
@@ -54,6 +56,22 @@ export class Work {
         `ERR the request exceeds the work limit of ${limits.redisWorkMax} units and was not executed: split it into smaller ones`,
       );
     this.#pulseAt = Math.min(this.used + PULSE_UNITS, limits.redisWorkMax + 1);
-    this.pulse();
+    this.#pulse();
+  }
+}
+
+/**
+ * The scripts whose compilation the current log entry has been charged for. Every server has them in its cache
+ * (`lua/engine.ts`), so further runs compile nothing.
+ */
+export class ChargedScripts {
+  readonly digests = new Set<string>();
+  /** The size of their compiled images. */
+  bytes = 0;
+
+  clear(): void {
+    if (this.bytes === 0) return;
+    this.digests.clear();
+    this.bytes = 0;
   }
 }

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { limits } from '../../../base/limits.ts';
 import { checkSaved } from '../../kv.test-support.ts';
 import { namespaces, prefixRange } from '../../namespaces.ts';
 import { sha1Of } from '../lua/script-store.ts';
 import { assertError, Redis, type Parsed } from '../redis.test-support.ts';
+import { UNITS_PER_MS } from '../work.ts';
 
 const exists = (redis: Redis, ...sources: string[]): Parsed =>
   redis.call('script', 'exists', ...sources.map(sha1Of));
@@ -22,6 +24,22 @@ test('an error keeps the writes of a script, and an exceeded limit discards them
     assertError(redis.call('eval', `redis.call('incr', 'n') ${source}`, 0), pattern);
   }
   assert.equal(redis.call('get', 'n'), '1');
+});
+
+test('a block pays for compiling each of its scripts once, whether or not it is cached', () => {
+  const redis = new Redis();
+  const source = (i: number): string => `if false then ${'x = y + 1 '.repeat(10_000)} end return ${i}`;
+  const before = redis.opened.machine.replayMs;
+  const shas = [redis.call('script', 'load', source(0)) as string];
+  const compileMs = redis.opened.machine.replayMs - before;
+  // Together, these take twice the limit to compile.
+  while (shas.length * compileMs < (2 * limits.redisWorkMax) / UNITS_PER_MS)
+    shas.push(redis.call('script', 'load', source(shas.length)) as string);
+  assertError(redis.block(shas.map((sha) => `evalsha ${sha} 0`)), /work limit/);
+  const alternating = shas.flatMap(() => [0, 1]);
+  const loadedMs = redis.opened.machine.replayMs;
+  assert.deepEqual(redis.block(alternating.map((i) => `evalsha ${shas[i]} 0`)), alternating);
+  assert.ok(redis.opened.machine.replayMs - loadedMs < compileMs, 'cached scripts take no time to replay');
 });
 
 test('a script leaves the database and the protocol of its block unchanged', () => {

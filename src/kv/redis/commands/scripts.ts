@@ -53,7 +53,7 @@ function add(db: Database, sha: string, text: string, pool: store.Pool): store.S
   db.work.charge(COST.hash + text.length);
   const { mode, source } = parseShebang(text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
-  luaEngine().check({ sha, digest: script.digest, source: () => source }, (work) => db.work.charge(work));
+  luaEngine().check({ sha, digest: script.digest, source: () => source }, (work) => db.work.charge(work), db.context.state.chargedScripts);
   store.addScript(db, sha, source, script);
   return script;
 }
@@ -91,7 +91,11 @@ function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHos
       );
     },
     charge: (work) => db.work.charge(work),
-    pulse: db.work.pulse,
+    chargeSaved(work) {
+      db.work.charge(work);
+      db.work.saved += work;
+    },
+    charged: db.context.state.chargedScripts,
     seed: () => db.random.uint32(),
   };
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
 import { encodeReply } from '../reply.ts';
-import { Aborted } from '../work.ts';
+import { Aborted, ChargedScripts } from '../work.ts';
 import { defaultJsonSettings, pushCjson } from './cjson.ts';
 import { cmsgpackLibrary } from './cmsgpack.ts';
 import { popReply } from './conversions.ts';
@@ -29,6 +29,34 @@ test('replies and work do not depend on what an engine has run or cached', () =>
       assert.deepEqual(outcomeOf(engine, script), expected[at], `${round}: ${script.source}`);
     }
   }
+});
+
+test('every compilation is charged, and the charge does not depend on the cache', (t) => {
+  const scripts = Array.from({ length: 8 }, (_, i) => ({ source: `${'local _ = {} do end '.repeat(20 * i)} return ${i}`, args: [] }));
+  const probe = new ChargedScripts();
+  const costs = scripts.map((script) => {
+    const [first, second] = [outcomeOf(engine, script, 1e9, probe), outcomeOf(engine, script, 1e9, probe)];
+    return { run: second.work, compile: first.work - second.work };
+  });
+  // Only half of the scripts fit into the cache. The second engine also runs scripts for another server.
+  const [cold, warm] = [new LuaEngine(wasm, probe.bytes / 2), new LuaEngine(wasm, probe.bytes / 2)];
+  const compile = t.mock.method(Lua.prototype, 'compile');
+  const prng = createPrng(3);
+  let freeRuns = 0;
+  for (let entry = 0; entry < 30; entry++) {
+    outcomeOf(warm, scripts[prng.below(8)]!);
+    const [ofCold, ofWarm] = [new ChargedScripts(), new ChargedScripts()];
+    for (let run = 0; run < 10; run++) {
+      const at = prng.below(8);
+      const [script, cost] = [scripts[at]!, costs[at]!];
+      const before = compile.mock.callCount();
+      const outcome = outcomeOf(cold, script, 1e9, ofCold);
+      assert.deepEqual(outcomeOf(warm, script, 1e9, ofWarm), outcome);
+      if (compile.mock.callCount() > before) assert.equal(outcome.work, cost.run + cost.compile);
+      if (outcome.work === cost.run) freeRuns++;
+    }
+  }
+  assert.ok(freeRuns > 30 && compile.mock.callCount() > 100 && costs.every(({ compile }) => compile > 0));
 });
 
 test('a script that does not end is stopped by the work limit, even inside of a library or pcall', () => {

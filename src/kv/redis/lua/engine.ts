@@ -1,9 +1,11 @@
 /**
  * Compiles and runs Lua scripts as Redis does. The result and the work of a run depend only on the script, its
- * arguments and the replies of the host, never on what this engine has run or cached before.
+ * arguments, the replies of the host and the scripts that it has been charged for, never on what this engine has run or cached before.
  * See docs/adr/0036-lua-scripts.md.
  */
+import { assert } from '../../../base/assert.ts';
 import type { Reply } from '../reply.ts';
+import type { ChargedScripts } from '../work.ts';
 import { bitLibrary } from './bit.ts';
 import { defaultJsonSettings, type JsonSettings, pushCjson } from './cjson.ts';
 import { cmsgpackLibrary } from './cmsgpack.ts';
@@ -14,11 +16,6 @@ import { api, type Image, memoryFault } from './sandbox.ts';
 import { baseLibrary, mathLibrary, type RandomState, stringLibrary } from './standard-library.ts';
 import { structLibrary } from './struct.ts';
 
-/**
- * A run is charged this share of the work to compile its script, whether or not the image was cached. That
- * bounds the time that cache misses can add.
- */
-const COMPILE_SHARE = 1 / 8;
 const CACHE_BYTES_MAX = 64 * 1024 * 1024;
 const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy'];
 const GC_COLLECT = 2;
@@ -50,20 +47,22 @@ const sizeOf = ({ image }: Compiled): number => image.statics.length + image.hea
 
 export class LuaEngine {
   readonly #lua: Lua;
-  /** In the order of compilation. */
+  /** Least recently charged first. */
   readonly #cache = new Map<string, Compiled>();
+  readonly #cacheBytesMax: number;
   #cacheBytes = 0;
   #run: Run | null = null;
 
-  constructor(wasm: Uint8Array) {
+  /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. */
+  constructor(wasm: Uint8Array, cacheBytesMax = CACHE_BYTES_MAX) {
+    this.#cacheBytesMax = cacheBytesMax;
     this.#lua = new Lua(wasm, (lua) => this.#setUp(lua));
   }
 
   /** Compiles a new script, and charges all of the work. Throws a `RedisError` if the script is invalid. */
-  check(script: Script, charge: (work: number) => void): void {
+  check(script: Script, charge: (work: number) => void, charged: ChargedScripts): void {
     // Even if it is cached, so that the work limit is reached at the same point on every server.
-    this.#evict(script.digest);
-    this.#compile(script, charge);
+    this.#keep(script, this.#compile(script, charge), charged);
   }
 
   /**
@@ -71,10 +70,9 @@ export class LuaEngine {
    * from the host passes through.
    */
   run(script: Script, keys: readonly string[], args: readonly string[], host: ScriptHost): Reply {
-    const compiled = this.#cache.get(script.digest) ?? this.#compile(script, host.pulse);
+    const compiled = this.#load(script, host);
     const lua = this.#lua;
     const run: Run = { host, resp: 2, random: null, seed: () => host.seed(), json: null, failure: null };
-    host.charge(Math.floor(compiled.work * COMPILE_SHARE));
     this.#run = run;
     try {
       return lua.run(compiled.image, host.charge, () => {
@@ -92,6 +90,19 @@ export class LuaEngine {
     }
   }
 
+  /** Charges the compilation once per log entry, even if it is cached, so that cache misses stay within the work limit. */
+  #load(script: Script, host: ScriptHost): Compiled {
+    const cached = this.#cache.get(script.digest);
+    if (host.charged.digests.has(script.digest)) {
+      assert(cached !== undefined, 'a charged script is cached');
+      return cached;
+    }
+    if (cached !== undefined) host.chargeSaved(cached.work);
+    const compiled = cached ?? this.#compile(script, host.charge);
+    this.#keep(script, compiled, host.charged);
+    return compiled;
+  }
+
   #compile(script: Script, charge: (work: number) => void): Compiled {
     const lua = this.#lua;
     const source = script.source();
@@ -106,14 +117,22 @@ export class LuaEngine {
       return lua.capture();
     });
     if (typeof image === 'string') throw errorReply(`ERR Error compiling script (new function): ${image}`);
-    const compiled = { image, work };
-    this.#cache.set(script.digest, compiled);
-    this.#cacheBytes += sizeOf(compiled);
+    return { image, work };
+  }
+
+  /** Caches a script that was just charged. The charged scripts are the newest ones and fit, so none is evicted. */
+  #keep({ digest }: Script, compiled: Compiled, charged: ChargedScripts): void {
+    const bytes = sizeOf(compiled);
+    if (charged.bytes + bytes > this.#cacheBytesMax) charged.clear();
+    charged.digests.add(digest);
+    charged.bytes += bytes;
+    this.#evict(digest);
     for (const oldest of this.#cache.keys()) {
-      if (this.#cacheBytes <= CACHE_BYTES_MAX) break;
+      if (this.#cacheBytes + bytes <= this.#cacheBytesMax) break;
       this.#evict(oldest);
     }
-    return compiled;
+    this.#cache.set(digest, compiled);
+    this.#cacheBytes += bytes;
   }
 
   #evict(digest: string): void {

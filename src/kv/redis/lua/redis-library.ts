@@ -1,5 +1,6 @@
 /** The `redis` table, through which a script runs commands. */
 import { RedisError, type Reply, type RespVersion } from '../reply.ts';
+import type { ChargedScripts } from '../work.ts';
 import { COST } from '../work.ts';
 import { formatArgument, pushError, pushReply } from './conversions.ts';
 import { beforeNul, type Library, type Lua, NUMBER, STRING, toLong } from './lua.ts';
@@ -13,8 +14,9 @@ export interface ScriptHost {
   isAllowed(args: string[]): boolean | null;
   /** Receives work as it accrues, in units of a few nanoseconds. It throws to end the script. */
   readonly charge: (work: number) => void;
-  /** Called during work that is not charged, because other servers may not have to do it. */
-  readonly pulse: () => void;
+  /** Like `charge`, for work that only servers without a cached result have to do. */
+  chargeSaved(work: number): void;
+  readonly charged: ChargedScripts;
   /** Returns the seed of `math.random`, which must be the same on every server. */
   seed(): number;
 }

@@ -1,7 +1,7 @@
 /** Scripts whose replies are compared with those of Redis, and between engines with different pasts. */
 import type { Prng } from '../../../base/prng.ts';
 import { encodeReply, RedisError } from '../reply.ts';
-import { Aborted } from '../work.ts';
+import { Aborted, ChargedScripts } from '../work.ts';
 import type { LuaEngine } from './engine.ts';
 import type { ScriptHost } from './redis-library.ts';
 import { digestOf, sha1Of } from './script-store.ts';
@@ -16,6 +16,7 @@ export function outcomeOf(
   engine: LuaEngine,
   { source, args }: ScriptCase,
   workMax = 3e6,
+  charged = new ChargedScripts(),
 ): { reply: string; work: number } {
   let work = 0;
   const host: ScriptHost = {
@@ -24,7 +25,8 @@ export function outcomeOf(
     charge(units) {
       if ((work += units) > workMax) throw new Aborted('work');
     },
-    pulse() {},
+    chargeSaved: (units) => host.charge(units),
+    charged,
     seed: () => 1,
   };
   const script = { sha: sha1Of(source), digest: digestOf(source), source: () => source };
@@ -33,7 +35,8 @@ export function outcomeOf(
     return { reply, work };
   } catch (error) {
     if (error instanceof RedisError) return { reply: encodeReply(error, 2), work };
-    if (error instanceof Aborted) return { reply: `aborted: ${error.message}`, work };
+    // As in the executor, work above the limit does not count.
+    if (error instanceof Aborted) return { reply: `aborted: ${error.message}`, work: Math.min(work, workMax) };
     throw error;
   }
 }
