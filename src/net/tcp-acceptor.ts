@@ -214,7 +214,8 @@ export class Acceptor {
     incoming.socket.frameBytesMax = frameBytesMax[hello.kind];
     const conversation = new PeerConversation(context, incoming.socket, hello);
     const deliver = (payload: Buffer): void => conversation.onFrame(payload);
-    const standby = hello.kind === 'standby' ? new StandbyConversation(context.clock, incoming.socket, deliver) : null;
+    const standby =
+      hello.kind === 'standby' ? new StandbyConversation(context.clock, incoming.socket, deliver) : null;
     incoming.onFrame = standby === null ? deliver : (payload) => standby.onFrame(payload);
     incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
     context.reasons.settle(`from server ${serverId}`);

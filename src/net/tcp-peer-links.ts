@@ -35,13 +35,13 @@ export class PeerLinks {
         onEstablished: ({ member, release }) => {
           this.#lost = false;
           if (outgoingTls(address.tls ?? null) !== null && release >= STANDBY_RELEASE)
- this.standby = new StandbyLink(context, serverId, address);
+            this.standby = new StandbyLink(context, serverId, address);
           handler.onConnected(member);
         },
         onLost: () => {
           this.#lost = true;
- this.standby?.close();
- this.standby = null;
+          this.standby?.close();
+          this.standby = null;
           handler.onDisconnected(serverId, false);
         },
         onRefusedByMachine: () => {

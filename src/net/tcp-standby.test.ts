@@ -30,7 +30,11 @@ const tls = await openTls(files);
 const payload = Buffer.concat(new MessageEncoder().encode(heartbeat(0, 1, 7))).subarray(8);
 
 /** Starts server 1, which accepts server 0. */
-async function startPeer(t: TestContext, options: Omit<Parameters<typeof startServer>[1], 'serverId'>, release = 3) {
+async function startPeer(
+  t: TestContext,
+  options: Omit<Parameters<typeof startServer>[1], 'serverId'>,
+  release = 3,
+) {
   const peer = await startServer(t, { ...options, serverId: 1, identity: { ...identityOf(1), release } });
   peer.transport.setPeers(new Map([[0, [{ ...peer.address, tls: null }]]]));
   return peer;
@@ -60,33 +64,38 @@ const BLOCKED_SERVER = `
     server.send(1, heartbeat(0, 1, 3));
   })();`;
 
-test('heartbeats keep arriving over TLS while the sender is blocked, and stop afterwards', options, async (t) => {
-  const secretText = 's'.repeat(32);
-  const secret = { current: () => [secretKey(secretText)], isRequired: true };
-  const clock = new ManualClock();
-  const peer = await startPeer(t, { clock, tls, secret });
-  const flag = new Int32Array(new SharedArrayBuffer(4));
-  const { host, port } = peer.address;
-  const workerData = { base: import.meta.url, files, address: { host, port }, secretText, flag };
-  const worker = new Worker(BLOCKED_SERVER, { eval: true, execArgv: [], workerData });
-  t.after(() => worker.terminate());
-  const count = (round: number): number => orderOf(peer, 0, 'Heartbeat').filter((each) => each === round).length;
-  for (const round of [1, 2]) {
-    await until(() => count(round) > 0);
-    clock.advance(10);
-    assert.equal(count(round), 11);
-    Atomics.store(flag, 0, round);
-    Atomics.notify(flag, 0);
-  }
-  // The end of the request travels on another connection than the last heartbeat.
-  await until(() => count(3) > 0);
-  await until(() => {
-    const before = peer.received.length;
-    clock.advance(1);
-    return peer.received.length === before;
-  });
-  assert.ok(count(2) < 1_000, 'the repetition ended long before its time limit');
-});
+test(
+  'heartbeats keep arriving over TLS while the sender is blocked, and stop afterwards',
+  options,
+  async (t) => {
+    const secretText = 's'.repeat(32);
+    const secret = { current: () => [secretKey(secretText)], isRequired: true };
+    const clock = new ManualClock();
+    const peer = await startPeer(t, { clock, tls, secret });
+    const flag = new Int32Array(new SharedArrayBuffer(4));
+    const { host, port } = peer.address;
+    const workerData = { base: import.meta.url, files, address: { host, port }, secretText, flag };
+    const worker = new Worker(BLOCKED_SERVER, { eval: true, execArgv: [], workerData });
+    t.after(() => worker.terminate());
+    const count = (round: number): number =>
+      orderOf(peer, 0, 'Heartbeat').filter((each) => each === round).length;
+    for (const round of [1, 2]) {
+      await until(() => count(round) > 0);
+      clock.advance(10);
+      assert.equal(count(round), 11);
+      Atomics.store(flag, 0, round);
+      Atomics.notify(flag, 0);
+    }
+    // The end of the request travels on another connection than the last heartbeat.
+    await until(() => count(3) > 0);
+    await until(() => {
+      const before = peer.received.length;
+      clock.advance(1);
+      return peer.received.length === before;
+    });
+    assert.ok(count(2) < 1_000, 'the repetition ended long before its time limit');
+  },
+);
 
 test('a repetition ends at its time limit, or when the connection closes', options, async (t) => {
   const clock = new ManualClock();

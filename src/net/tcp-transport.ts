@@ -8,7 +8,13 @@ import type { Logger } from '../base/logger.ts';
 import type { Prng } from '../base/prng.ts';
 import { ReasonLog } from '../base/reason-log.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
-import { channelOf, type PeerMessage, type Repetition, type Transport, type TransportHandler } from './transport.ts';
+import {
+  channelOf,
+  type PeerMessage,
+  type Repetition,
+  type Transport,
+  type TransportHandler,
+} from './transport.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
 import { Acceptor } from './tcp-acceptor.ts';

@@ -11,10 +11,13 @@ function open() {
   const endsMs = new Set<number>();
   const resume = mock.fn();
   const clock = { ...nodeClock, monotonicMs: () => nowMs, nextTurn: (run: () => void) => turns.push(run) };
-  const heartbeats = new ApplyHeartbeats({ clock, intervalMs: 125, durationMsMax: 2_000, resume }, ({ forMs }) => {
-    sentMs.push(nowMs);
- endsMs.add(nowMs + forMs);
- });
+  const heartbeats = new ApplyHeartbeats(
+    { clock, intervalMs: 125, durationMsMax: 2_000, resume },
+    ({ forMs }) => {
+      sentMs.push(nowMs);
+      endsMs.add(nowMs + forMs);
+    },
+  );
   const steps = (count: number): void => {
     for (const endMs = nowMs + count; nowMs < endMs; nowMs++) heartbeats.step();
   };

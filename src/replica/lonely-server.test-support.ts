@@ -14,6 +14,8 @@ import { defaultReplicaOptions } from './options.ts';
 export function lonelyServer(logger = silentLogger) {
   /** The messages that the server tried to send. */
   const sent: PeerMessage[] = [];
+  /** The heartbeats that it sent during a long apply. */
+  const sentWhileBlocked: PeerMessage[] = [];
   const scheduler = new Scheduler();
   const prng = createPrng(1);
   const disk = new SimDisk({ prng, schedule: (delayMs, callback) => scheduler.schedule(delayMs, callback) });
@@ -33,6 +35,7 @@ export function lonelyServer(logger = silentLogger) {
       transport: {
         start() {},
         send: (_to, message) => sent.push(message) > 0,
+        sendWhileBlocked: (_to, message) => void sentWhileBlocked.push(message),
         connected: () => false,
         dismiss() {},
         close: (done) => done(),
@@ -47,5 +50,6 @@ export function lonelyServer(logger = silentLogger) {
     open.replica.start();
     return open;
   };
-  return { start, sent, run: (ms = 10_000) => scheduler.runFor(ms) };
+  const clockOf = (): SimProcess['clock'] => (process ?? assert.fail('not started')).clock;
+  return { start, sent, sentWhileBlocked, clockOf, run: (ms = 10_000) => scheduler.runFor(ms) };
 }

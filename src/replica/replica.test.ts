@@ -58,3 +58,32 @@ test('a command that no server could apply is refused before it reaches the log'
   run();
   assert.deepEqual(outcomes, [['TOO_LARGE', 'not-applied']]);
 });
+
+test('entries that are committed together are applied in separate turns if each takes long', (t) => {
+  const { start, run, clockOf, sentWhileBlocked } = lonelyServer();
+  const { replica, store } = start(0, 1, 2);
+  run();
+  const clock = clockOf();
+  let [busyMs, turn] = [0, 0];
+  const [monotonicMs, nextTurn] = [clock.monotonicMs.bind(clock), clock.nextTurn.bind(clock)];
+  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + busyMs);
+  t.mock.method(clock, 'nextTurn', (callback: () => void) => nextTurn(() => (turn++, callback())));
+  const turns: number[] = [];
+  const advance = store.advance.bind(store);
+  t.mock.method(store, 'advance', (...position: Parameters<typeof advance>) => {
+    turns.push(turn);
+    for (let step = 0; step < 100; step++, busyMs++) store.onGet();
+    advance(...position);
+  });
+  // A follower answers only once it has stored the term.
+  replica.onMessage(1, { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 0 });
+  run(100);
+  const data = new Uint8Array(0);
+  const entries = [1, 2, 3].map((index) => ({ index, term: 1, type: 'normal' as const, stampMs: 0, data }));
+  const base = { from: 1, to: 0, term: 1, prevLogIndex: 0, prevLogTerm: 0 };
+  replica.onMessage(1, { type: 'AppendEntries', ...base, entries, leaderCommit: 3 });
+  run();
+  assert.equal(store.position.index, 3);
+  assert.equal(new Set(turns).size, 3);
+  assert.deepEqual([...new Set(sentWhileBlocked.map(({ type }) => type))], ['HeartbeatResponse']);
+});

@@ -1,14 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { cachedDataVersionTag } from 'node:v8';
 import { createServer } from '#dist/index.js';
 import { REVEALING } from '#dist/kv/redis/lua/scripts.test-support.js';
 import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { openTls } from '#dist/tls/open-tls.js';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster } from '../support/processes.ts';
 
@@ -39,26 +34,6 @@ test('long scripts cause no election, and a restarted server computes the same s
   cluster.start(follower);
   await client.expect([`evalsha ${sha} 0`, ':4']);
   await cluster.converged();
-});
-
-test('long scripts cause no election with TLS, even one after another', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const files = await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] });
-  const ports = await freePorts(3);
-  // In this mode, only the servers use TLS.
-  const settings = { tls: { ...files, mode: 'prefer' }, diskStallMsMax: 60_000, requestTimeoutMs: 120_000 };
-  await using cluster = await ProcessCluster.create(3, settings, (id) => ({ RedisPort: ports[id] }));
-  cluster.tls = await openTls(files);
-  cluster.startAll();
-  const leader = await cluster.leader();
-  using first = new RawRedis(ports[leader]!);
-  using second = new RawRedis(ports[(leader + 1) % 3]!);
-  for (const client of [first, second]) await client.until('eval return(1) 0', /1/);
-  const { term } = await cluster.converged();
-  const endless = ['eval', 'while true do end', '0'];
-  await Promise.all([first, second].map((client) => client.expect([endless, /work limit/], [endless, /work limit/])));
-  assert.equal((await cluster.converged()).term, term);
 });
 
 test('an embedded server runs scripts without changing the V8 flags of its program', async () => {

@@ -53,7 +53,11 @@ function add(db: Database, sha: string, text: string, pool: store.Pool): store.S
   db.work.charge(COST.hash + text.length);
   const { mode, source } = parseShebang(text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
-  luaEngine().check({ sha, digest: script.digest, source: () => source }, (work) => db.work.charge(work), db.context.state.chargedScripts);
+  luaEngine().check(
+    { sha, digest: script.digest, source: () => source },
+    (work) => db.work.charge(work),
+    db.context.state.chargedScripts,
+  );
   store.addScript(db, sha, source, script);
   return script;
 }

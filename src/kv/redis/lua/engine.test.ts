@@ -32,7 +32,10 @@ test('replies and work do not depend on what an engine has run or cached', () =>
 });
 
 test('every compilation is charged, and the charge does not depend on the cache', (t) => {
-  const scripts = Array.from({ length: 8 }, (_, i) => ({ source: `${'local _ = {} do end '.repeat(20 * i)} return ${i}`, args: [] }));
+  const scripts = Array.from({ length: 8 }, (_, i) => ({
+    source: `${'local _ = {} do end '.repeat(20 * i)} return ${i}`,
+    args: [],
+  }));
   const probe = new ChargedScripts();
   const costs = scripts.map((script) => {
     const [first, second] = [outcomeOf(engine, script, 1e9, probe), outcomeOf(engine, script, 1e9, probe)];

@@ -36,7 +36,8 @@ export function outcomeOf(
   } catch (error) {
     if (error instanceof RedisError) return { reply: encodeReply(error, 2), work };
     // As in the executor, work above the limit does not count.
-    if (error instanceof Aborted) return { reply: `aborted: ${error.message}`, work: Math.min(work, workMax) };
+    if (error instanceof Aborted)
+      return { reply: `aborted: ${error.message}`, work: Math.min(work, workMax) };
     throw error;
   }
 }
