@@ -84,31 +84,31 @@ describe('in a browser', { skip: noBrowser }, () => {
 
   test('a killed server is up again after rewinding', async () => {
     const page = await openLab(browser, 'servers=3');
-    await server(page, 1).click();
+    await server(page, 0).click();
     await page.getByRole('button', { name: 'Kill' }).click();
-    await page.getByRole('button', { name: /^Server 1, down/ }).waitFor();
+    await page.getByRole('button', { name: /^Server 0, down/ }).waitFor();
     await page.keyboard.press('Escape');
     const address = page.url();
-    assert.match(address, /#servers=3&seed=1&do=[\d.]+\+kill\+1$/);
+    assert.match(address, /#servers=3&seed=1&do=[\d.]+\+kill\+0$/);
 
     await page.getByRole('button', { name: /^Pause/ }).click();
     await page.getByRole('button', { name: 'Go to start' }).click();
-    await page.getByRole('button', { name: /^Server 1, leader, term 1/ }).waitFor();
+    await page.getByRole('button', { name: /^Server 0, leader, term 1/ }).waitFor();
 
     const other = await openLab(browser, address.slice(address.indexOf('#') + 1));
-    await other.getByRole('button', { name: /^Server 1, down/ }).waitFor();
+    await other.getByRole('button', { name: /^Server 0, down/ }).waitFor();
 
     // An action in the past replaces the later actions.
-    await server(page, 2).click();
+    await server(page, 1).click();
     await page.getByRole('button', { name: 'Kill' }).click();
     await page.getByRole('button', { name: 'Slow disk' }).click();
-    await page.getByRole('button', { name: /^Server 2, down/ }).waitFor();
+    await page.getByRole('button', { name: /^Server 1, down/ }).waitFor();
     await seen(page, 'slow disk');
-    assert.match(page.url(), /seed=1&do=[\d.]+\+kill\+2&do=[\d.]+\+slow-disk\+2\+200$/);
+    assert.match(page.url(), /seed=1&do=[\d.]+\+kill\+1&do=[\d.]+\+slow-disk\+1\+200$/);
 
     // Stepping works even beyond the time simulated so far.
     await page.keyboard.press('Escape');
-    const leader = page.getByRole('button', { name: /^Server 1, leader/ });
+    const leader = page.getByRole('button', { name: /^Server 0, leader/ });
     await leader.waitFor();
     await page.getByRole('button', { name: 'Step forward' }).click();
     await page.getByRole('button', { name: 'Step back' }).click();
@@ -118,7 +118,7 @@ describe('in a browser', { skip: noBrowser }, () => {
   test('a write to an isolated server times out', async () => {
     const page = await openLab(browser, 'servers=3');
     await page.getByLabel('Speed').selectOption('8');
-    await server(page, 1).click();
+    await server(page, 0).click();
     await page.getByRole('button', { name: 'Write' }).click();
     await seen(page, 'done');
     await page.getByRole('button', { name: 'Isolate', exact: true }).click();

@@ -30,6 +30,6 @@ test('an unrelated exit after a disk fault fails the simulation', () => {
   };
   assert.throws(
     () => stage.leader().run(die),
-    /^SimFailure: server 1 died although no fault was injected: the state is not what it was$/,
+    /^SimFailure: server 0 died although no fault was injected: the state is not what it was$/,
   );
 });

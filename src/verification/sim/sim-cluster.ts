@@ -71,9 +71,9 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     this.network.onDelivery = (_from, _to, message, checksum) =>
       transcript.addLater(checksum, () => describePeerMessage(_from, _to, message));
     const { network } = this;
-    const idsUpTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
-    const serverIds = idsUpTo(world.servers);
-    const all = idsUpTo(world.servers + world.newcomers);
+    const idsBelow = (count: number): number[] => Array.from({ length: count }, (_, id) => id);
+    const serverIds = idsBelow(world.servers);
+    const all = idsBelow(world.servers + world.newcomers);
     const machineOf = (serverId: number, machine = serverId): SimServer =>
       new SimServer({ serverId, machine, serverIds, world, scheduler, network, prng: fork(), events: this });
     const first = all.map((serverId) => machineOf(serverId));
@@ -122,7 +122,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   server(id: number): SimServer {
-    const server = this.servers[id - 1];
+    const server = this.servers[id];
     if (server === undefined) throw new SimFailure(`there is no server ${id}`);
     return server;
   }

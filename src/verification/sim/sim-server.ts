@@ -66,7 +66,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     this.#options = options;
     const isNewcomer = !serverIds.includes(serverId);
     this.isOutside = isNewcomer || this.isSecond;
-    this.isCopy = isNewcomer && serverId % 2 === 0;
+    this.isCopy = isNewcomer && serverId % 2 === 1;
     this.member = this.isSecond ? NO_MEMBER : memberId(serverId, 0);
   }
 

@@ -12,10 +12,10 @@ export interface ServerState {
   readonly refusal: string;
   readonly role: Role;
   readonly term: number;
-  /** The server's vote in this term, or 0 if it has not voted. */
-  readonly votedFor: number;
-  /** 0 if the server knows of no leader. */
-  readonly leaderId: number;
+  /** The server's vote in this term, or null if it has not voted. */
+  readonly votedFor: number | null;
+  /** Null if the server knows of no leader. */
+  readonly leaderId: number | null;
   /** Entries before this index have been compacted. */
   readonly firstIndex: number;
   readonly lastIndex: number;

@@ -12,5 +12,5 @@ export { Mark } from './mark.tsx';
 export { Notice } from './notice.tsx';
 export { Table, type Column } from './table.tsx';
 export { Tabs } from './tabs.tsx';
-export { ThemeButton } from './theme.tsx';
+export { colourOfServer, ThemeButton } from './theme.tsx';
 export { toast, Toasts } from './toast.tsx';

@@ -50,3 +50,6 @@ export function ThemeButton() {
     <Button kind="quiet" icon={theme.value} aria-label={`Theme: ${titles[theme.value]}`} onClick={next} />
   );
 }
+
+/** A server's colour depends only on its ID, so it is the same in every view and in the lab. */
+export const colourOfServer = (id: number): string => `var(--series-${(id % 7) + 1})`;

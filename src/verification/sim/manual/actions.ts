@@ -74,8 +74,8 @@ export function parseAction(text: string, servers: number): TimedAction | null {
 }
 
 function isPossible(action: TimedAction, servers: number): boolean {
-  const { server, other = 1, ms = 0, key = 'k', value = '' } = action;
-  const isServer = (id: number): boolean => Number.isInteger(id) && id >= 1 && id <= servers;
+  const { server, other = 0, ms = 0, key = 'k', value = '' } = action;
+  const isServer = (id: number): boolean => Number.isInteger(id) && id >= 0 && id < servers;
   return (
     isServer(server) &&
     isServer(other) &&

@@ -1,11 +1,10 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { Choice } from '../../ui/index.ts';
+import { Choice, colourOfServer } from '../../ui/index.ts';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
 import { cluster } from '../api/cluster.ts';
 import { now } from '../shell/visible.ts';
 import { Chart } from './chart.tsx';
 import { linesOf, seriesRevision, watchSeries, type SeriesName } from './series.ts';
-import { colourOfServer } from './server-name.tsx';
 
 const percentiles = [
   { value: 'P50Ms', title: 'Median' },

@@ -1,5 +1,4 @@
-/** A server's colour depends only on its ID, so it is the same in every view. */
-export const colourOfServer = (id: number): string => `var(--series-${(id % 7) + 1})`;
+import { colourOfServer } from '../../ui/index.ts';
 
 export const ServerName = ({ id }: { readonly id: number }) => (
   <span class="server-name">

@@ -16,7 +16,7 @@ const HOUR_MS = 3_600_000;
 
 const CHARACTERS_MAX = 24;
 
-const idOf = (member: MemberId): number => (member === NO_MEMBER ? 0 : serverOf(member));
+const idOf = (member: MemberId): number | null => (member === NO_MEMBER ? null : serverOf(member));
 
 /** The last recorded state of a server. */
 interface Known {
@@ -102,7 +102,7 @@ export class Recorder {
       const { term, votedFor, lastIndex } = server.promised;
       const known = before ?? NOTHING;
       const kept = { term, votedFor: idOf(votedFor), lastIndex, durableIndex: lastIndex };
-      return { ...known, ...kept, isUp: false, refusal, role: 'follower', leaderId: 0, heard: [], troubles };
+      return { ...known, ...kept, isUp: false, refusal, role: 'follower', leaderId: null, heard: [], troubles };
     }
     return {
       isUp: true,
@@ -189,8 +189,8 @@ const NOTHING: ServerState = {
   refusal: '',
   role: 'follower',
   term: 0,
-  votedFor: 0,
-  leaderId: 0,
+  votedFor: null,
+  leaderId: null,
   firstIndex: 1,
   lastIndex: 0,
   terms: [],

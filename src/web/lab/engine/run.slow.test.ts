@@ -67,11 +67,11 @@ test('replaying the user’s actions reproduces the same run', () => {
     run.do(action);
     actions.push({ ...action, atMs: run.edgeMs });
   };
-  act(33.3, { kind: 'put', server: 2, key: 'x', value: '1' });
-  act(41.7, { kind: 'kill', server: 1 });
-  act(333, { kind: 'isolate', server: 2 });
-  act(111.1, { kind: 'get', server: 3, key: 'x' });
-  act(222.2, { kind: 'start', server: 1 });
+  act(33.3, { kind: 'put', server: 1, key: 'x', value: '1' });
+  act(41.7, { kind: 'kill', server: 0 });
+  act(333, { kind: 'isolate', server: 1 });
+  act(111.1, { kind: 'get', server: 2, key: 'x' });
+  act(222.2, { kind: 'start', server: 0 });
   run.advance(run.edgeMs + 500);
   const again = begin({ ...play, actions });
   again.run.advance(run.edgeMs);
@@ -82,7 +82,7 @@ test('the user can take over a scene at any point', () => {
   const script = { kind: 'scene', name: 'cut-off' } as const;
   const whole = begin(playOf(script)).changes;
   const takenOverMs = (of(whole, 'sentence')[2]?.atMs ?? 0) + 5.5;
-  const action = { kind: 'rejoin', server: 1 } as const;
+  const action = { kind: 'rejoin', server: 0 } as const;
   const { run, changes } = begin({
     ...playOf(script),
     takenOverMs,
@@ -122,74 +122,74 @@ const answers = (changes: readonly Change[]): string[] =>
 
 describe('user actions', () => {
   test('killing the leader triggers an election, and the server can be restarted', () => {
-    const { state } = after([{ kind: 'kill', server: 1 }]);
-    assert.equal(state(1).isUp, false);
-    assert.ok(state(2).role === 'leader' || state(3).role === 'leader');
+    const { state } = after([{ kind: 'kill', server: 0 }]);
+    assert.equal(state(0).isUp, false);
+    assert.ok(state(1).role === 'leader' || state(2).role === 'leader');
     const back = after([
-      { kind: 'kill', server: 1 },
-      { kind: 'start', server: 1 },
+      { kind: 'kill', server: 0 },
+      { kind: 'start', server: 0 },
     ]);
-    assert.equal(back.state(1).isUp, true);
+    assert.equal(back.state(0).isUp, true);
   });
 
   test('an isolated leader steps down, and its write times out', () => {
     const { state, changes } = after(
       [
-        { kind: 'isolate', server: 1 },
-        { kind: 'put', server: 1, key: 'x', value: '1' },
+        { kind: 'isolate', server: 0 },
+        { kind: 'put', server: 0, key: 'x', value: '1' },
       ],
       2_000,
     );
-    assert.notEqual(state(1).role, 'leader');
-    assert.deepEqual(state(1).keys, ['x = 0']);
+    assert.notEqual(state(0).role, 'leader');
+    assert.deepEqual(state(0).keys, ['x = 0']);
     assert.deepEqual(answers(changes), ['unknown TIMEOUT']);
   });
 
   test('cutting and restoring a link affects only one direction', () => {
     const links = of(
       after([
-        { kind: 'cut', server: 1, other: 2 },
-        { kind: 'join', server: 1, other: 2 },
+        { kind: 'cut', server: 0, other: 1 },
+        { kind: 'join', server: 0, other: 1 },
       ]).changes,
       'link',
     );
     assert.deepEqual(
       links.map(({ from, to, isCut }) => [from, to, isCut]),
       [
-        [1, 2, true],
-        [1, 2, false],
+        [0, 1, true],
+        [0, 1, false],
       ],
     );
   });
 
   test('a client can write and read a key', () => {
-    const { changes, state } = after([{ kind: 'put', server: 2, key: 'y', value: 'hello world' }]);
+    const { changes, state } = after([{ kind: 'put', server: 1, key: 'y', value: 'hello world' }]);
     assert.deepEqual(answers(changes), ['ok done']);
-    assert.deepEqual(state(3).keys, ['x = 0', 'y = hello world']);
-    assert.deepEqual(answers(after([{ kind: 'get', server: 3, key: 'x' }]).changes), ['ok x = 0']);
+    assert.deepEqual(state(2).keys, ['x = 0', 'y = hello world']);
+    assert.deepEqual(answers(after([{ kind: 'get', server: 2, key: 'x' }]).changes), ['ok x = 0']);
   });
 
   test('slow disks, full disks and clock jumps appear in the server state', () => {
     const { state } = after([
-      { kind: 'slow-disk', server: 2, ms: 100 },
-      { kind: 'fill-disk', server: 2 },
-      { kind: 'jump-clock', server: 2, ms: 3_600_000 },
+      { kind: 'slow-disk', server: 1, ms: 100 },
+      { kind: 'fill-disk', server: 1 },
+      { kind: 'jump-clock', server: 1, ms: 3_600_000 },
     ]);
-    assert.deepEqual(state(2).troubles, ['slow disk', 'full disk', 'clock +1 h']);
+    assert.deepEqual(state(1).troubles, ['slow disk', 'full disk', 'clock +1 h']);
     const { state: later } = after([
-      { kind: 'slow-disk', server: 2, ms: 100 },
-      { kind: 'slow-disk', server: 2, ms: 0 },
-      { kind: 'fill-disk', server: 2 },
-      { kind: 'empty-disk', server: 2 },
+      { kind: 'slow-disk', server: 1, ms: 100 },
+      { kind: 'slow-disk', server: 1, ms: 0 },
+      { kind: 'fill-disk', server: 1 },
+      { kind: 'empty-disk', server: 1 },
     ]);
-    assert.deepEqual(later(2).troubles, []);
+    assert.deepEqual(later(1).troubles, []);
   });
 
   test('writes fail once all disks are full', () => {
     const { run, changes } = begin(playOf({ kind: 'free', servers: 3 }));
-    for (const server of [1, 2, 3]) run.do({ kind: 'fill-disk', server });
+    for (const server of [0, 1, 2]) run.do({ kind: 'fill-disk', server });
     for (const value of ['1', '2']) {
-      run.do({ kind: 'put', server: 1, key: 'x', value });
+      run.do({ kind: 'put', server: 0, key: 'x', value });
       run.advance(run.edgeMs + 100);
     }
     const [first, second] = answers(changes);
@@ -198,8 +198,8 @@ describe('user actions', () => {
   });
 
   test('the other servers replace a frozen leader', () => {
-    const { state } = after([{ kind: 'pause', server: 1, ms: 1_000 }], 900);
-    assert.equal(state(1).role, 'leader', 'the frozen server still considers itself the leader');
-    assert.ok(state(2).role === 'leader' || state(3).role === 'leader');
+    const { state } = after([{ kind: 'pause', server: 0, ms: 1_000 }], 900);
+    assert.equal(state(0).role, 'leader', 'the frozen server still considers itself the leader');
+    assert.ok(state(1).role === 'leader' || state(2).role === 'leader');
   });
 });

@@ -14,7 +14,7 @@ export interface Layout {
   readonly height: number;
   /** The radius of a server's disc. */
   readonly radius: number;
-  /** Indexed by server ID, starting at 1. */
+  /** Indexed by server ID. */
   readonly positions: ReadonlyMap<number, Position>;
 }
 
@@ -36,7 +36,7 @@ export function layOut(count: number, width: number, height: number): Layout {
     const [x, y] = [Math.cos(angle), Math.sin(angle)];
     const side =
       isNarrow || Math.abs(x) < 0.3 ? (y < 0 && !isNarrow ? 'top' : 'bottom') : x > 0 ? 'right' : 'left';
-    return [at + 1, { x: width / 2 + x * across, y: top + (y + 1) * down, side }];
+    return [at, { x: width / 2 + x * across, y: top + (y + 1) * down, side }];
   });
   return { width, height, radius, positions: new Map(positions) };
 }

@@ -1,5 +1,5 @@
+import { colourOfServer } from '../../ui/index.ts';
 import type { ServerState } from '../changes.ts';
-import { colourOf } from './palette.ts';
 import { recording, serverCount, shown } from './player.ts';
 import type { Recording } from './recording.ts';
 
@@ -9,7 +9,7 @@ const COLUMNS = 6;
 /** The tail of each server's log, aligned by index. */
 export function Logs() {
   const made = recording.value;
-  const ids = Array.from({ length: serverCount.value }, (_, at) => at + 1);
+  const ids = Array.from({ length: serverCount.value }, (_, id) => id);
   const states = ids.map((id) => made.server(id, shown.value.ms));
   const last = Math.max(0, ...states.map((state) => state?.lastIndex ?? 0));
   // Show only the last of the entries that were written during the setup.
@@ -30,11 +30,11 @@ export function Logs() {
         <tbody>
           {states.map((state, at) => (
             <tr
-              key={ids[at]}
-              style={{ '--own': colourOf(ids[at] ?? 1) }}
+              key={at}
+              style={{ '--own': colourOfServer(at) }}
               class={state?.isUp ? '' : 'is-down'}
             >
-              <th>{ids[at]}</th>
+              <th>{at}</th>
               {indexes.map((index) => (
                 <td key={index}>
                   {state !== undefined && <Entry index={index} state={state} made={made} />}
@@ -71,11 +71,12 @@ function Entry({ index, state, made }: EntryProps) {
   const term = terms.findLast(([from]) => from <= index)?.[1] ?? 0;
   const text = made.entryText(index, term);
   const isCommitted = index <= commitIndex;
+  const writer = made.leaderOf(term);
   const where = isCommitted ? 'committed' : index <= durableIndex ? 'on disk' : 'in memory';
   return (
     <span
       class={`entry ${isCommitted ? 'is-committed' : ''} ${index <= durableIndex ? '' : 'is-in-memory'}`}
-      style={{ '--writer': colourOf(made.leaderOf(term) || 7) }}
+      style={{ '--writer': writer === null ? 'var(--ink-quiet)' : colourOfServer(writer) }}
       title={`Entry ${index} of term ${term}: ${text}, ${where}`}
     >
       {text === 'new leader' ? `term ${term}` : text}

@@ -102,7 +102,7 @@ const sizes: Readonly<Partial<Record<MessageKind, number>>> = {
 function paintShape({ context, palette, recording }: Picture, message: Message, point: Point): void {
   const [x, y] = point;
   const { kind, term, from } = message;
-  const writer = palette.servers[recording.leaderOf(term)] ?? palette['ink-quiet'];
+  const writer = palette.servers[recording.leaderOf(term) ?? -1] ?? palette['ink-quiet'];
   const size = sizes[kind] ?? 6;
   switch (kind) {
     case 'entries':

@@ -111,9 +111,9 @@ export class Recording {
     return this.#entries.get(`${index}/${term}`) ?? '';
   }
 
-  /** Returns the leader of a term, or 0 if the term had none. */
-  leaderOf(term: number): number {
-    return this.#leaders.get(term) ?? 0;
+  /** Returns the leader of a term, or null if the term had none. */
+  leaderOf(term: number): number | null {
+    return this.#leaders.get(term) ?? null;
   }
 
   /** The average message delay. */

@@ -1,12 +1,12 @@
 import { useSignal, useSignalEffect } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { Button, Badge, Icon } from '../../ui/index.ts';
+import { Button, Badge, colourOfServer, Icon } from '../../ui/index.ts';
 import type { ServerState } from '../changes.ts';
 import { answerOf } from './answers.ts';
 import { layOut, type Layout, type Position } from './layout.ts';
 import { Menu } from './menu.tsx';
 import { paint } from './paint.ts';
-import { paletteOf, colourOf } from './palette.ts';
+import { paletteOf } from './palette.ts';
 import {
   isPreparing,
   isReducedMotion,
@@ -248,7 +248,7 @@ function Server({ id, position, radius, isSpokenOf }: ServerProps) {
       data-side={position.side}
       style={{
         transform: `translate(${position.x}px, ${position.y}px)`,
-        '--own': colourOf(id),
+        '--own': colourOfServer(id),
         '--radius': `${radius}px`,
       }}
     >
@@ -293,13 +293,13 @@ function Server({ id, position, radius, isSpokenOf }: ServerProps) {
 function doingOf(state: ServerState): string {
   if (!state.isUp) return state.refusal === '' ? 'down' : 'cannot start';
   if (state.role !== 'follower') return roleWords[state.role];
-  if (state.leaderId !== 0) return `follower of ${state.leaderId}`;
+  if (state.leaderId !== null) return `follower of ${state.leaderId}`;
   return isElecting(state) ? `voted for ${state.votedFor}` : 'no leader';
 }
 
 /** True if the candidate that this server voted for is still campaigning or has only just won. */
 function isElecting({ votedFor, term }: ServerState): boolean {
-  const candidate = recording.value.server(votedFor, shown.value.ms);
+  const candidate = votedFor === null ? undefined : recording.value.server(votedFor, shown.value.ms);
   if (candidate?.isUp !== true || candidate.term !== term) return false;
   const [firstOwn, lastTerm] = candidate.terms.at(-1) ?? [0, 0];
   return candidate.role === 'candidate' || (lastTerm === term && candidate.commitIndex < firstOwn);
@@ -307,7 +307,7 @@ function isElecting({ votedFor, term }: ServerState): boolean {
 
 /** Counts the votes cast for a candidate in a term, including those still in flight. */
 function votesFor(candidate: number, term: number): number {
-  const ids = Array.from({ length: serverCount.value }, (_, at) => at + 1);
+  const ids = Array.from({ length: serverCount.value }, (_, id) => id);
   return ids.filter((id) => {
     const voter = recording.value.server(id, shown.value.ms);
     return voter?.votedFor === candidate && voter.term === term;
