@@ -2,6 +2,7 @@
  * A collection in an export file: one line for each part, such as
  * `{"key":"redis/0/user:1","collection":"hash","part":1,"elements":[["name","Ada"]]}`. All parts but the last have `"more":true`.
  */
+import { bytesField } from '../entry-json.ts';
 import { KvraftError } from '../errors.ts';
 import { lineError } from '../input/text.ts';
 import { redisKeyOf, toJson, type CollectionType, type RedisKey, type Send } from './commands.ts';
@@ -27,7 +28,7 @@ export async function* collectionLines(
 ): AsyncGenerator<string, undefined> {
   const name = toJson(key);
   const head = {
-    ...(typeof name === 'string' ? { key: name } : { keyBase64: name.base64 }),
+    ...bytesField('key', name),
     collection: type,
   };
   const end = { version: last.version, ttl: last.ttl ?? undefined };

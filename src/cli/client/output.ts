@@ -1,3 +1,5 @@
+import type { JsonBytes } from '../../base/collections/commands.ts';
+import { bytesField, entryFields } from '../../base/entry-json.ts';
 import type { Entry } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
 import type { ClientSession } from './session.ts';
@@ -13,26 +15,13 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/** Encodes bytes as a JSON field: `name` for valid UTF-8, otherwise `nameBase64`. */
-export function jsonBytes(name: string, bytes: Uint8Array): Record<string, string> {
-  const text = textOf(bytes);
-  return text === null ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
-}
+const toJson = (bytes: Uint8Array): JsonBytes => textOf(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 
-/**
- * The JSON form of an entry. `ttl` is in milliseconds and is omitted if the key does not expire. `flags` is
- * omitted if it is 0. With `collection`, the value only describes a Redis collection.
- */
-export function entryJson({ keyBytes, value, version, ttl, flags, collection }: Entry): object {
-  return {
-    ...jsonBytes('key', keyBytes),
-    ...jsonBytes('value', value),
-    ...(collection && { collection }),
-    version,
-    ...(ttl === null ? {} : { ttl }),
-    ...(flags === 0 ? {} : { flags }),
-  };
-}
+/** Encodes bytes as a JSON field: `name` for valid UTF-8, otherwise `nameBase64`. */
+export const jsonBytes = (name: string, bytes: Uint8Array): Record<string, string> => bytesField(name, toJson(bytes));
+
+export const entryJson = ({ keyBytes, value, version, ttl, flags, collection }: Entry): object =>
+  entryFields({ key: toJson(keyBytes), value: toJson(value), collection, version, ttl, flags });
 
 /** Prints the result of a write. */
 export function writeVersion(

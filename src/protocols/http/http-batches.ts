@@ -30,6 +30,7 @@ const step = operation({
     ...valueFields,
     ttl: optional(duration),
     lease: optional(whole(1)),
+    flags: optional(whole(0, 2 ** 32 - 1)),
     ifVersion: optional(version),
     ifAbsent: optional(flag),
   }),
@@ -50,11 +51,11 @@ function opOf(step: Step, path: string): KeyOp {
   const { key } = step;
   switch (step.op) {
     case 'put': {
-      const { ttl: ttlMs = 0, lease, ifVersion, ifAbsent = false } = step;
+      const { ttl: ttlMs = 0, flags = 0, lease, ifVersion, ifAbsent = false } = step;
       const put = {
         key,
         value: givenValue(step, path),
-        flags: 0,
+        flags,
         ttlMs,
         ...(lease !== undefined && { lease }),
       };

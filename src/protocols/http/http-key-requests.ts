@@ -46,11 +46,11 @@ export function isStale(consistency = 'linearizable'): boolean {
   throw invalid(`consistency must be linearizable or stale, not ${consistency}`);
 }
 
-export function limitOf(limit: string | undefined, most: number): number {
+export function limitOf(limit: string | undefined, most: number, name = 'limit'): number {
   if (limit === undefined) return most;
   const number = /^\d{1,9}$/.test(limit) ? Number(limit) : 0;
   if (number >= 1 && number <= most) return number;
-  throw invalid(`limit must be a number from 1 to ${most}, not ${limit}`);
+  throw invalid(`${name} must be a number from 1 to ${most}, not ${limit}`);
 }
 
 /** Parses the amount to add to a counter. */

@@ -12,7 +12,7 @@ import {
 import { historyRoute } from './http-history.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
 import { HttpKeys } from './http-keys.ts';
-import { HttpLists, pageKeysMax } from './http-lists.ts';
+import { HttpLists, pageKeysMax, type ListQuery } from './http-lists.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
 import { list, optional, orNull, record, text, whole } from './http-shapes.ts';
 import type { HttpStore } from './http-store.ts';
@@ -134,6 +134,32 @@ const limit: QueryField<number> = {
   read: (text) => limitOf(text, pageKeysMax),
 };
 
+const COUNT_MAX = 100_000;
+const countMax: QueryField<number | undefined> = {
+  about: 'count the keys of each folder, up to this number; with count, stop counting at this number',
+  schema: { type: 'integer', minimum: 1, maximum: COUNT_MAX },
+  read: (text, name) => (text === undefined ? text : limitOf(text, COUNT_MAX, name)),
+};
+
+const only: QueryField<ListQuery['only']> = {
+  about: 'return only the folders, or only the keys outside them',
+  schema: { enum: ['folders', 'keys'] },
+  read(text) {
+    if (text === undefined || text === 'folders' || text === 'keys') return text;
+    throw invalid(`only must be folders or keys, not ${text}`);
+  },
+};
+
+function delimitersOf(query: Pick<ListQuery, 'only' | 'countMax'> & Record<'delimiter' | 'separators', string>): string[] {
+  const { delimiter, separators } = query;
+  if (delimiter !== '' && separators !== '') throw invalid('use either delimiter or separators, not both');
+  if (delimiter !== '') return [delimiter];
+  if (separators === '' && (query.only ?? query.countMax) !== undefined)
+    throw invalid('only and countMax apply to folders: add delimiter or separators');
+  if (/[^!-/:-@[-`{-~]/.test(separators)) throw invalid('separators must be ASCII punctuation, such as /:');
+  return [...new Set(separators)];
+}
+
 const page = record({
   keys: list(
     record({
@@ -144,11 +170,13 @@ const page = record({
       bytes: optional(whole(0)),
       ttl: optional(orNull(whole(1))),
       lease: optional(orNull(whole(1))),
+      flags: optional(whole(0)),
+      ttlMs: optional(orNull(whole(1))),
       ...storedFields,
     }),
     Infinity,
   ),
-  folders: optional(list(record({ prefix: text }), Infinity)),
+  folders: optional(list(record({ prefix: text, count: optional(whole(1)) }), Infinity)),
   next: orNull(text),
 });
 const count = record({ count: whole(0) });
@@ -170,9 +198,13 @@ function listRoutes(options: HttpStore): readonly HttpRoute[] {
         limit,
         consistency,
         details: isAsked('include the creation version, number of changes, size, ttl and lease of each key'),
+        exact: isAsked('include the memcached flags of each key, and its ttl in milliseconds'),
         values: valuesField,
         delimiter: bytes('group keys that contain this delimiter after the prefix into folders'),
+        separators: bytes('like delimiter, but each of these punctuation characters ends a folder name'),
+        only,
         count: isAsked('return only the number of keys'),
+        countMax,
       },
       answers: {
         200: {
@@ -181,7 +213,7 @@ function listRoutes(options: HttpStore): readonly HttpRoute[] {
         },
       },
       answer: (exchange, { query }) =>
-        query.count ? lists.count(query, exchange) : lists.list(query, exchange),
+        query.count ? lists.count(query, exchange) : lists.list({ ...query, delimiters: delimitersOf(query) }, exchange),
     }),
     route({
       name: 'deleteKeys',

@@ -52,6 +52,34 @@ test('keys that share a prefix up to the delimiter are listed as one folder', as
   assert.equal(service.machine.pinned.count, 0, 'a completed list keeps no version pinned');
 });
 
+test('folders can have several separators, be counted, and be listed apart from keys', async (t) => {
+  const { ask, service } = await start(t);
+  fill(service, ['a', 'a/1:x', 'a/2', 'a/3', 'b:1/x']);
+  const read = async (query: string): Promise<unknown> => (await ask('GET', `/v1/keys?${query}`)).json();
+  assert.deepEqual(await read('separators=/:&only=folders&countMax=2'), {
+    keys: [],
+    folders: [
+      { prefix: 'a%2F', count: 2 },
+      { prefix: 'b%3A', count: 1 },
+    ],
+    next: null,
+  });
+  assert.deepEqual(await read('separators=/:&only=keys'), { keys: [{ key: 'a', version: 1 }], folders: [], next: null });
+  assert.deepEqual(await read('count=true&countMax=4'), { count: 4 });
+  for (const query of ['only=keys', 'countMax=2', 'separators=/&delimiter=/', 'separators=a', 'separators=/&countMax=0'])
+    assert.equal((await ask('GET', `/v1/keys?${query}`)).status, 400, query);
+});
+
+test('a batch writes memcached flags, and a list returns them with the exact ttl', async (t) => {
+  const { ask } = await start(t);
+  const body = JSON.stringify({ operations: [{ op: 'put', key: 'k', value: 'v', flags: 2 ** 32 - 1, ttl: '1500ms' }] });
+  await ask('POST', '/v1/batch', { body, headers: { 'Content-Type': 'application/json' } });
+  assert.deepEqual(await (await ask('GET', '/v1/keys?exact=true')).json(), {
+    keys: [{ key: 'k', version: 1, flags: 2 ** 32 - 1, ttlMs: 1_500 }],
+    next: null,
+  });
+});
+
 test('count and delete cover exactly the keys with the prefix', async (t) => {
   const { ask, service } = await start(t);
   const keys = Array.from({ length: 2_300 }, (_, i) => `log/${i}`);
@@ -124,8 +152,22 @@ test('a list includes only readable keys, and deleting a prefix requires write p
     next: null,
   });
   assert.deepEqual(await (await ask('GET', '/v1/keys?count=true', app)).json(), { count: 3 });
+  // Neither the counts nor the pages depend on unreadable keys.
+  const counted = async (): Promise<unknown> =>
+    (await ask('GET', '/v1/keys?separators=/:&countMax=9&limit=2', app)).json();
+  const before = await counted();
+  for (const key of ['ap:', 'app', 'apq/1', 'd/1']) await ask('PUT', `/v1/keys/${key}`, { ...ada, body: 'v' });
+  assert.deepEqual(await counted(), before);
+  assert.deepEqual(before, {
+    keys: [],
+    folders: [
+      { prefix: 'app%2F', count: 2 },
+      { prefix: 'config%2F', count: 1 },
+    ],
+    next: null,
+  });
   for (const prefix of ['', 'a', 'config/', 'secrets/'])
     assert.equal((await ask('DELETE', `/v1/keys?prefix=${prefix}`, app)).status, 403, prefix);
-  assert.equal(store.machine.keyCount, 4);
+  assert.equal(store.machine.keyCount, 8);
   assert.deepEqual(await (await ask('DELETE', '/v1/keys?prefix=app/x', app)).json(), { deleted: 1 });
 });

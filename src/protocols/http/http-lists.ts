@@ -5,7 +5,7 @@ import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { PacedWork } from '../../listeners/paced-work.ts';
 import type { Scan, WriteOutcome } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../wire/op-failures.ts';
-import { FolderScan } from './folder-scan.ts';
+import { FolderScan, type FolderQuery } from './folder-scan.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { deadlineOf, errorOf, read, type HttpStore } from './http-store.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';
@@ -20,14 +20,15 @@ const pageBytesMax = 1_024 * 1_024;
 /** The number of keys deleted per write. */
 const DELETED_MAX = 500;
 
-export interface ListQuery {
+export interface ListQuery extends Pick<FolderQuery, 'only' | 'countMax'> {
   readonly prefix: string;
   readonly start: string;
   readonly limit: number;
   readonly consistency: boolean;
   /** If empty, keys are not grouped into folders. */
-  readonly delimiter: string;
+  readonly delimiters: readonly string[];
   readonly details: boolean;
+  readonly exact: boolean;
   /** If undefined, values are omitted. */
   readonly values: ValueStyle | undefined;
 }
@@ -45,7 +46,7 @@ export class HttpLists {
   /** Responds with a consistent page of percent-encoded keys. */
   list(query: ListQuery, exchange: HttpExchange): void {
     this.#read(query, exchange, (scan, stampMs) => {
-      if (query.delimiter !== '') return this.#listFolders(query, scan, stampMs, exchange);
+      if (query.delimiters.length > 0) return this.#listFolders(query, scan, stampMs, exchange);
       const { limit, details: withFacts, values } = query;
       const page = { limit, bytesMax: pageBytesMax, keysOnly: values === undefined, withFacts };
       this.#inChunks(exchange, () => {
@@ -60,14 +61,15 @@ export class HttpLists {
   }
 
   /** Responds with the number of keys. */
-  count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>, exchange: HttpExchange): void {
+  count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency' | 'countMax'>, exchange: HttpExchange): void {
+    const { countMax = Infinity } = query;
     this.#read(query, exchange, (scan) => {
       const counting = new KeyCount(scan, boundsOf(query));
       this.#inChunks(
         exchange,
         () => {
-          if (counting.step()) return true;
-          exchange.answerJson({ count: counting.count });
+          if (counting.step() && counting.count < countMax) return true;
+          exchange.answerJson({ count: Math.min(counting.count, countMax) });
           return false;
         },
         () => scan.unpin(),
@@ -109,7 +111,7 @@ export class HttpLists {
 
   #listFolders(query: ListQuery, scan: Scan, stampMs: number, exchange: HttpExchange): void {
     scan.pin();
-    const { values } = query;
+    const { values, countMax } = query;
     const bytesMax = values === undefined ? Infinity : pageBytesMax;
     const folderScan = new FolderScan({ ...query, bytesMax }, (part) => scan.page(part));
     const valueOf = (key: string): Uint8Array =>
@@ -120,7 +122,7 @@ export class HttpLists {
         if (folderScan.step()) return true;
         exchange.answerJson({
           keys: folderScan.entries.map((entry) => rowOf(entry, valueOf(entry.key), query, scan, stampMs)),
-          folders: folderScan.folders.map((folder) => ({ prefix: escapeBytes(folder) })),
+          folders: folderScan.folders.map(({ prefix, count }) => ({ prefix: escapeBytes(prefix), ...(countMax !== undefined && { count }) })),
           next: folderScan.next === null ? null : escapeBytes(folderScan.next),
         });
         return false;
@@ -156,12 +158,12 @@ export class HttpLists {
 function rowOf(
   { key, record, facts }: RangeEntry,
   value: Uint8Array,
-  { details, values }: ListQuery,
+  { details, exact, values }: ListQuery,
   scan: Scan,
   stampMs: number,
 ): object {
-  const { version, lease, collection } = record;
-  const endsAtMs = details ? scan.endsAtMs(record) : 0;
+  const { version, lease, collection, flags } = record;
+  const endsAtMs = details || exact ? scan.endsAtMs(record) : 0;
   return {
     key: escapeBytes(key),
     version,
@@ -171,6 +173,7 @@ function rowOf(
       ttl: endsAtMs === 0 ? null : Math.max(1, Math.ceil((endsAtMs - stampMs) / 1_000)),
       lease: lease === 0 ? null : lease,
     }),
+    ...(exact && { flags, ttlMs: endsAtMs === 0 ? null : Math.max(1, Math.ceil(endsAtMs - stampMs)) }),
     ...(values !== undefined && writtenValue(value, values)),
   };
 }

@@ -139,6 +139,10 @@ const entries: Readonly<Record<string, Row>> = {
     'GET',
     `/v1/keys?prefix=${f.prefix}&delimiter=/&limit=3`,
   ]),
+  'GET /v1/keys, counted folders': route('some', LISTS, (f) => [
+    'GET',
+    `/v1/keys?prefix=${f.prefix}&separators=/:&countMax=5&exact=true&limit=3`,
+  ]),
   'GET /v1/keys, count': route('some', ['key', 'filtered'], (f) => [
     'GET',
     `/v1/keys?prefix=${f.prefix}&count=true`,
