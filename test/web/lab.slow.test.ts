@@ -88,8 +88,8 @@ describe('in a browser', { skip: noBrowser }, () => {
     await page.getByRole('button', { name: 'Kill' }).click();
     await page.getByRole('button', { name: /^Server 0, down/ }).waitFor();
     await page.keyboard.press('Escape');
+    await page.waitForURL(/#servers=3&seed=1&do=[\d.]+\+kill\+0$/);
     const address = page.url();
-    assert.match(address, /#servers=3&seed=1&do=[\d.]+\+kill\+0$/);
 
     await page.getByRole('button', { name: /^Pause/ }).click();
     await page.getByRole('button', { name: 'Go to start' }).click();
@@ -103,8 +103,8 @@ describe('in a browser', { skip: noBrowser }, () => {
     await page.getByRole('button', { name: 'Kill' }).click();
     await page.getByRole('button', { name: 'Slow disk' }).click();
     await page.getByRole('button', { name: /^Server 1, down/ }).waitFor();
-    await seen(page, 'slow disk');
-    assert.match(page.url(), /seed=1&do=[\d.]+\+kill\+1&do=[\d.]+\+slow-disk\+1\+200$/);
+    await page.getByText('slow disk', { exact: true }).waitFor();
+    await page.waitForURL(/seed=1&do=[\d.]+\+kill\+1&do=[\d.]+\+slow-disk\+1\+200$/);
 
     // Stepping works even beyond the time simulated so far.
     await page.keyboard.press('Escape');
