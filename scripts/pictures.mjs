@@ -23,7 +23,10 @@ const PICTURES = [
   {
     file: 'docs/pictures/console-cluster.png',
     size: { width: 1180, height: 560 },
-    open: (page) => openConsole(page, '#/cluster'),
+    open: async (page) => {
+      await openConsole(page, '#/cluster');
+      await page.getByText('5 min', { exact: true }).click();
+    },
   },
   {
     file: 'docs/pictures/console-keys.png',

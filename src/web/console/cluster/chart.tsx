@@ -10,14 +10,16 @@ interface ChartProps {
   readonly lines: Lines;
   /** The name and colour of each line. */
   readonly names: readonly { readonly name: string; readonly colour: string }[];
-  /** Timestamps to mark, in seconds since the Unix epoch. */
-  readonly marks: readonly number[];
+  /** The times of elections, in seconds since the Unix epoch. */
+  readonly elections: readonly number[];
   readonly textOf: (value: number) => string;
   /** Puts the axis ticks at powers of two. */
   readonly isBytes: boolean;
 }
 
 const HEIGHT = 132;
+/** The height of an election's marker. */
+const MARK = 8;
 const powersOfTwo = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 const charts = uPlot.sync('cluster');
 
@@ -35,12 +37,23 @@ const lonePoints = (values: ArrayLike<number | null | undefined>): number[] =>
     value != null && values[at - 1] == null && values[at + 1] == null ? at : -1,
   ).filter((at) => at !== -1);
 
-/** A line chart of the last hour. The cursor is synchronized across all charts on the page. */
-export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProps) {
+/** Draws diamonds above the plot, where there is never any data, so that they cannot be mistaken for spikes. */
+function drawElections(chart: uPlot, times: readonly number[], colour: string): void {
+  const { ctx, bbox } = chart;
+  const [half, tip] = [(MARK / 2) * uPlot.pxRatio, bbox.top - uPlot.pxRatio];
+  ctx.fillStyle = colour;
+  for (const time of times) {
+    const x = chart.valToPos(time, 'x', true);
+    ctx.fill(new Path2D(`M${x} ${tip}l${-half} ${-half}l${half} ${-half}l${half} ${half}z`));
+  }
+}
+
+/** A line chart. The cursor is synchronized across all charts on the page. */
+export function Chart({ title, lines, names, elections, textOf, isBytes }: ChartProps) {
   const frame = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
-  const marked = useRef(marks);
-  marked.current = marks;
+  const marked = useRef(elections);
+  marked.current = elections;
   const [at, setAt] = useState<number | null>(null);
   const colours = names.map(({ colour }) => colour).join();
   const { times, values } = lines;
@@ -60,7 +73,7 @@ export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProp
         width: element.clientWidth,
         height: HEIGHT,
         legend: { show: false },
-        padding: [8, 28, 0, 0],
+        padding: [MARK + 5, 28, 0, 0],
         cursor: { sync: { key: charts.key }, y: false, points: { size: 6 }, drag: { x: false, y: false } },
         // Keep the tick labels distinct when all values are null or zero.
         scales: { y: { range: (_, __, max) => [0, max > 0 ? max * 1.1 : 1] } },
@@ -68,7 +81,8 @@ export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProp
           {
             ...axis,
             grid: { show: false },
-            size: 24,
+            size: 28,
+            gap: 10,
             space: 70,
             values: (_, ticks, __, ___, stepS) =>
               ticks.map((tick) => clockText(tick * 1_000).slice(0, stepS < 60 ? 8 : 5)),
@@ -95,20 +109,7 @@ export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProp
         ],
         hooks: {
           setCursor: [({ cursor: { idx } }) => setAt(idx ?? null)],
-          drawClear: [
-            (chart) => {
-              const { ctx, bbox } = chart;
-              ctx.fillStyle = colour('warn');
-              for (const mark of marked.current) {
-                ctx.fillRect(
-                  Math.round(chart.valToPos(mark, 'x', true)),
-                  bbox.top,
-                  devicePixelRatio,
-                  bbox.height,
-                );
-              }
-            },
-          ],
+          drawClear: [(chart) => drawElections(chart, marked.current, colour('ink-quiet'))],
         },
       },
       [times as number[], ...(values as (number | null)[][])],
@@ -132,7 +133,12 @@ export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProp
     <figure class="chart">
       <figcaption>
         <h3>{title}</h3>
-        <span class="quiet">{at === null || time === undefined ? '' : clockText(time * 1_000)}</span>
+        {at !== null && time !== undefined && (
+          <span class="quiet">
+            {elections.includes(time) && 'Election at '}
+            {clockText(time * 1_000)}
+          </span>
+        )}
       </figcaption>
       <div ref={frame} aria-hidden="true" />
       <ul class="chart-values">

@@ -1,3 +1,4 @@
+import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Choice, colourOfServer } from '../../ui/index.ts';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
@@ -12,18 +13,27 @@ const percentiles = [
 ] as const;
 type Percentile = (typeof percentiles)[number]['value'];
 
+const ranges = [
+  { value: '5', title: '5 min' },
+  { value: '15', title: '15 min' },
+  { value: '60', title: '1 h' },
+] as const;
+
+/** The time range in minutes. It is kept while other views are open. */
+const range = signal<(typeof ranges)[number]['value']>('15');
+
 const perSecond = (value: number): string => `${value < 10 ? Number(value.toFixed(1)) : countText(value)}/s`;
 
-/** Charts of the last hour, with one colour per server. */
+/** Charts of recent metrics, with one colour per server. */
 export function Charts() {
   useEffect(watchSeries, []);
   const [percentile, setPercentile] = useState<Percentile>('P99Ms');
   const ids = cluster.value?.servers.map(({ id }) => id) ?? [];
   const names = ids.map((id) => ({ name: `server ${id}`, colour: colourOfServer(id) }));
   const seen = seriesRevision.value;
-  const elections = useMemo(() => electionsOf(ids), [seen, ids.join()]);
-  // A line needs at least two points.
-  const isKnown = linesOf('writes', ids).times.length > 1;
+  const rangeMs = Number(range.value) * 60_000;
+  const elections = useMemo(() => electionsOf(ids, rangeMs), [seen, ids.join(), rangeMs]);
+  const isKnown = linesOf('writes', ids, rangeMs).times.length > 0;
   const which = percentile === 'P50Ms' ? 'median' : 'p99';
   const charts: readonly (readonly [string, SeriesName, (value: number) => string])[] = [
     ['Writes', 'writes', perSecond],
@@ -36,14 +46,16 @@ export function Charts() {
   return (
     <section aria-labelledby="charts">
       <div class="section-head">
-        <h2 id="charts">Last hour</h2>
+        <h2 id="charts">{range.value === '60' ? 'Last hour' : `Last ${range.value} minutes`}</h2>
         <ElectionText times={elections} />
+        <div class="chart-choices">
+        <Choice label="Time range" options={ranges} value={range.value} onChange={(to) => (range.value = to)} />
         <Choice
           label="Latency percentile"
           options={percentiles}
           value={percentile}
           onChange={setPercentile}
-        />
+        /></div>
       </div>
       {seen > 0 && !isKnown && (
         <p class="quiet">
@@ -54,7 +66,7 @@ export function Charts() {
         {(isKnown ? charts : []).map(([title, series, textOf]) => (
           <OneChart
             key={title}
-            {...{ title, series, textOf, names, ids, marks: elections, seen }}
+            {...{ title, series, textOf, names, ids, elections, seen, rangeMs }}
             isBytes={textOf === bytesText}
           />
         ))}
@@ -67,16 +79,17 @@ interface OneChartProps extends Omit<Parameters<typeof Chart>[0], 'lines'> {
   readonly series: SeriesName;
   readonly ids: readonly number[];
   readonly seen: number;
+  readonly rangeMs: number;
 }
 
-function OneChart({ series, ids, seen, ...rest }: OneChartProps) {
-  const lines = useMemo(() => linesOf(series, ids), [series, ids.join(), seen]);
+function OneChart({ series, ids, seen, rangeMs, ...rest }: OneChartProps) {
+  const lines = useMemo(() => linesOf(series, ids, rangeMs), [series, ids.join(), seen, rangeMs]);
   return <Chart {...rest} lines={lines} />;
 }
 
 /** The times of leader elections. An election that several servers report counts once. */
-function electionsOf(ids: readonly number[]): number[] {
-  const { times, values } = linesOf('elections', ids);
+function electionsOf(ids: readonly number[], rangeMs: number): number[] {
+  const { times, values } = linesOf('elections', ids, rangeMs);
   return times.filter((_, at) => values.some((line) => (line[at] ?? 0) > 0));
 }
 

@@ -88,14 +88,14 @@ export interface Lines {
   readonly values: readonly Values[];
 }
 
-/** Aligns one metric from several servers on a common time axis. */
-export function linesOf(name: SeriesName, ids: readonly number[]): Lines {
+/** Aligns one metric from several servers on a common time axis, which spans `rangeMs` up to the last sample. */
+export function linesOf(name: SeriesName, ids: readonly number[], rangeMs: number): Lines {
   const known = ids.map((id) => histories.get(id));
   const everyMs = known.find((history) => history !== undefined)?.everyMs ?? 1_000;
   const slots = known.flatMap((history) => [...(history?.slots.keys() ?? [])]);
   if (slots.length === 0) return { times: [], values: ids.map(() => []) };
-  const first = slots.reduce((a, b) => Math.min(a, b));
   const last = slots.reduce((a, b) => Math.max(a, b));
+  const first = last - Math.round(rangeMs / everyMs);
   const all = Array.from({ length: last - first + 1 }, (_, at) => first + at);
   return {
     times: all.map((slot) => (slot * everyMs) / 1_000),
