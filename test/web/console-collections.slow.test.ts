@@ -67,6 +67,15 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await submit();
   assert.deepEqual(await redis.lpos('list', 'job 195', 'COUNT', 0), [196]);
 
+  await redis.hset('crlf', 'field', 'a\r\nb\n');
+  await show('crlf');
+  await begin('field', 'Change');
+  await dialog.getByRole('textbox', { name: 'Value' }).press('Control+End');
+  await page.keyboard.type('c');
+  await submit();
+  assert.equal(await redis.hget('crlf', 'field'), 'a\r\nb\nc');
+  await redis.del('crlf');
+
   await show('set');
   await begin('only', 'Change');
   await submit({ Member: 'new' });

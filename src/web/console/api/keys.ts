@@ -106,10 +106,12 @@ export interface Facts {
   readonly changes: number;
   /** The lease that the key is attached to, or null. */
   readonly lease: number | null;
+  /** The flags that memcached clients store with the value. */
+  readonly flags: number;
 }
 
 export async function readFacts(key: string, signal: AbortSignal): Promise<Facts | null> {
-  const { response } = await read('v1/keys', [`prefix=${key}`, 'limit=1', 'details=true'], signal);
+  const { response } = await read('v1/keys', [`prefix=${key}`, 'limit=1', 'details=true', 'exact=true'], signal);
   const { keys } = (await response.json()) as {
     readonly keys: readonly (Facts & { readonly key: string })[];
   };
@@ -123,17 +125,19 @@ interface Write {
   readonly ttl: string | null;
   /** The lease that the key stays attached to. */
   readonly lease?: number | null;
+  readonly flags?: number;
 }
 
 /** Rejects with an `ApiError` with status 412 if the key was changed concurrently. */
 export async function writeValue(
   key: string,
   value: string | Blob,
-  { version, ttl, lease = null }: Write,
+  { version, ttl, lease = null, flags = 0 }: Write,
 ): Promise<void> {
-  if (lease !== null && version !== null) {
+  if ((lease !== null || flags !== 0) && version !== null) {
     const written = typeof value === 'string' ? { value } : { base64: toBase64(await bytesOf(value)) };
-    const operations = [{ op: 'put', key, ...written, lease, ifVersion: version }];
+    const expiry = lease !== null ? { lease } : ttl !== null && { ttl };
+    const operations = [{ op: 'put', key, ...written, ...expiry, flags, ifVersion: version }];
     await callJson('POST', 'v1/batch', { json: { operations } });
     return;
   }

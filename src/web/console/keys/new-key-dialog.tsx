@@ -5,6 +5,7 @@ import { writeValue } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { goTo, route } from '../shell/route.ts';
 import { leave, useUnsaved } from '../shell/unsaved.ts';
+import { TextArea, useJsonCheck } from '../value/value-input.tsx';
 import { ownChanges } from './own-changes.ts';
 import { keyOfText, textOfKey } from './key-text.ts';
 
@@ -21,6 +22,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
   const [fault, setFault] = useState<unknown>(null);
   const [isBusy, setBusy] = useState(false);
   useUnsaved(value !== '');
+  const json = useJsonCheck('', value);
   const close = (): void => leave(onClose);
   const isAllowed = name === '' || can('write', keyOfText(name));
   const create = async (): Promise<void> => {
@@ -39,10 +41,11 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
   };
   const exists = fault instanceof ApiError && fault.status === 412;
   return (
+<>
     <Dialog
       title="New key"
       onClose={close}
-      onSubmit={() => void (isAllowed && create())}
+      onSubmit={() => isAllowed && json.confirm(() => void create())}
       actions={
         <>
           <Button onClick={close}>Cancel</Button>
@@ -71,14 +74,8 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
         <label class="field-label" for="new-value">
           Value
         </label>
-        <textarea
-          id="new-value"
-          class="input mono"
-          rows={6}
-          spellcheck={false}
-          value={value}
-          onInput={({ currentTarget }) => setValue(currentTarget.value)}
-        />
+        <TextArea id="new-value" rows={6} text={value} onText={setValue} />
+        {json.message}
       </div>
       <Field
         label="Time to live"
@@ -89,5 +86,6 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
       />
       {fault !== null && !exists && <Notice tone="bad">{textOfError(fault)}</Notice>}
     </Dialog>
+{json.dialog}</>
   );
 }

@@ -19,6 +19,7 @@ import { rawOf } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { cellsOf, editableText, kinds, shownText, type Element } from './elements.ts';
 import type { OpenKey } from './open-key.ts';
+import { TextArea, useJsonCheck } from './value-input.tsx';
 
 const PAGE_ROWS = 50;
 
@@ -141,6 +142,9 @@ function EditDialog({
   const [fault, setFault] = useState<string | null>(null);
   const [isBusy, setBusy] = useState(false);
   const { database, name } = redisKeyOf(rawOf(open.key)) as RedisKey;
+  const valueAt = action === 'Remove' ? -1 : labels.indexOf('Value');
+  const valueOf = (items: readonly string[]): string => editableText(items[valueAt] ?? '') ?? '';
+  const json = useJsonCheck(valueOf(element?.row ?? []), valueOf(row));
   const commands = (): Commands => {
     if (element === undefined) return kind.add(name, row);
     return action === 'Remove' ? kind.remove(name, element) : (kind.change?.(name, element, row) ?? []);
@@ -169,10 +173,11 @@ function EditDialog({
     }
   };
   return (
+<>
     <Dialog
       title={`${action} element`}
       onClose={onClose}
-      onSubmit={() => void submit()}
+      onSubmit={() => json.confirm(() => void submit())}
       actions={
         <>
           <Button onClick={onClose}>Cancel</Button>
@@ -192,21 +197,23 @@ function EditDialog({
           const item = row[at] ?? '';
           const text = editableText(item);
           return (
-            <label key={label} class="field">
+            <div key={label} class="field">
               <span class="field-label">{text === null ? `${label} (binary, not editable)` : label}</span>
-              <textarea
+              <TextArea
+ aria-label={label}
                 class="input mono element-input"
                 rows={label === 'Value' ? 6 : 1}
-                spellcheck={false}
                 disabled={text === null || (at === 0 && action === 'Change' && kind.isNamed === true)}
-                value={text ?? shownText(item)}
-                onInput={({ currentTarget }) => setRow(row.with(at, fromJson(currentTarget.value)))}
+                text={text ?? shownText(item)}
+                onText={(to) => setRow(row.with(at, fromJson(to)))}
               />
-            </label>
+              {at === valueAt && json.message}
+            </div>
           );
         })
       )}
       {fault !== null && <Notice tone="bad">{fault}</Notice>}
     </Dialog>
+{json.dialog}</>
   );
 }

@@ -3,43 +3,38 @@ import { spanText } from '../../ui/figures.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
 import { now } from '../shell/visible.ts';
-import { isJson, textOf } from './kinds.ts';
+import { textOf } from './kinds.ts';
 import type { Draft, OpenKey } from './open-key.ts';
+import { TextArea, useJsonCheck } from './value-input.tsx';
 
 /** Edits a value. Saving succeeds only if the key has not changed in the meantime. */
 export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft: Draft }) {
   const { text, ttl, seen } = draft;
   const before = seen === null ? '' : (textOf(seen.bytes, true) ?? '');
-  const wasJson = isJson(before);
+  const json = useJsonCheck(before, text);
   useUnsaved(text !== before || ttl !== '');
   const save = async (): Promise<void> => {
     if (!(await open.save())) return;
     toast('Saved.');
     ownChanges.value++;
   };
+  const submit = (): void => json.confirm(() => void save());
   const left =
     seen?.expiresAt == null ? 'no expiry' : `${spanText(Math.max(0, seen.expiresAt - now.value))} remaining`;
   return (
+<>
     <form
       class="editor"
       onSubmit={(event) => {
         event.preventDefault();
-        void save();
+        submit();
       }}
       onKeyDown={(event) => {
-        if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) void save();
+        if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) submit();
       }}
     >
-      <textarea
-        class="input mono"
-        aria-label="Value"
-        autofocus
-        spellcheck={false}
-        value={text}
-        onInput={({ currentTarget }) => {
-          open.draft.value = { ...draft, text: currentTarget.value };
-        }}
-      />
+      <TextArea aria-label="Value" autofocus text={text} onText={(to) => (open.draft.value = { ...draft, text: to })} />
+      {json.message}
       {/* The text area shrinks to make space for this, so the buttons below it do not move under the pointer. */}
       {open.isOutdated.value && (
         <Notice tone="warn">
@@ -49,7 +44,6 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
           </Button>
         </Notice>
       )}
-      {wasJson && !isJson(text) && <p class="field-fault">The value is no longer valid JSON.</p>}
       <div class="editor-end">
         <Field
           label="Time to live"
@@ -72,5 +66,6 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
         </Button>
       </div>
     </form>
+{json.dialog}</>
   );
 }

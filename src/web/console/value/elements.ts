@@ -83,10 +83,10 @@ export const kinds: Readonly<Record<CollectionType, Kind>> = {
   },
 };
 
-/** Null for binary data, and for carriage returns, which a text area would drop. */
+/** Null for binary data. */
 export function editableText(item: string): string | null {
   const text = toJson(item);
-  return typeof text === 'string' && !text.includes('\r') ? text : null;
+  return typeof text === 'string' ? text : null;
 }
 
 const SHOWN_CHARACTERS = 300;

@@ -141,7 +141,9 @@ export class OpenKey {
         await writeValue(this.key, value, {
           version: draft.seen?.version ?? null,
           ttl: ttlOf(draft),
-          lease: draft.seen?.facts?.lease ?? null,
+          // A TTL that the user has entered replaces the lease.
+          lease: draft.ttl.trim() === '' ? (draft.seen?.facts?.lease ?? null) : null,
+          flags: draft.seen?.facts?.flags ?? 0,
         });
         isWritten = true;
       } catch (error) {

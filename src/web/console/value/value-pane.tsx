@@ -116,6 +116,12 @@ function FactList({ entry }: { readonly entry: Snapshot }) {
           <dd>{counted(facts.changes, 'time')}</dd>
         </div>
       )}
+      {facts !== null && facts.flags !== 0 && (
+        <div>
+          <dt>Flags</dt>
+          <dd>{facts.flags}</dd>
+        </div>
+      )}
       {facts?.lease != null && (
         <div>
           <dt>Lease</dt>
@@ -168,8 +174,10 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
               class="unseen"
               type="file"
               disabled={isOff}
-              onChange={({ currentTarget: { files } }) => {
-                const file = files?.[0];
+              onChange={({ currentTarget }) => {
+                const file = currentTarget.files?.[0];
+                // Otherwise, choosing the same file again would raise no event.
+                currentTarget.value = '';
                 if (file !== undefined)
                   void open
                     .replace(file)
