@@ -21,6 +21,8 @@ async function fill(client) {
   await client.put('shop/settings', JSON.stringify(settings));
   await client.put('shop/motd', 'Free delivery until Sunday.\n');
   await client.put('shop/banner', '<h1>Sale</h1>');
+  for (const [folder, length] of Object.entries({ 'shop/orders/': 840, 'shop/session:': 57 }))
+    await client.batch(Array.from({ length }, (_, i) => ({ op: 'put', key: folder + i, value: '{}' })));
   for (const name of ['ada', 'grace', 'margaret'])
     await client.put(`users/${name}`, JSON.stringify({ name }));
 }

@@ -9,6 +9,13 @@ const keys = await loadPageModule<{
   keyOfText(text: string): string;
   escapedOfBytes(bytes: Uint8Array): string;
 }>('web/console/keys/key-text.ts');
+type Filter = Readonly<Record<'prefix' | 'pattern', string>>;
+const filters = await loadPageModule<{
+  readonly filterOfText: (text: string) => Filter;
+  readonly textOfFilter: (filter: Filter) => string;
+  readonly matcherOf: (pattern: string) => (rest: string) => boolean;
+  readonly partsOf: (prefix: string, separators: string) => string[];
+}>('web/console/keys/key-filter.ts');
 const values = await loadPageModule<{
   layOut(json: string): { readonly text: string; readonly kind: string }[];
   textOf(bytes: Uint8Array, isWhole: boolean): string | null;
@@ -41,6 +48,24 @@ test('any key is displayed as printable text that parses back to the same key', 
   );
   assert.equal(keys.textOfKey('app%2F%C3%A9%0A%5C'), 'app/é\\n\\\\');
   assert.equal(keys.textOfKey('%FFa'), '\\xffa');
+});
+
+test('a search field takes a prefix, and a pattern with asterisks', () => {
+  const { filterOfText, textOfFilter, matcherOf, partsOf } = filters;
+  assert.deepEqual(filterOfText('cart:*'), { prefix: 'cart%3A', pattern: '' });
+  const filter = filterOfText('a\\x2a/*É*\\x2a');
+  assert.deepEqual(filter, { prefix: 'a*%2F', pattern: '*%C3%89*%2A' });
+  assert.equal(textOfFilter(filter), 'a\\x2a/*É*\\x2a');
+  assert.ok(matcherOf(filter.pattern)('caf%C3%A9*'));
+  assert.deepEqual(partsOf('a%2F%252F%3A%2Fb', '%2F%3A'), ['a%2F', '%252F%3A', '%2F', 'b']);
+  const text = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 6 });
+  fc.assert(
+    fc.property(text('a', 'b', '*'), text('a', 'b', 'B'), (pattern, name) => {
+      const expected = new RegExp(`^.*${pattern.replaceAll('*', '.*')}$`, 'i').test(name);
+      assert.equal(matcherOf(`*${pattern}`)(name), expected);
+    }),
+    { seed: 7, numRuns: 2_000 },
+  );
 });
 
 test('pretty-printing JSON preserves its value', () => {

@@ -1,4 +1,3 @@
-import { computed } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
 import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
@@ -9,32 +8,28 @@ import { PrefixField } from '../shell/prefix-field.tsx';
 import { goTo, linkTo, route, replaceWith } from '../shell/route.ts';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { ExportDialog } from './export-dialog.tsx';
+import { FolderCount } from './folder-count.tsx';
 import { ImportDialog } from './import-dialog.tsx';
-import { isFolder, KeyList, type Row } from './key-list.ts';
+import { partsOf } from './key-filter.ts';
+import { KeyList, type FolderRow, type KeyRow, type ListQuery } from './key-list.ts';
 import { textOfKey } from './key-text.ts';
 import { NewKeyDialog } from './new-key-dialog.tsx';
 import { ownChanges } from './own-changes.ts';
 import { RowList } from './row-list.tsx';
 
-/**
- * Loads the key list for a prefix. The old list stays visible until the new one has loaded, to avoid flicker
- * while typing. With `isSearch`, the text after the folder matches anywhere in a key name.
- */
-function useKeyList(prefix: string, by: Separator, isSearch: boolean): KeyList | null {
+/** Loads the key list. The old list stays visible until the new one has loaded, to avoid flicker while typing. */
+function useKeyList({ prefix, separators, pattern }: ListQuery): KeyList | null {
   const [shown, setShown] = useState<KeyList | null>(null);
   const changes = ownChanges.value;
   const isStale = isLeaderless.value;
   const tries = reconnects.value;
   useEffect(() => {
-    const version = ownState.peek()?.version ?? 0;
-    const end = folderEnd(prefix, by);
-    const list = isSearch
-      ? new KeyList(prefix.slice(0, end), '', version, textOfKey(prefix.slice(end)))
-      : new KeyList(prefix, by === 'none' ? '' : by, version);
-    if (isSearch) setShown(list);
-    void list.more().then(() => list.isOpen && setShown(list));
+    const list = new KeyList({ prefix, separators, pattern }, ownState.peek()?.version ?? 0);
+    // A search shows its progress, because it can take a long time.
+    if (pattern !== '') setShown(list);
+    void list.more().then(() => list.signal.aborted || setShown(list));
     return () => list.close();
-  }, [prefix, by, isSearch, changes, isStale, tries]);
+  }, [prefix, separators, pattern, changes, isStale, tries]);
   // Changes by other clients are noticed at the next poll of the cluster state.
   const version = ownState.value?.version ?? 0;
   useEffect(() => shown?.follow(version), [shown, version]);
@@ -50,10 +45,11 @@ const dialogs = {
 
 export function Browser() {
   const { fields } = route.value;
-  const { in: prefix = '' } = fields;
-  const by = separator.value;
-  const isSearch = fields['anywhere'] === 'true';
-  const list = useKeyList(prefix, by, isSearch);
+  const { in: prefix = '', match: pattern = '' } = fields;
+  const by = choices.find(({ value }) => value === fields['by'])?.value ?? choices[0].value;
+  const separators = by === 'none' ? '' : by;
+  const isSearch = pattern !== '';
+  const list = useKeyList({ prefix, separators: isSearch ? '' : separators, pattern });
   const [open, setOpen] = useState<keyof typeof dialogs | null>(null);
   const Dialog = open === null ? null : dialogs[open];
   return (
@@ -62,7 +58,8 @@ export function Browser() {
         <PrefixField
           label="Filter keys by prefix"
           prefix={prefix}
-          onChange={(to) => replaceWith('keys', { ...route.value.fields, in: to, anywhere: undefined })}
+          pattern={pattern}
+          onChange={(to, match) => replaceWith('keys', { ...route.value.fields, in: to, match })}
         />
         <Button
           icon="add"
@@ -74,15 +71,15 @@ export function Browser() {
         </Button>
       </div>
       <div class="browser-tools">
-        <Crumbs prefix={prefix} by={by} />
+        <Crumbs prefix={prefix} separators={separators} />
         <Choice
           label="Folder separator"
-          options={separators}
+          options={choices}
           value={by}
-          onChange={(value) => goTo('keys', { ...fields, by: value === '%2F' ? undefined : value })}
+          onChange={(value) => goTo('keys', { ...fields, by: value === choices[0].value ? undefined : value })}
         />
       </div>
-      {list !== null && <Rows list={list} parent={prefix.slice(0, folderEnd(prefix, by))} />}
+      {list !== null && <Rows list={list} parent={folderOf(list.query.prefix, separators)} />}
       <div class="browser-end" hidden={isSearch}>
         <Button
           kind="quiet"
@@ -111,24 +108,18 @@ export function Browser() {
 }
 
 /** Breadcrumbs from the root to the current folder. */
-function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separator }) {
+function Crumbs({ prefix, separators }: { readonly prefix: string; readonly separators: string }) {
   const { fields } = route.value;
-  const parts = by === 'none' ? [] : prefix.slice(0, folderEnd(prefix, by)).split(by).slice(0, -1);
-  const crumbs = parts.map((part, at) => ({
-    text: textOfKey(`${part}${by}`),
-    prefix: parts
-      .slice(0, at + 1)
-      .map((part) => `${part}${by}`)
-      .join(''),
-  }));
+  const parts = partsOf(prefix, separators).slice(0, -1);
+  const crumbs = parts.map((part, at) => ({ text: textOfKey(part), prefix: parts.slice(0, at + 1).join('') }));
   return (
     <nav class="crumbs" aria-label="Folders">
       {[{ text: can('read', '') ? 'All keys' : 'Readable keys', prefix: '' }, ...crumbs].map(
         ({ text, prefix: to }) => (
           <a
             key={to}
-            href={linkTo('keys', { ...fields, in: to, key: undefined, anywhere: undefined })}
-            aria-current={to === prefix ? 'page' : undefined}
+            href={linkTo('keys', { ...fields, in: to, key: undefined, match: undefined })}
+            aria-current={to === prefix && fields['match'] === undefined ? 'page' : undefined}
           >
             {text}
           </a>
@@ -138,68 +129,70 @@ function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separato
   );
 }
 
-/** Offers to search for the typed text as a substring instead of a prefix. */
-function SearchButton({ parent }: { readonly parent: string }) {
-  const { fields } = route.value;
-  const { in: prefix = '', anywhere } = fields;
-  if (prefix === parent || anywhere === 'true') return null;
+/** Offers to search for the text after the last slash as a substring instead of a prefix. */
+function SearchButton({ query: { prefix, pattern } }: { readonly query: ListQuery }) {
+  const parent = folderOf(prefix, '%2F');
+  if (prefix === parent || pattern !== '') return null;
+  const match = `*${prefix.slice(parent.length).replaceAll('*', '%2A')}*`;
   return (
-    <Button kind="quiet" onClick={() => replaceWith('keys', { ...fields, anywhere: 'true' })}>
+    <Button kind="quiet" onClick={() => replaceWith('keys', { ...route.value.fields, in: parent, match })}>
       Search anywhere in key names
     </Button>
   );
 }
 
 /** The empty state of the key list. */
-function Nothing({ list, parent }: { readonly list: KeyList; readonly parent: string }) {
-  const { in: prefix, anywhere } = route.value.fields;
+function Nothing({ list }: { readonly list: KeyList }) {
+  const { prefix, pattern } = list.query;
+  const { keysNext, scanned } = list.listing.value;
   const text = (): string => {
-    if (anywhere === 'true')
-      return list.isWhole.value
-        ? 'No key names contain this text.'
-        : `Searching: ${counted(list.looked.value, 'key')} scanned …`;
-    if (!can('read', prefix ?? '')) return 'No matching keys that you have permission to read.';
-    return prefix === undefined ? 'There are no keys yet.' : 'No keys match this prefix.';
+    if (keysNext !== null) return `Searching: ${counted(scanned, 'key')} scanned …`;
+    if (!can('read', prefix)) return 'No matching keys that you have permission to read.';
+    if (pattern !== '') return 'No keys match this pattern.';
+    return prefix === '' ? 'There are no keys yet.' : 'No keys match this prefix.';
   };
   return (
     <div class="browser-empty quiet">
       <p role="status">{text()}</p>
-      <SearchButton parent={parent} />
+      <SearchButton query={list.query} />
     </div>
   );
 }
 
 function Rows({ list, parent }: { readonly list: KeyList; readonly parent: string }) {
-  const { fields } = route.value;
-  const { rows } = list;
-  const count = rows.length;
+  const { folders, keys, foldersNext, keysNext, showsKeys, scanned } = list.listing.value;
   const fault = list.fault.value;
-  if (fault !== null && count === 0) {
-    return (
-      <div class="browser-empty">
-        <Notice tone="bad">{textOfError(fault)}</Notice>
-        <Button onClick={() => void list.more()}>Retry</Button>
-      </div>
-    );
-  }
-  if (count === 0) return <Nothing list={list} parent={parent} />;
-  const isSearch = fields['anywhere'] === 'true';
-  const more = isSearch ? ` so far (${countText(list.looked.value)} scanned)` : ' so far; scroll for more';
+  const failure = fault !== null && (
+    <div class="browser-fault">
+      <Notice tone="bad">{textOfError(fault)}</Notice>
+      <Button onClick={() => void list.refresh()}>Retry</Button>
+    </div>
+  );
+  if (folders.length + keys.length === 0) return failure || <Nothing list={list} />;
+  const firstKey = folders.length + (showsKeys && foldersNext !== null ? 1 : 0);
+  const totals = [
+    ...(folders.length === 0 ? [] : [counted(folders.length, 'folder')]),
+    ...(keys.length === 0 ? [] : [counted(keys.length, 'key')]),
+  ];
+  const more = list.query.pattern === '' ? ' so far; scroll for more' : ` so far (${countText(scanned)} scanned)`;
   return (
     <>
       <RowList
+        contents={JSON.stringify(list.query)}
         label="Keys and folders"
-        count={count}
-        onEnd={() => void list.more()}
+        count={firstKey + keys.length}
+        onEnd={() => void (keysNext !== null && list.more())}
         row={(at, link) => {
-          const row = rows[at];
-          return row === undefined ? null : <RowLink row={row} parent={parent} link={link} />;
+          const [folder, key] = [folders[at], keys[at - firstKey]];
+          if (folder !== undefined) return <FolderLink {...{ list, folder, parent, link }} />;
+          return key === undefined ? <MoreFolders list={list} link={link} /> : <KeyLink row={key} parent={parent} link={link} />;
         }}
       />
+      {failure}
       <div class="browser-count quiet">
         <span role="status">
-          {counted(count, 'entry', 'entries')}
-          {list.isWhole.value ? '' : more}
+          {totals.join(' and ')}
+          {keysNext === null ? '' : more}
           {list.isStale.value ? ' (may be stale)' : ''}
           {list.isOutdated.value && (
             <>
@@ -210,31 +203,43 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
             </>
           )}
         </span>{' '}
-        <SearchButton parent={parent} />
+        <SearchButton query={list.query} />
       </div>
     </>
   );
 }
 
-function RowLink({
-  row,
-  parent,
-  link,
-}: {
-  readonly row: Row;
+interface RowProps {
+  /** The folder that contains the row. Its name is left out. */
   readonly parent: string;
   readonly link: object;
-}) {
+}
+
+const FolderLink = ({ list, folder, parent, link }: RowProps & { readonly list: KeyList; readonly folder: FolderRow }) => (
+  <a {...link} class="row is-folder" href={linkTo('keys', { ...route.value.fields, in: folder.prefix, key: undefined })}>
+    <Icon name="folder" />
+    <span class="row-name mono">{textOfKey(folder.prefix.slice(parent.length))}</span>
+    <FolderCount key={folder.prefix} list={list} folder={folder} />
+  </a>
+);
+
+/** Shown if there are too many keys to have found all folders between them. */
+function MoreFolders({ list, link }: { readonly list: KeyList; readonly link: object }) {
+  const [isBusy, setBusy] = useState(false);
+  const search = (): void => {
+    setBusy(true);
+    void list.moreFolders().then(() => setBusy(false));
+  };
+  return (
+    <button {...link} type="button" class="row" aria-disabled={isBusy} onClick={isBusy ? undefined : search}>
+      <Icon name="search" />
+      {isBusy ? 'Searching …' : 'Search for more folders'}
+    </button>
+  );
+}
+
+function KeyLink({ row: { key, bytes, ttl, collection }, parent, link }: RowProps & { readonly row: KeyRow }) {
   const { fields } = route.value;
-  if (isFolder(row)) {
-    return (
-      <a {...link} class="row" href={linkTo('keys', { ...fields, in: row.prefix, key: undefined })}>
-        <Icon name="folder" />
-        <span class="row-name mono">{textOfKey(row.prefix.slice(parent.length))}</span>
-      </a>
-    );
-  }
-  const { key, bytes, ttl, collection } = row;
   return (
     <a
       {...link}
@@ -254,22 +259,12 @@ function RowLink({
   );
 }
 
-/** The folder separators, as encoded in the URL. */
-const separators = [
+/** The folder separators, as encoded in the URL. The first is the default. */
+const choices = [
+  { value: '%2F%3A', title: '/ and :' },
   { value: '%2F', title: '/' },
-  { value: '%3A', title: ':' },
-  { value: 'none', title: 'None' },
+  { value: 'none', title: 'Flat' },
 ] as const;
 
-type Separator = (typeof separators)[number]['value'];
-
-/** The separator that the user has chosen. */
-const separator = computed<Separator>(
-  () => separators.find(({ value }) => value === route.value.fields['by'])?.value ?? '%2F',
-);
-
-/** The length of the folder part of a prefix. In `app/us`, the folder ends after the slash. */
-const folderEnd = (prefix: string, by: Separator): number => {
-  const last = by === 'none' ? -1 : prefix.lastIndexOf(by);
-  return last === -1 ? 0 : last + by.length;
-};
+/** The folder part of a prefix. In `app/us`, that is `app/`. */
+const folderOf = (prefix: string, separators: string): string => partsOf(prefix, separators).slice(0, -1).join('');

@@ -1,11 +1,10 @@
-import { signal } from '@preact/signals';
+import { signal, type Signal } from '@preact/signals';
 import { read } from '../api/keys.ts';
-import { rawOf, textOfKey } from './key-text.ts';
+import { matcherOf } from './key-filter.ts';
 
 /** A key in a listing. The key is percent-encoded. */
 export interface KeyRow {
   readonly key: string;
-  readonly version: number;
   /** The size of the value. */
   readonly bytes: number;
   /** The type of a Redis collection. `bytes` is then only the size of its description. */
@@ -17,11 +16,9 @@ export interface KeyRow {
 /** A group of keys that share a prefix up to the next separator. */
 export interface FolderRow {
   readonly prefix: string;
+  /** The number of its keys, if that is at most `LISTED_COUNT_MAX`. */
+  readonly count: number;
 }
-
-export type Row = KeyRow | FolderRow;
-
-export const isFolder = (row: Row): row is FolderRow => 'prefix' in row;
 
 interface Page {
   readonly keys: readonly KeyRow[];
@@ -30,165 +27,174 @@ interface Page {
   readonly next: string | null;
 }
 
-const nameOf = (row: Row): string => rawOf(isFolder(row) ? row.prefix : row.key);
-
-/** Merges keys and folders in the store's byte order. */
-function rowsOf({ keys, folders = [] }: Page): Row[] {
-  const named = [...keys, ...folders].map((row) => ({ row, name: nameOf(row) }));
-  return named.sort((a, b) => (a.name < b.name ? -1 : 1)).map(({ row }) => row);
+/** The rows that have been loaded. The arrays grow in place, as they may hold a million rows. */
+export interface Listing {
+  readonly folders: FolderRow[];
+  readonly keys: KeyRow[];
+  /** Where the scans for folders and for keys continue; null if they are complete. */
+  foldersNext: string | null;
+  keysNext: string | null;
+  /** True once the folders have ended, or have become too sparse for the keys to wait for them. */
+  showsKeys: boolean;
+  /** The number of keys that a search has scanned. */
+  scanned: number;
 }
+
+export interface ListQuery {
+  readonly prefix: string;
+  /** Percent-encoded, and empty for a flat list. */
+  readonly separators: string;
+  /** Restricts a flat list to the keys that match this after the prefix, which requires a scan. */
+  readonly pattern: string;
+}
+
+/** Pages count each folder up to this number. Larger folders are counted when they come into view. */
+export const LISTED_COUNT_MAX = 100;
+
+/** One load adds at least this many rows, if that many exist. */
+const ROWS_AT_ONCE = 100;
 
 /** Lists with up to this many rows refresh automatically. Longer lists refresh only on request. */
 const FOLLOWED_MAX = 1_000;
 
-/** The minimum interval between automatic refreshes. Each row adds ROW_REST_MS. */
+/** The minimum interval between automatic refreshes. Each row adds REFRESH_MS_PER_ROW. */
 const REFRESH_INTERVAL_MS = 10_000;
 const REFRESH_MS_PER_ROW = 200;
 /** If the next refresh is further away than this, the list is marked as outdated and offers a Refresh button. */
 const SILENT_MS_MAX = 20_000;
-/** How long to postpone a refresh while a page is loading. */
-const LOADING_MS = 100;
 
-/** A search pauses after this many new matches, until the user scrolls down. */
-const FOUND_AT_ONCE = 100;
+const rowCount = ({ folders, keys }: Listing): number => folders.length + keys.length;
 
-/** The contents of one folder, loaded page by page as the user scrolls. */
+/** The contents of one folder, with its subfolders first, loaded page by page as the user scrolls. */
 export class KeyList {
-  /** The array grows in place, as it may hold a million rows. The wrapper is replaced to trigger the signal. */
-  readonly #shown = signal<{ readonly rows: Row[] }>({ rows: [] });
-  readonly isWhole = signal(false);
+  readonly query: ListQuery;
+  readonly listing: Signal<Listing>;
   readonly fault = signal<unknown>(null);
   readonly isStale = signal(false);
   /** True if the store has changed since the list was loaded, so the list may be out of date. */
   readonly isOutdated = signal(false);
-  /** The number of keys that a search has scanned. */
-  readonly looked = signal(0);
-  readonly #fields: readonly string[];
-  readonly #folder: string;
-  /** The lowercase substring to search for after the folder prefix. Empty if this is not a search. */
-  readonly #part: string;
-  #isSearching = false;
+  readonly #matches: (rest: string) => boolean;
   readonly #end = new AbortController();
-  #next = '';
-  #isLoading = false;
+  /** Loads run one at a time. */
+  #lastLoad = Promise.resolve();
+  #more: Promise<void> | null = null;
   #refreshedMs = -Infinity;
   /** True if a refresh is scheduled. */
   #isDue = false;
-  #refreshed = Promise.resolve();
   /** The latest store version that the list has been notified of. */
   #version: number;
 
-  /**
-   * `separator` is empty for a flat list. `version` is a version that the store has reached. `part` restricts
-   * the list to keys that contain this text after `prefix`, which requires a scan.
-   */
-  constructor(prefix: string, separator: string, version: number, part = '') {
+  /** `version` is a version that the store has reached. */
+  constructor(query: ListQuery, version: number) {
+    this.query = query;
     this.#version = version;
-    this.#folder = prefix;
-    this.#part = part.toLowerCase();
-    this.#fields = [
-      `prefix=${prefix}`,
-      'details=true',
-      ...(separator === '' ? [] : [`delimiter=${separator}`]),
-    ];
+    this.#matches = matcherOf(query.pattern);
+    this.listing = signal(this.#empty());
   }
 
-  get rows(): readonly Row[] {
-    return this.#shown.value.rows;
-  }
-
-  /** Loads the next page, unless a load is in progress. */
-  async more(): Promise<void> {
-    await this.#refreshed;
-    if (this.isWhole.value) return;
-    if (this.#part !== '') await this.#search();
-    else await this.#load(this.#shown.peek().rows, this.#next, 100);
-  }
-
-  /** Shows matches page by page, because a full scan can take a long time. */
-  async #search(): Promise<void> {
-    if (this.#isSearching) return;
-    this.#isSearching = true;
-    const enough = this.#shown.peek().rows.length + FOUND_AT_ONCE;
-    const isDue = (): boolean => !this.isWhole.peek() && this.#shown.peek().rows.length < enough;
-    do await this.#load(this.#shown.peek().rows, this.#next, 0);
-    while (this.isOpen && this.fault.peek() === null && isDue());
-    this.#isSearching = false;
-  }
-
-  #isFound(row: Row): boolean {
-    if (this.#part === '' || isFolder(row)) return true;
-    return textOfKey(row.key.slice(this.#folder.length)).toLowerCase().includes(this.#part);
-  }
-
-  /** Reloads as many rows as are currently loaded. */
-  refresh(): Promise<void> {
-    this.#refreshedMs = performance.now();
-    this.#refreshed = this.#load([], '', this.#shown.peek().rows.length);
-    return this.#refreshed;
-  }
-
-  /** Schedules a refresh if the store's version has changed. */
-  follow(version: number): void {
-    // A search scans all keys, which is too expensive to repeat automatically.
-    if (version === this.#version || this.#part !== '') return;
-    this.#version = version;
-    if (this.#shown.peek().rows.length > FOLLOWED_MAX) this.isOutdated.value = true;
-    else if (!this.#isDue) this.#refreshLater();
-  }
-
-  #refreshLater(): void {
-    const intervalMs = REFRESH_INTERVAL_MS + REFRESH_MS_PER_ROW * this.#shown.peek().rows.length;
-    const leftMs = this.#refreshedMs + intervalMs - performance.now();
-    this.#isDue = true;
-    if (leftMs > SILENT_MS_MAX) this.isOutdated.value = true;
-    setTimeout(
-      () => {
-        if (this.#isLoading) return this.#refreshLater();
-        this.#isDue = false;
-        void this.refresh();
-      },
-      Math.max(leftMs, this.#isLoading ? LOADING_MS : 0),
-    );
-  }
-
-  get isOpen(): boolean {
-    return !this.#end.signal.aborted;
+  get signal(): AbortSignal {
+    return this.#end.signal;
   }
 
   close(): void {
     this.#end.abort();
   }
 
-  /** Appends at least `least` rows to `rows`, if that many exist. */
-  async #load(rows: Row[], from: string, least: number): Promise<void> {
-    if (this.#isLoading || !this.isOpen) return;
-    this.#isLoading = true;
-    this.fault.value = null;
-    try {
-      const found: Row[] = [];
-      let next: string | null = from;
-      // A page can be short or empty even though more keys follow.
-      do {
-        const page: Page = await this.#read(next);
-        for (const row of rowsOf(page)) if (this.#isFound(row)) found.push(row);
-        this.looked.value += page.keys.length;
-        next = page.next;
-      } while (next !== null && found.length < least);
-      for (const row of found) rows.push(row);
-      if (from === '') this.isOutdated.value = false;
-      this.#shown.value = { rows };
-      this.#next = next ?? '';
-      this.isWhole.value = next === null;
-    } catch (error) {
-      if (this.isOpen) this.fault.value = error;
-    }
-    this.#isLoading = false;
+  /** Appends rows to the end of the list, unless that is already in progress. */
+  more(): Promise<void> {
+    this.#more ??= this.#load(async () => {
+      const listing = { ...this.listing.peek() };
+      const wanted = rowCount(listing) + ROWS_AT_ONCE;
+      while (listing.keysNext !== null && rowCount(listing) < wanted) {
+        await this.#readPage(listing);
+        this.listing.value = { ...listing };
+      }
+    }).then(() => void (this.#more = null));
+    return this.#more;
   }
 
-  async #read(from: string): Promise<Page> {
-    const start = from === '' ? [] : [`start=${from}`];
-    const { response, isStale } = await read('v1/keys', [...this.#fields, ...start], this.#end.signal);
+  /** Continues the search for folders among a large number of keys, until it finds one. */
+  moreFolders(): Promise<void> {
+    return this.#load(async () => {
+      const listing = { ...this.listing.peek() };
+      const { length } = listing.folders;
+      while (listing.foldersNext !== null && listing.folders.length === length) await this.#readFolders(listing);
+      this.listing.value = listing;
+    });
+  }
+
+  /** Reloads as many rows as are currently loaded. */
+  refresh(): Promise<void> {
+    this.#refreshedMs = performance.now();
+    return this.#load(async () => {
+      const [old, listing] = [this.listing.peek(), this.#empty()];
+      const version = this.#version;
+      const wanted = Math.max(rowCount(old), ROWS_AT_ONCE);
+      while (listing.keysNext !== null && rowCount(listing) < wanted) await this.#readPage(listing);
+      while (listing.foldersNext !== null && listing.folders.length < old.folders.length) await this.#readFolders(listing);
+      this.listing.value = listing;
+      if (version === this.#version) this.isOutdated.value = false;
+    });
+  }
+
+  /** Schedules a refresh if the store's version has changed. */
+  follow(version: number): void {
+    // A search scans all keys, which is too expensive to repeat automatically.
+    if (version === this.#version || this.query.pattern !== '') return;
+    this.#version = version;
+    const rows = rowCount(this.listing.peek());
+    const leftMs = this.#refreshedMs + REFRESH_INTERVAL_MS + REFRESH_MS_PER_ROW * rows - performance.now();
+    if (rows > FOLLOWED_MAX || leftMs > SILENT_MS_MAX) this.isOutdated.value = true;
+    if (rows > FOLLOWED_MAX || this.#isDue) return;
+    this.#isDue = true;
+    setTimeout(
+      () => {
+        this.#isDue = false;
+        void this.refresh();
+      },
+      Math.max(leftMs, 0),
+    );
+  }
+
+  #empty(): Listing {
+    const isFlat = this.query.separators === '';
+    return { folders: [], keys: [], foldersNext: isFlat ? null : '', keysNext: '', showsKeys: isFlat, scanned: 0 };
+  }
+
+  #load(task: () => Promise<void>): Promise<void> {
+    this.#lastLoad = this.#lastLoad.then(async () => {
+      try {
+        await task();
+        this.fault.value = null;
+      } catch (error) {
+        if (!this.signal.aborted) this.fault.value = error;
+      }
+    });
+    return this.#lastLoad;
+  }
+
+  /** Reads the page that follows the last row. It can be empty even though more rows follow. */
+  async #readPage(listing: Listing): Promise<void> {
+    if (!listing.showsKeys) return this.#readFolders(listing);
+    const { prefix, separators } = this.query;
+    const only = separators === '' ? [] : ['only=keys'];
+    const { keys, next } = await this.#read(listing.keysNext, 'details=true', ...only);
+    listing.keys.push(...keys.filter(({ key }) => this.#matches(key.slice(prefix.length))));
+    listing.scanned += keys.length;
+    listing.keysNext = next;
+  }
+
+  async #readFolders(listing: Listing): Promise<void> {
+    const { folders = [], next } = await this.#read(listing.foldersNext, 'only=folders', `countMax=${LISTED_COUNT_MAX + 1}`);
+    listing.folders.push(...folders);
+    listing.foldersNext = next;
+    listing.showsKeys ||= next === null || folders.length < ROWS_AT_ONCE;
+  }
+
+  async #read(start: string | null, ...more: readonly string[]): Promise<Page> {
+    const { prefix, separators } = this.query;
+    const fields = [`prefix=${prefix}`, `separators=${separators}`, `start=${start ?? ''}`, ...more];
+    const { response, isStale } = await read('v1/keys', fields, this.signal);
     this.isStale.value = isStale;
     return (await response.json()) as Page;
   }

@@ -4,6 +4,8 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 interface RowListProps {
   /** The list's accessible name. */
   readonly label: string;
+  /** Identifies what is listed. When it changes, the list returns to its first row. */
+  readonly contents: string;
   readonly count: number;
   /** Renders a row as a link with the given attributes. */
   readonly row: (
@@ -19,7 +21,7 @@ const SPARE = 12;
 const NEAR_END = 200;
 
 /** A virtualized list of fixed-height rows, navigable with the arrow keys. */
-export function RowList({ label, count, row, onEnd }: RowListProps) {
+export function RowList({ label, contents, count, row, onEnd }: RowListProps) {
   const frame = useRef<HTMLDivElement>(null);
   const measure = useRef<HTMLLIElement>(null);
   const [view, setView] = useState({ top: 0, height: 600, row: 34 });
@@ -37,6 +39,15 @@ export function RowList({ label, count, row, onEnd }: RowListProps) {
     if (frame.current !== null) observer.observe(frame.current);
     return () => observer.disconnect();
   }, []);
+
+  const hadFocus = frame.current?.contains(document.activeElement) === true;
+  useLayoutEffect(() => {
+    frame.current?.scrollTo(0, 0);
+    setActive(0);
+    look();
+    // Wait until the first row is rendered.
+    if (hadFocus) requestAnimationFrame(() => frame.current?.querySelector<HTMLElement>('[data-at="0"]')?.focus());
+  }, [contents]);
 
   const first = Math.max(0, Math.floor(view.top / view.row) - SPARE);
   const end = Math.min(count, Math.ceil((view.top + view.height) / view.row) + SPARE);

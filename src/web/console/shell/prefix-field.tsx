@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks';
 import { Icon } from '../../ui/index.ts';
-import { keyOfText, textOfKey } from '../keys/key-text.ts';
+import { filterOfText, textOfFilter } from '../keys/key-filter.ts';
+import { keyOfText } from '../keys/key-text.ts';
 import { enterResults } from './search-key.ts';
 
 interface PrefixFieldProps {
@@ -8,14 +9,20 @@ interface PrefixFieldProps {
   readonly label: string;
   /** The percent-encoded prefix. */
   readonly prefix: string;
-  readonly onChange: (prefix: string) => void;
+  /** The pattern after the prefix. If absent, the view has no patterns, and only a final `*` is a wildcard. */
+  readonly pattern?: string;
+  readonly onChange: (prefix: string, pattern: string) => void;
 }
 
 /** A search field for a key prefix. `/` focuses it, and the down arrow moves to the results. */
-export function PrefixField({ label, prefix, onChange }: PrefixFieldProps) {
-  const [text, setText] = useState(textOfKey(prefix));
-  // Follow prefix changes that did not come from typing in this field.
-  if (keyOfText(text) !== prefix) setText(textOfKey(prefix));
+export function PrefixField({ label, prefix, pattern, onChange }: PrefixFieldProps) {
+  const filter = { prefix, pattern: pattern ?? '' };
+  const parse = (text: string): typeof filter =>
+    pattern === undefined ? { prefix: keyOfText(text.replace(/\*$/, '')), pattern: '' } : filterOfText(text);
+  const [typed, setTyped] = useState('');
+  // Follow changes that did not come from typing in this field.
+  const meant = parse(typed);
+  const text = meant.prefix === prefix && meant.pattern === filter.pattern ? typed : textOfFilter(filter);
   return (
     <div class="search">
       <Icon name="search" />
@@ -24,7 +31,7 @@ export function PrefixField({ label, prefix, onChange }: PrefixFieldProps) {
         type="search"
         aria-label={label}
         aria-keyshortcuts="/"
-        placeholder="Key prefix"
+        placeholder={pattern === undefined ? 'Key prefix' : 'Prefix or pattern*'}
         autocomplete="off"
         autocapitalize="none"
         spellcheck={false}
@@ -35,8 +42,9 @@ export function PrefixField({ label, prefix, onChange }: PrefixFieldProps) {
           enterResults();
         }}
         onInput={({ currentTarget: { value } }) => {
-          setText(value);
-          onChange(keyOfText(value));
+          const next = parse(value);
+          setTyped(value);
+          onChange(next.prefix, next.pattern);
         }}
       />
     </div>

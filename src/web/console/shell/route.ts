@@ -12,8 +12,8 @@ export interface Route {
   readonly fields: Fields;
 }
 
-/** A link that was typed by hand can contain characters that mean something else in the query of a request. */
-const escaped = (value: string): string => value.replaceAll(/[+#]/g, encodeURIComponent);
+/** A link that was typed by hand can contain characters that the console and the server always escape. */
+const escaped = (value: string): string => value.replaceAll(/[+#/:]/g, encodeURIComponent);
 
 /** Parses the route from the URL fragment, which browsers never send, so keys stay out of server logs. */
 function read(): Route {
