@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import type { Client } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { kvraft } from '../support/command.ts';
 import { full } from '../support/full.ts';
+import { until } from '../support/processes.ts';
 
 const options = { skip: noBrowser };
 
@@ -93,12 +95,44 @@ test('saving detects a concurrent change and offers to merge it', options, async
   await seen(page, 'This key does not exist');
 });
 
+test('an edit keeps line ends and flags, and invalid JSON is saved only after confirmation', options, async () => {
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
+  await client.put('settings', '{\r\n"a": 1,\n"b": 2\r}', { flags: 2, ttl: 3_600_000 });
+  const page = await fixture.page(0, '#/keys?key=settings');
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  await button('Edit').click();
+  await page.getByRole('textbox', { name: 'Value' }).press('Control+Home');
+  await page.keyboard.press('ArrowRight');
+  await page.keyboard.type('\n"c" 3,');
+  await seen(page, 'Invalid JSON at line 2, column 5: expected a colon.');
+  await button('Save').click();
+  await button('Keep editing').click();
+  await button('Go to error').click();
+  await page.keyboard.type(':');
+  await button('Save').click();
+  await button('Edit').waitFor();
+  const entry = await client.get('settings');
+  assert.equal(entry?.string(), '{\r\n"c" :3,\r\n"a": 1,\n"b": 2\r}');
+  assert.deepEqual([entry.flags, entry.ttl !== null], [2, true]);
+
+  await button('New key').click();
+  await page.getByRole('dialog').getByLabel('Key', { exact: true }).fill('broken');
+  await page.getByRole('dialog').getByLabel('Value').fill('[1,]');
+  await button('Create').click();
+  await button('Save anyway').click();
+  await page.getByRole('heading', { name: 'broken' }).waitFor();
+  assert.equal((await client.get('broken'))?.string(), '[1,]');
+});
+
 test('keys can be created, exported, imported and deleted', options, async () => {
   await using fixture = await ConsoleFixture.open(1);
   const { client, cluster } = fixture;
   const server = `127.0.0.1:${cluster.address(0).ClientPort}`;
-  for (let i = 0; i < 150; i++) await client.put(`app/${i}`, `value ${i}`);
+  await putAll(client, 149, (i) => `app/${i}`);
+  await client.put('app/flagged', '\ufeffa\r\n', { flags: 2 });
   await client.put(Buffer.from('app/\xff', 'latin1'), Buffer.from([0xff]), { ttl: 900_000 });
+  await client.put('.kvraft/load/marker', 'internal');
   const page = await fixture.page(0, '#/keys?in=app%2F');
   const button = (name: string | RegExp): Promise<void> => page.getByRole('button', { name }).click();
 
@@ -111,6 +145,8 @@ test('keys can be created, exported, imported and deleted', options, async () =>
   await page.getByRole('heading', { name: 'app/new' }).waitFor();
   assert.equal((await client.get('app/new'))?.string(), 'hello');
 
+  await page.getByRole('link', { name: 'All keys' }).click();
+  await page.getByRole('link', { name: 'app/ 152 keys' }).waitFor();
   await button('Export');
   const [download] = await Promise.all([
     page.waitForEvent('download'),
@@ -118,9 +154,14 @@ test('keys can be created, exported, imported and deleted', options, async () =>
   ]);
   const file = join(cluster.folder, 'exported.jsonl');
   await download.saveAs(file);
-  const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
-  assert.equal(lines.length, 152);
+  // Only the remaining TTL differs from the command line's export.
+  const timeless = (text: string): string => text.replaceAll(/"ttl":\d{6}\b/g, '"ttl":0');
+  const { stdout } = await kvraft('export', '--servers', server);
+  assert.equal(timeless(readFileSync(file, 'utf8')), timeless(stdout));
+  assert.equal(stdout.trimEnd().split('\n').length, 152);
 
+  await page.getByRole('link', { name: 'app/ 152 keys' }).click();
+  await page.getByRole('link', { name: /^0 / }).waitFor();
   await button('Delete all');
   await dialog.getByText('152 keys will be deleted').waitFor();
   await dialog.getByLabel('Type 152 to confirm').fill('152');
@@ -128,17 +169,12 @@ test('keys can be created, exported, imported and deleted', options, async () =>
   await seen(page, '152 keys deleted.');
   for await (const { key } of client.keys({ prefix: 'app/' })) assert.fail(`${key} is still there`);
 
-  // The command line can load the console's export, and vice versa.
-  const loaded = await kvraft('load', file, '--servers', server);
-  assert.equal(loaded.code, 0, loaded.stderr);
-  const exported = await kvraft('export', file, '--servers', server);
-  assert.equal(exported.code, 0, exported.stderr);
-  await client.deletePrefix('app/');
   await button('Import');
   await dialog.getByLabel('File').setInputFiles(file);
   await dialog.getByRole('button', { name: 'Import' }).click();
   await seen(page, /152 lines of exported.jsonl loaded/);
-  assert.equal((await client.get('app/77'))?.string(), 'value 77');
+  assert.equal((await client.get('app/77'))?.string(), 'v');
+  assert.equal((await client.get('app/flagged'))?.flags, 2);
   assert.deepEqual([...((await client.get(Buffer.from('app/\xff', 'latin1')))?.value ?? [])], [0xff]);
 
   writeFileSync(file, '{"key":"app/fine","value":"1"}\n{"kee":"app/not","value":"2"}\n');
@@ -148,24 +184,60 @@ test('keys can be created, exported, imported and deleted', options, async () =>
   await dialog.getByText('exported.jsonl:2: unknown field "kee"').waitFor();
 });
 
+async function putAll(client: Client, count: number, nameOf: (i: number) => string): Promise<void> {
+  for (let from = 0; from < count; from += 10_000) {
+    const ops = Array.from({ length: Math.min(10_000, count - from) }, (_, i) => ({ op: 'put', key: nameOf(from + i), value: 'v' }) as const);
+    await Promise.all(Array.from({ length: Math.ceil(ops.length / 1_000) }, (_, at) => client.batch(ops.slice(at * 1_000, (at + 1) * 1_000))));
+  }
+}
+
+test('folders come first with their counts, also behind many keys or in large numbers', options, async () => {
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
+  await putAll(client, 400, (i) => `cart:${i}`);
+  await putAll(client, 1_500, (i) => `user:${1_000 + i}:name`);
+  await putAll(client, 55_000, (i) => `flat/${i}`);
+  for (const key of ['about', 'flat/z/1', 'shop/motd', 'user:all']) await client.put(key, 'v');
+  const page = await fixture.page(0, '#/keys');
+  const list = page.getByRole('list', { name: 'Keys and folders' });
+  const startsWith = (...rows: string[]): Promise<unknown> =>
+    until(`the list starts with ${rows.join()}`, async () => {
+      const texts = (await list.getByRole('listitem').allInnerTexts()).map((text) => text.replaceAll(/\s+/g, ' '));
+      return rows.every((row, at) => texts[at] === row);
+    });
+  await startsWith('cart: 400 keys', 'flat/ 10,000+ keys', 'shop/ 1 key', 'user: 1,501 keys', 'about 1 byte');
+
+  const search = page.getByRole('searchbox');
+  await search.fill('cart:*');
+  await seen(page, /^400 keys$/);
+  assert.equal(await search.inputValue(), 'cart:*');
+  await search.fill('user:*99:NAME');
+  await seen(page, /^15 keys$/);
+
+  await search.fill('user:');
+  await seen(page, '1,000 folders so far');
+  await list.getByRole('link').first().focus();
+  await page.keyboard.press('End');
+  await seen(page, '1,500 folders so far');
+  await page.keyboard.press('End');
+  await seen(page, /^1,500 folders and 1 key$/);
+  await page.keyboard.press('Enter');
+  await startsWith('name 1 byte');
+  await list.locator(':focus').waitFor();
+
+  // One request does not scan this many keys.
+  await search.fill('flat/');
+  await list.getByRole('button', { name: 'Search for more folders' }).click();
+  await startsWith('z/ 1 key', '0 1 byte');
+});
+
 const many = full ? 1_000_000 : 5_000;
 
 test(`a folder of ${many} keys opens quickly and renders only the visible rows`, options, async () => {
   await using fixture = await ConsoleFixture.open(1);
   const { client } = fixture;
   const nameOf = (i: number): string => `m/${String(i).padStart(7, '0')}`;
-  const BATCH = 1_000;
-  for (let from = 0; from < many; from += 10 * BATCH) {
-    await Promise.all(
-      Array.from({ length: Math.min(10, (many - from) / BATCH) }, (_, batch) =>
-        client.batch(
-          Array.from({ length: BATCH }, (_, i) => ({
-            ...{ op: 'put', key: nameOf(from + batch * BATCH + i), value: 'v' },
-          })),
-        ),
-      ),
-    );
-  }
+  await putAll(client, many, nameOf);
   const page = await fixture.page(0, '#/keys');
   await page.getByRole('link', { name: 'm/' }).click();
   await page.getByRole('link', { name: '0000003' }).waitFor();
@@ -175,9 +247,9 @@ test(`a folder of ${many} keys opens quickly and renders only the visible rows`,
   // Use the keyboard to reach rows that have not been loaded yet.
   await links.first().focus();
   await page.keyboard.press('End');
-  await seen(page, '2,000 entries so far');
+  await seen(page, '2,000 keys so far');
   await page.keyboard.press('End');
-  await seen(page, '3,000 entries so far');
+  await seen(page, '3,000 keys so far');
   await page.keyboard.press('ArrowUp');
   await page.keyboard.press('Enter');
   await page.getByRole('heading', { name: 'm/0001998' }).waitFor();
@@ -187,7 +259,7 @@ test(`a folder of ${many} keys opens quickly and renders only the visible rows`,
   await page.keyboard.press('ControlOrMeta+A');
   await page.keyboard.type(nameOf(many - 5).slice(0, -1));
   await page.getByRole('link', { name: nameOf(many - 5).slice(2) }).waitFor();
-  await seen(page, /^10 entries$/);
+  await seen(page, /^10 keys$/);
 
   // Search by substring. This scans every key, which takes too long for a test with a million keys.
   if (many > 100_000) return;
@@ -196,10 +268,10 @@ test(`a folder of ${many} keys opens quickly and renders only the visible rows`,
   await seen(page, 'No keys match this prefix.');
   await page.getByRole('button', { name: 'Search anywhere in key names' }).click();
   await page.getByRole('link', { name: nameOf(many - 5).slice(2) }).waitFor();
-  await seen(page, /^1 entry$/);
+  await seen(page, /^1 key$/);
   await page.getByRole('searchbox').fill('m/none');
   await page.getByRole('button', { name: 'Search anywhere in key names' }).click();
-  await seen(page, 'No key names contain this text.');
+  await seen(page, 'No keys match this pattern.');
 
   // The delete dialog counts the keys first.
   await page.goto(`${fixture.address(0)}#/keys?in=m%2F`);

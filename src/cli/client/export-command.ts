@@ -14,7 +14,7 @@ import { consistency, staleOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
 import { ExportFile, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
-import { isHidden } from '../../wire/own-keys.ts';
+import { isHidden } from '../../base/own-keys.ts';
 import { createProgress, noProgress, type Progress } from './progress.ts';
 import type { ClientSession } from './session.ts';
 

@@ -8,7 +8,7 @@ import { KvClient } from '../../client/kv-client.ts';
 import { REDIS_PREFIX } from '../../kv/redis/request.ts';
 import { redisOf } from './collections.ts';
 import { batchOperation, keyOf, loadSource } from './line-reader.ts';
-import { LOAD_PREFIX } from '../../wire/own-keys.ts';
+import { LOAD_PREFIX } from '../../base/own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
 /** The limits of one batch. A single operation may exceed the byte limit. */

@@ -6,7 +6,7 @@ import { reportNotice } from '../errors.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
 import { entryJson, jsonBytes } from './output.ts';
 import { lineText } from '../terminal.ts';
-import { isHidden, mayHide } from '../../wire/own-keys.ts';
+import { isHidden, mayHide } from '../../base/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 interface RangeCommandOptions {

@@ -9,7 +9,7 @@ import { noticePatterns } from '../patterns.ts';
 import { cleanArguments } from '../typed-input.ts';
 import { dataCommands } from './data-commands.ts';
 import { addConnectionOptions, connectBy, oneShotSession } from './one-shot-session.ts';
-import { isHidden } from '../../wire/own-keys.ts';
+import { isHidden } from '../../base/own-keys.ts';
 import type { ClientSession } from './session.ts';
 import { complete, type ShellVocabulary } from './shell-completion.ts';
 import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';

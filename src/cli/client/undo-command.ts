@@ -7,7 +7,7 @@ import { reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { atOption, jsonOption } from './arguments.ts';
 import { wrongType } from './collections.ts';
-import { isHidden } from '../../wire/own-keys.ts';
+import { isHidden } from '../../base/own-keys.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 

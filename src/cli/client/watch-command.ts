@@ -8,7 +8,7 @@ import { foreignEnvironment } from '../node-flags.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
 import { entryJson, jsonBytes, textOf } from './output.ts';
 import { lineText } from '../terminal.ts';
-import { isHidden } from '../../wire/own-keys.ts';
+import { isHidden } from '../../base/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 /** Linux limits the size of an environment variable, including its name (MAX_ARG_STRLEN in execve(2)). */

@@ -5,7 +5,7 @@ import { encodeBlock } from '../../kv/backup-block.ts';
 import { namespaces } from '../../kv/namespaces.ts';
 import { COLLECTION, encodeRecord, mark, recordKey } from '../../kv/records.ts';
 import { BackupWriter } from '../../wire/backup/writer.ts';
-import { LOAD_PREFIX } from '../../wire/own-keys.ts';
+import { LOAD_PREFIX } from '../../base/own-keys.ts';
 import { SavedState } from './saved-state.ts';
 import { collectionTypes } from '../../base/collections/commands.ts';
 

@@ -10,7 +10,7 @@ import type { User } from '../../kv/access/access.ts';
 import type { BackupEntry } from '../../kv/backup-block.ts';
 import { namespaces } from '../../kv/namespaces.ts';
 import { decodeRecord } from '../../kv/records.ts';
-import { isHidden } from '../../wire/own-keys.ts';
+import { isHidden } from '../../base/own-keys.ts';
 import { BackupFile } from '../backup/reader.ts';
 import { temporaryDirectory } from '../own-directories.ts';
 

@@ -4,7 +4,7 @@ import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { revisionOf } from '../../../protocols/etcd/etcd-backend.ts';
 import { bytesOf } from '../../../protocols/etcd/kv/key-ranges.ts';
-import { LOAD_PREFIX } from '../../../wire/own-keys.ts';
+import { LOAD_PREFIX } from '../../../base/own-keys.ts';
 import { createProgress, noProgress } from '../../client/progress.ts';
 import { counted } from '../../counted.ts';
 import { exitCodes } from '../../exit-codes.ts';

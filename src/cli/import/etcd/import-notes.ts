@@ -1,7 +1,7 @@
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
-import { IMPORT_LEASE, LOAD_PREFIX } from '../../../wire/own-keys.ts';
+import { IMPORT_LEASE, LOAD_PREFIX } from '../../../base/own-keys.ts';
 import { refusalOf, unlessRefused, type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
 import type { Landmark } from './landmarks.ts';

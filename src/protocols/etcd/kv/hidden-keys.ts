@@ -6,7 +6,7 @@ import { prefixEnd } from '../../../kv/range.ts';
 import type { KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
-import { isHidden, LOAD_PREFIX } from '../../../wire/own-keys.ts';
+import { isHidden, LOAD_PREFIX } from '../../../base/own-keys.ts';
 
 export type VisibleScan = Pick<Scan, 'version' | 'get' | 'page' | 'knownCount' | 'cacheCount'>;
 

@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CollectionType } from '../../../base/collections/commands.ts';
 import { collectionLines } from '../../../base/collections/lines.ts';
+import { isHidden } from '../../../base/own-keys.ts';
 import { Button, Dialog, Notice } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
 import { textOfError } from '../api/request.ts';
@@ -29,13 +30,14 @@ async function collect(
     const start: readonly string[] = next === '' ? [] : [`start=${next}`];
     const { response } = await read(
       'v1/keys',
-      [`prefix=${prefix}`, 'details=true', 'values=text', ...start],
+      [`prefix=${prefix}`, 'exact=true', 'values=text', ...start],
       signal,
     );
     const page = (await response.json()) as Page;
     // Browsers can spill large blobs to disk.
     const lines: BlobPart[] = [];
-    for (const entry of page.keys)
+    // The progress markers of loads are meaningless in another cluster.
+    for (const entry of page.keys.filter(({ key }) => !isHidden(rawOf(key))))
       lines.push(
         entry.collection === undefined
           ? lineOf(entry)
@@ -49,12 +51,12 @@ async function collect(
 }
 
 async function collectionBlob(
-  { key, version, ttl }: Exported,
+  { key, version, ttlMs }: Exported,
   type: CollectionType,
   signal: AbortSignal,
 ): Promise<Blob> {
   const parts: Blob[] = [];
-  const last = { version, ttl: ttl && ttl * 1_000 };
+  const last = { version, ttl: ttlMs };
   for await (const line of collectionLines(sendRedis({ signal }), rawOf(key), type, last))
     parts.push(new Blob([line]));
   if (parts.length > 0 && (await readEntry(key, 0, signal))?.version !== version)

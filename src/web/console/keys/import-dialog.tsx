@@ -45,7 +45,7 @@ async function load(
     lines = [];
     bytes = 0;
   };
-  for await (const { line, operation } of operationsOf(source, file.name)) {
+  for await (const { line, operation } of operationsOf(source)) {
     if (operation.op === 'collection') {
       await send();
       await collections.apply(operation);
