@@ -27,7 +27,7 @@ export const openBrowser = (...localNames: readonly string[]): Promise<Browser> 
 
 function resolving(names: readonly string[]): string[] {
   if (names.length === 0) return [];
-  const rules = [...names.map((name) => `MAP ${name} 127.0.0.1`), 'MAP * ~NOTFOUND'];
+  const rules = [...names.map((name) => `MAP ${name} 127.0.0.1`), 'MAP * ~NOTFOUND', 'EXCLUDE 127.0.0.1'];
   return ['--no-proxy-server', `--host-resolver-rules=${rules.join(', ')}`];
 }
 
@@ -51,6 +51,7 @@ export class ConsoleFixture implements AsyncDisposable {
     size: number,
     extra: object = {},
     extraOf: (id: number) => object = () => ({}),
+    localNames: readonly string[] = [],
   ): Promise<ConsoleFixture> {
     const ports = await freePorts(size);
     const cluster = await ProcessCluster.create(size, extra, (id) => ({
@@ -71,7 +72,7 @@ export class ConsoleFixture implements AsyncDisposable {
       ),
     );
     const servers = cluster.servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
-    return new ConsoleFixture(cluster, ports, await connect({ servers }), await openBrowser());
+    return new ConsoleFixture(cluster, ports, await connect({ servers }), await openBrowser(...localNames));
   }
 
   address(id: number): string {
@@ -79,7 +80,12 @@ export class ConsoleFixture implements AsyncDisposable {
   }
 
   /** Opens a server's console at a route such as `#/keys`. */
-  async page(id: number, route = '', options: BrowserContextOptions = {}): Promise<Page> {
+  page(id: number, route = '', options: BrowserContextOptions = {}): Promise<Page> {
+    return this.pageAt(this.address(id), route, options);
+  }
+
+  /** Opens the console at any address, such as that of a proxy. */
+  async pageAt(base: string, route = '', options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext(options);
     const page = await context.newPage();
     const fail = (text: string): void => void this.#faults.push(text);
@@ -91,13 +97,13 @@ export class ConsoleFixture implements AsyncDisposable {
     page.on('console', (message) => {
       if (/content security policy/i.test(message.text())) fail(message.text());
     });
-    const servers = this.cluster.ids.map((id) => this.address(id));
+    const servers = [base, ...this.cluster.ids.map((id) => this.address(id))];
     page.on('request', (request) => {
       const url = request.url();
       if (!servers.some((address) => url.startsWith(address)) && !url.startsWith('blob:'))
         fail(`unexpected request: ${url}`);
     });
-    await page.goto(this.address(id) + route);
+    await page.goto(base + route);
     return page;
   }
 

@@ -19,7 +19,11 @@ test('an edit keeps all bytes before and after it, with any mix of line ends', (
     fc.property(stored, fc.nat(), fc.nat(), pieces('x', '\n'), (text, a, b, typedUnits) => {
       const units = text.match(/\r\n|./gs) ?? [];
       const [from = 0, to = 0] = [a, b].map((at) => at % (units.length + 1)).sort((a, b) => a - b);
-      const [head, tail, typed] = [units.slice(0, from).join(''), units.slice(to).join(''), typedUnits.join('')];
+      const [head, tail, typed] = [
+        units.slice(0, from).join(''),
+        units.slice(to).join(''),
+        typedUnits.join(''),
+      ];
       const shown = withLineFeeds(head) + typed + withLineFeeds(tail);
       const edited = applyEdit(text, shown, from + typed.length);
       assert.equal(withLineFeeds(edited), shown);
@@ -27,12 +31,18 @@ test('an edit keeps all bytes before and after it, with any mix of line ends', (
     }),
     { seed: 7, numRuns: 5_000 },
   );
-  assert.equal(applyEdit('a\nb\r\nc\n', 'a\nb\n\nc\n', 4), 'a\nb\r\n\r\nc\n', 'a new line ends like the edited one');
+  assert.equal(
+    applyEdit('a\nb\r\nc\n', 'a\nb\n\nc\n', 4),
+    'a\nb\r\n\r\nc\n',
+    'a new line ends like the edited one',
+  );
   assert.equal(applyEdit('a\nb\r\nc', 'A\nb\nc', 5), 'A\nb\r\nc', 'replacing all text keeps the equal end');
 });
 
 test('the JSON check accepts exactly what JSON.parse accepts', () => {
-  const damage = pieces(...'{}[],:"\\-.0eE1u \n\t\x01', 'true', 'null', '\ufeff').map((units) => units.slice(0, 3).join(''));
+  const damage = pieces(...'{}[],:"\\-.0eE1u \n\t\x01', 'true', 'null', '\ufeff').map((units) =>
+    units.slice(0, 3).join(''),
+  );
   fc.assert(
     fc.property(fc.json({ maxDepth: 3 }), fc.nat(), fc.nat(2), damage, (json, at, removed, added) => {
       const text = json.slice(0, at % json.length) + added + json.slice((at % json.length) + removed);

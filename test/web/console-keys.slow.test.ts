@@ -95,35 +95,39 @@ test('saving detects a concurrent change and offers to merge it', options, async
   await seen(page, 'This key does not exist');
 });
 
-test('an edit keeps line ends and flags, and invalid JSON is saved only after confirmation', options, async () => {
-  await using fixture = await ConsoleFixture.open(1);
-  const { client } = fixture;
-  await client.put('settings', '{\r\n"a": 1,\n"b": 2\r}', { flags: 2, ttl: 3_600_000 });
-  const page = await fixture.page(0, '#/keys?key=settings');
-  const button = (name: string) => page.getByRole('button', { name, exact: true });
-  await button('Edit').click();
-  await page.getByRole('textbox', { name: 'Value' }).press('Control+Home');
-  await page.keyboard.press('ArrowRight');
-  await page.keyboard.type('\n"c" 3,');
-  await seen(page, 'Invalid JSON at line 2, column 5: expected a colon.');
-  await button('Save').click();
-  await button('Keep editing').click();
-  await button('Go to error').click();
-  await page.keyboard.type(':');
-  await button('Save').click();
-  await button('Edit').waitFor();
-  const entry = await client.get('settings');
-  assert.equal(entry?.string(), '{\r\n"c" :3,\r\n"a": 1,\n"b": 2\r}');
-  assert.deepEqual([entry.flags, entry.ttl !== null], [2, true]);
+test(
+  'an edit keeps line ends and flags, and invalid JSON is saved only after confirmation',
+  options,
+  async () => {
+    await using fixture = await ConsoleFixture.open(1);
+    const { client } = fixture;
+    await client.put('settings', '{\r\n"a": 1,\n"b": 2\r}', { flags: 2, ttl: 3_600_000 });
+    const page = await fixture.page(0, '#/keys?key=settings');
+    const button = (name: string) => page.getByRole('button', { name, exact: true });
+    await button('Edit').click();
+    await page.getByRole('textbox', { name: 'Value' }).press('Control+Home');
+    await page.keyboard.press('ArrowRight');
+    await page.keyboard.type('\n"c" 3,');
+    await seen(page, 'Invalid JSON at line 2, column 5: expected a colon.');
+    await button('Save').click();
+    await button('Keep editing').click();
+    await button('Go to error').click();
+    await page.keyboard.type(':');
+    await button('Save').click();
+    await button('Edit').waitFor();
+    const entry = await client.get('settings');
+    assert.equal(entry?.string(), '{\r\n"c" :3,\r\n"a": 1,\n"b": 2\r}');
+    assert.deepEqual([entry.flags, entry.ttl !== null], [2, true]);
 
-  await button('New key').click();
-  await page.getByRole('dialog').getByLabel('Key', { exact: true }).fill('broken');
-  await page.getByRole('dialog').getByLabel('Value').fill('[1,]');
-  await button('Create').click();
-  await button('Save anyway').click();
-  await page.getByRole('heading', { name: 'broken' }).waitFor();
-  assert.equal((await client.get('broken'))?.string(), '[1,]');
-});
+    await button('New key').click();
+    await page.getByRole('dialog').getByLabel('Key', { exact: true }).fill('broken');
+    await page.getByRole('dialog').getByLabel('Value').fill('[1,]');
+    await button('Create').click();
+    await button('Save anyway').click();
+    await page.getByRole('heading', { name: 'broken' }).waitFor();
+    assert.equal((await client.get('broken'))?.string(), '[1,]');
+  },
+);
 
 test('keys can be created, exported, imported and deleted', options, async () => {
   await using fixture = await ConsoleFixture.open(1);
@@ -186,8 +190,15 @@ test('keys can be created, exported, imported and deleted', options, async () =>
 
 async function putAll(client: Client, count: number, nameOf: (i: number) => string): Promise<void> {
   for (let from = 0; from < count; from += 10_000) {
-    const ops = Array.from({ length: Math.min(10_000, count - from) }, (_, i) => ({ op: 'put', key: nameOf(from + i), value: 'v' }) as const);
-    await Promise.all(Array.from({ length: Math.ceil(ops.length / 1_000) }, (_, at) => client.batch(ops.slice(at * 1_000, (at + 1) * 1_000))));
+    const ops = Array.from(
+      { length: Math.min(10_000, count - from) },
+      (_, i) => ({ op: 'put', key: nameOf(from + i), value: 'v' }) as const,
+    );
+    await Promise.all(
+      Array.from({ length: Math.ceil(ops.length / 1_000) }, (_, at) =>
+        client.batch(ops.slice(at * 1_000, (at + 1) * 1_000)),
+      ),
+    );
   }
 }
 
@@ -202,7 +213,9 @@ test('folders come first with their counts, also behind many keys or in large nu
   const list = page.getByRole('list', { name: 'Keys and folders' });
   const startsWith = (...rows: string[]): Promise<unknown> =>
     until(`the list starts with ${rows.join()}`, async () => {
-      const texts = (await list.getByRole('listitem').allInnerTexts()).map((text) => text.replaceAll(/\s+/g, ' '));
+      const texts = (await list.getByRole('listitem').allInnerTexts()).map((text) =>
+        text.replaceAll(/\s+/g, ' '),
+      );
       return rows.every((row, at) => texts[at] === row);
     });
   await startsWith('cart: 400 keys', 'flat/ 10,000+ keys', 'shop/ 1 key', 'user: 1,501 keys', 'about 1 byte');

@@ -5,7 +5,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { ConsoleFixture, openBrowser, seen } from '../support/browser.ts';
+import { connect } from '#dist/client/index.js';
+import { ConsoleFixture, seen } from '../support/browser.ts';
+import { everyView } from '../support/console-views.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 import { programFile, whyWithout } from '../support/programs.ts';
@@ -46,13 +48,65 @@ async function startProxy(fixture: ConsoleFixture): Promise<AsyncDisposable & { 
 const press = (page: Page, name: string): Promise<void> =>
   page.getByRole('button', { name, exact: true }).click();
 
-test('the console behind nginx edits the right key', { skip: whyWithout('chromium', 'nginx') }, async () => {
-  await using fixture = await ConsoleFixture.open(1);
+const options = { skip: whyWithout('chromium', 'nginx') };
+
+// Use host names: for a loopback address the browser sends Sec-Fetch-Site, which would mask the proxy's rewritten
+// Host header.
+const openFixture = (): Promise<ConsoleFixture> =>
+  ConsoleFixture.open(1, {}, undefined, ['ops.internal', 'rebound.example']);
+
+test('every view works directly and behind nginx', options, async () => {
+  await using fixture = await openFixture();
   await using proxy = await startProxy(fixture);
-  // Use a host name: for a loopback address the browser sends Sec-Fetch-Site, which would mask the proxy's rewritten
-  // Host header.
-  await using browser = await openBrowser('ops.internal', 'rebound.example');
-  const page = await browser.newPage();
+  const root = { user: 'root', password: 'a password' };
+  await fixture.client.access.setUser(root.user, { password: root.password, roles: ['admin'] });
+  await using admin = await connect({
+    servers: `127.0.0.1:${fixture.cluster.address(0).ClientPort}`,
+    ...root,
+  });
+  await admin.access.enable();
+  await admin.put('app/greeting', 'hello');
+
+  for (const base of [fixture.address(0), `http://ops.internal:${proxy.port}/kvraft/`]) {
+    const page = await fixture.pageAt(base, '#/live');
+    await page.getByLabel('User').fill(root.user);
+    await page.getByLabel('Password').fill(root.password);
+    await press(page, 'Log in');
+    // The first change is replayed, and the second arrives through the open stream.
+    await page.getByRole('link', { name: 'app/greeting' }).waitFor();
+    const { version } = await admin.put('app/live', 'x');
+    await page.getByRole('cell', { name: String(version), exact: true }).waitFor();
+
+    const failures: string[] = [];
+    page.on('response', (response) => {
+      if (response.status() >= 400) failures.push(`${response.status()} ${response.url()}`);
+    });
+    for await (const view of everyView(page)) {
+      assert.deepEqual(
+        [...failures, ...(await page.getByRole('alert').allInnerTexts())],
+        [],
+        `${base} ${view}`,
+      );
+      const links = await page.evaluate<string[]>('[...document.links].map(({ href }) => href)');
+      assert.deepEqual(
+        links.filter((href) => !href.startsWith(base)),
+        [],
+        `${base} ${view}`,
+      );
+    }
+    const [lab] = await Promise.all([
+      page.waitForEvent('popup'),
+      page.getByRole('link', { name: 'Lab', exact: true }).click(),
+    ]);
+    await lab.getByRole('link', { name: /A leader is cut off/ }).waitFor();
+    await page.context().close();
+  }
+});
+
+test('the console behind nginx edits the right key', options, async () => {
+  await using fixture = await openFixture();
+  await using proxy = await startProxy(fixture);
+  const page = await fixture.pageAt(`http://ops.internal:${proxy.port}/kvraft/`);
   const open = (key: string) =>
     page.goto(`http://ops.internal:${proxy.port}/kvraft/#/keys?key=${encodeURIComponent(key)}`);
   const { client } = fixture;
@@ -76,10 +130,10 @@ test('the console behind nginx edits the right key', { skip: whyWithout('chromiu
   await open('large');
   await seen(page, /Showing the first 256 KiB of 68\d/);
 
-  await page.goto(`http://rebound.example:${proxy.port}/kvraft/livez`);
+  const rebound = await fixture.pageAt(`http://rebound.example:${proxy.port}/`, 'kvraft/livez');
   const write = `fetch('v1/keys/b', { method: 'DELETE', headers: { 'X-Requested-With': 'fetch' } })`;
   assert.equal(
-    await page.evaluate(`${write}.then(({ status }) => status)`),
+    await rebound.evaluate(`${write}.then(({ status }) => status)`),
     403,
     'a request with an unknown host name cannot write',
   );

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
+import { everyView } from '../support/console-views.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
@@ -31,7 +32,8 @@ test('the console is small and loads nothing from other hosts', options, async (
 });
 
 test('the console shows a failover after the leader is killed', options, async () => {
-  await using fixture = await ConsoleFixture.open(3);
+  // A browser that takes all CPU time must not cause an election.
+  await using fixture = await ConsoleFixture.open(3, { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 });
   const { cluster, client } = fixture;
   await client.put('greeting', 'hello');
   const leader = await cluster.leader();
@@ -213,19 +215,43 @@ test('the console lists held locks and breaks down slow requests', options, asyn
 test('every view fits on a phone and has enough contrast in both themes', options, async () => {
   await using fixture = await ConsoleFixture.open(1);
   await fixture.client.put('a/rather/long/key/'.repeat(10), 'x'.repeat(1_000));
+  const viewport = { width: 360, height: 740 };
+  const page = await fixture.page(0, '', { viewport, isMobile: true, hasTouch: true });
+  for await (const view of everyView(page)) {
+    // A mobile browser widens its viewport to fit the content, so compare with the screen.
+    const width = await page.evaluate<number>('document.documentElement.scrollWidth');
+    assert.ok(width <= viewport.width, `${view} is ${width} pixels wide`);
+  }
   for (const colorScheme of ['light', 'dark'] as const) {
-    const viewport = { width: 360, height: 740 };
-    const page = await fixture.page(0, '', { viewport, colorScheme, isMobile: true, hasTouch: true });
-    for (const view of ['Keys', 'Live', 'Slow requests', 'Cluster']) {
-      await page.getByRole('link', { name: view, exact: true }).click();
-      await until(`${view} is shown`, () =>
-        page.evaluate(`document.querySelector('main').textContent.length > 10`),
-      );
-      const excess = await page.evaluate('document.documentElement.scrollWidth - innerWidth');
-      assert.ok(Number(excess) <= 0, `${view} is ${String(excess)} pixels too wide`);
-    }
+    await page.emulateMedia({ colorScheme });
     assert.deepEqual(await page.evaluate(FAINT), [], colorScheme);
   }
+});
+
+test('charts show the chosen time range, and mark elections apart from the data', options, async () => {
+  await using fixture = await ConsoleFixture.open(1);
+  const page = await fixture.page(0, '#/keys', { timezoneId: 'UTC' });
+  // One hour of samples that ends at noon, with elections 2 and 30 minutes before.
+  const elections = Array.from({ length: 361 }, (_, at) => Number(at === 348 || at === 180));
+  const series = { writes: elections.map(() => 5), elections };
+  const json = { everyMs: 10_000, fromMs: Date.UTC(2025, 0, 1, 11), series };
+  await page.route(/v1\/cluster\/series/, (route) => route.fulfill({ json }));
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  const chart = page.getByRole('figure').first();
+  const hover = (share: number, time: RegExp): Promise<unknown> =>
+    until(`the cursor is at ${time}`, async () => {
+      const plot = chart.locator('.u-over');
+      const { width = 0 } = (await plot.boundingBox()) ?? {};
+      for (const y of [5, 6]) await plot.hover({ position: { x: Math.max(1, share * width), y } });
+      return time.test(await chart.locator('figcaption').innerText());
+    });
+  await seen(page, '1 election,');
+  await hover(0, /11:45:[01]0/);
+  await page.getByText('1 h', { exact: true }).click();
+  await seen(page, '2 elections,');
+  await hover(0, /11:00:\d0/);
+  await page.getByText('5 min', { exact: true }).click();
+  await hover(0.6, /Election at 11:58:00/);
 });
 
 /** Finds colour pairs below the contrast ratio of 4.5 that WCAG 2.2 requires. */

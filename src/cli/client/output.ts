@@ -15,10 +15,12 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-const toJson = (bytes: Uint8Array): JsonBytes => textOf(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
+const toJson = (bytes: Uint8Array): JsonBytes =>
+  textOf(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 
 /** Encodes bytes as a JSON field: `name` for valid UTF-8, otherwise `nameBase64`. */
-export const jsonBytes = (name: string, bytes: Uint8Array): Record<string, string> => bytesField(name, toJson(bytes));
+export const jsonBytes = (name: string, bytes: Uint8Array): Record<string, string> =>
+  bytesField(name, toJson(bytes));
 
 export const entryJson = ({ keyBytes, value, version, ttl, flags, collection }: Entry): object =>
   entryFields({ key: toJson(keyBytes), value: toJson(value), collection, version, ttl, flags });

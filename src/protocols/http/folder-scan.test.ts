@@ -18,7 +18,8 @@ class Keys {
 
   readonly range = ({ start, end, limit }: RangeQuery): RangePage => {
     let from = 0;
-    for (let step = 2 ** 20; step >= 1; step /= 2) if ((this.#keys[from + step - 1] ?? start) < start) from += step;
+    for (let step = 2 ** 20; step >= 1; step /= 2)
+      if ((this.#keys[from + step - 1] ?? start) < start) from += step;
     const all = this.#keys.slice(from, from + limit + 1);
     const found = all.filter((key) => end === null || key < end);
     const entries = found.slice(0, limit).map((key) => ({ key, record, facts }));
@@ -33,13 +34,19 @@ const defaults = { prefix: '', delimiters: ['/'], limit: 1_000, only: undefined,
 function folderScan(keys: Keys, given: Partial<FolderQuery>): string[] {
   const query = { ...defaults, ...given };
   const found: string[] = [];
-  for (let start: string | null = ''; start !== null; ) {
+  for (let start: string | null = ''; start !== null;) {
     const page = new FolderScan({ ...query, start, bytesMax: Infinity }, keys.range);
     const before = keys.read;
     while (page.step());
     assert.ok(page.entries.length + page.folders.length <= query.limit);
-    assert.ok(keys.read - before <= PAGE_COST_MAX + (query.countMax ?? 0) + 1_000, 'a page takes bounded work');
-    found.push(...page.entries.map(({ key }) => key), ...page.folders.map(({ prefix, count }) => `${prefix} ${count}`));
+    assert.ok(
+      keys.read - before <= PAGE_COST_MAX + (query.countMax ?? 0) + 1_000,
+      'a page takes bounded work',
+    );
+    found.push(
+      ...page.entries.map(({ key }) => key),
+      ...page.folders.map(({ prefix, count }) => `${prefix} ${count}`),
+    );
     start = page.next;
   }
   return found;

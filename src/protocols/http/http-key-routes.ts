@@ -150,7 +150,9 @@ const only: QueryField<ListQuery['only']> = {
   },
 };
 
-function delimitersOf(query: Pick<ListQuery, 'only' | 'countMax'> & Record<'delimiter' | 'separators', string>): string[] {
+function delimitersOf(
+  query: Pick<ListQuery, 'only' | 'countMax'> & Record<'delimiter' | 'separators', string>,
+): string[] {
   const { delimiter, separators } = query;
   if (delimiter !== '' && separators !== '') throw invalid('use either delimiter or separators, not both');
   if (delimiter !== '') return [delimiter];
@@ -213,7 +215,9 @@ function listRoutes(options: HttpStore): readonly HttpRoute[] {
         },
       },
       answer: (exchange, { query }) =>
-        query.count ? lists.count(query, exchange) : lists.list({ ...query, delimiters: delimitersOf(query) }, exchange),
+        query.count
+          ? lists.count(query, exchange)
+          : lists.list({ ...query, delimiters: delimitersOf(query) }, exchange),
     }),
     route({
       name: 'deleteKeys',

@@ -64,15 +64,27 @@ test('folders can have several separators, be counted, and be listed apart from 
     ],
     next: null,
   });
-  assert.deepEqual(await read('separators=/:&only=keys'), { keys: [{ key: 'a', version: 1 }], folders: [], next: null });
+  assert.deepEqual(await read('separators=/:&only=keys'), {
+    keys: [{ key: 'a', version: 1 }],
+    folders: [],
+    next: null,
+  });
   assert.deepEqual(await read('count=true&countMax=4'), { count: 4 });
-  for (const query of ['only=keys', 'countMax=2', 'separators=/&delimiter=/', 'separators=a', 'separators=/&countMax=0'])
+  for (const query of [
+    'only=keys',
+    'countMax=2',
+    'separators=/&delimiter=/',
+    'separators=a',
+    'separators=/&countMax=0',
+  ])
     assert.equal((await ask('GET', `/v1/keys?${query}`)).status, 400, query);
 });
 
 test('a batch writes memcached flags, and a list returns them with the exact ttl', async (t) => {
   const { ask } = await start(t);
-  const body = JSON.stringify({ operations: [{ op: 'put', key: 'k', value: 'v', flags: 2 ** 32 - 1, ttl: '1500ms' }] });
+  const body = JSON.stringify({
+    operations: [{ op: 'put', key: 'k', value: 'v', flags: 2 ** 32 - 1, ttl: '1500ms' }],
+  });
   await ask('POST', '/v1/batch', { body, headers: { 'Content-Type': 'application/json' } });
   assert.deepEqual(await (await ask('GET', '/v1/keys?exact=true')).json(), {
     keys: [{ key: 'k', version: 1, flags: 2 ** 32 - 1, ttlMs: 1_500 }],
@@ -156,7 +168,8 @@ test('a list includes only readable keys, and deleting a prefix requires write p
   const counted = async (): Promise<unknown> =>
     (await ask('GET', '/v1/keys?separators=/:&countMax=9&limit=2', app)).json();
   const before = await counted();
-  for (const key of ['ap:', 'app', 'apq/1', 'd/1']) await ask('PUT', `/v1/keys/${key}`, { ...ada, body: 'v' });
+  for (const key of ['ap:', 'app', 'apq/1', 'd/1'])
+    await ask('PUT', `/v1/keys/${key}`, { ...ada, body: 'v' });
   assert.deepEqual(await counted(), before);
   assert.deepEqual(before, {
     keys: [],

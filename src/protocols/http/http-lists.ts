@@ -61,7 +61,10 @@ export class HttpLists {
   }
 
   /** Responds with the number of keys. */
-  count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency' | 'countMax'>, exchange: HttpExchange): void {
+  count(
+    query: Pick<ListQuery, 'prefix' | 'start' | 'consistency' | 'countMax'>,
+    exchange: HttpExchange,
+  ): void {
     const { countMax = Infinity } = query;
     this.#read(query, exchange, (scan) => {
       const counting = new KeyCount(scan, boundsOf(query));
@@ -122,7 +125,10 @@ export class HttpLists {
         if (folderScan.step()) return true;
         exchange.answerJson({
           keys: folderScan.entries.map((entry) => rowOf(entry, valueOf(entry.key), query, scan, stampMs)),
-          folders: folderScan.folders.map(({ prefix, count }) => ({ prefix: escapeBytes(prefix), ...(countMax !== undefined && { count }) })),
+          folders: folderScan.folders.map(({ prefix, count }) => ({
+            prefix: escapeBytes(prefix),
+            ...(countMax !== undefined && { count }),
+          })),
           next: folderScan.next === null ? null : escapeBytes(folderScan.next),
         });
         return false;

@@ -251,7 +251,12 @@ function crashBetweenVoteAndSync(stage: Stage): void {
     old.crash();
     const undecided = (server: SimServer): boolean => {
       const node = server.open?.replica.node;
-      return node !== undefined && node.term > before && node.votedFor !== NO_MEMBER && server.durable.term < node.term;
+      return (
+        node !== undefined &&
+        node.term > before &&
+        node.votedFor !== NO_MEMBER &&
+        server.durable.term < node.term
+      );
     };
     stage.until('a vote is not durable yet', () => stage.others(old).some(undecided));
     const voter = stage.others(old).find(undecided) as SimServer;

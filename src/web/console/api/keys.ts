@@ -111,7 +111,11 @@ export interface Facts {
 }
 
 export async function readFacts(key: string, signal: AbortSignal): Promise<Facts | null> {
-  const { response } = await read('v1/keys', [`prefix=${key}`, 'limit=1', 'details=true', 'exact=true'], signal);
+  const { response } = await read(
+    'v1/keys',
+    [`prefix=${key}`, 'limit=1', 'details=true', 'exact=true'],
+    signal,
+  );
   const { keys } = (await response.json()) as {
     readonly keys: readonly (Facts & { readonly key: string })[];
   };

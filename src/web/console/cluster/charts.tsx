@@ -49,13 +49,19 @@ export function Charts() {
         <h2 id="charts">{range.value === '60' ? 'Last hour' : `Last ${range.value} minutes`}</h2>
         <ElectionText times={elections} />
         <div class="chart-choices">
-        <Choice label="Time range" options={ranges} value={range.value} onChange={(to) => (range.value = to)} />
-        <Choice
-          label="Latency percentile"
-          options={percentiles}
-          value={percentile}
-          onChange={setPercentile}
-        /></div>
+          <Choice
+            label="Time range"
+            options={ranges}
+            value={range.value}
+            onChange={(to) => (range.value = to)}
+          />
+          <Choice
+            label="Latency percentile"
+            options={percentiles}
+            value={percentile}
+            onChange={setPercentile}
+          />
+        </div>
       </div>
       {seen > 0 && !isKnown && (
         <p class="quiet">

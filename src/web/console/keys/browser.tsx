@@ -76,7 +76,9 @@ export function Browser() {
           label="Folder separator"
           options={choices}
           value={by}
-          onChange={(value) => goTo('keys', { ...fields, by: value === choices[0].value ? undefined : value })}
+          onChange={(value) =>
+            goTo('keys', { ...fields, by: value === choices[0].value ? undefined : value })
+          }
         />
       </div>
       {list !== null && <Rows list={list} parent={folderOf(list.query.prefix, separators)} />}
@@ -111,7 +113,10 @@ export function Browser() {
 function Crumbs({ prefix, separators }: { readonly prefix: string; readonly separators: string }) {
   const { fields } = route.value;
   const parts = partsOf(prefix, separators).slice(0, -1);
-  const crumbs = parts.map((part, at) => ({ text: textOfKey(part), prefix: parts.slice(0, at + 1).join('') }));
+  const crumbs = parts.map((part, at) => ({
+    text: textOfKey(part),
+    prefix: parts.slice(0, at + 1).join(''),
+  }));
   return (
     <nav class="crumbs" aria-label="Folders">
       {[{ text: can('read', '') ? 'All keys' : 'Readable keys', prefix: '' }, ...crumbs].map(
@@ -174,7 +179,8 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
     ...(folders.length === 0 ? [] : [counted(folders.length, 'folder')]),
     ...(keys.length === 0 ? [] : [counted(keys.length, 'key')]),
   ];
-  const more = list.query.pattern === '' ? ' so far; scroll for more' : ` so far (${countText(scanned)} scanned)`;
+  const more =
+    list.query.pattern === '' ? ' so far; scroll for more' : ` so far (${countText(scanned)} scanned)`;
   return (
     <>
       <RowList
@@ -185,7 +191,11 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
         row={(at, link) => {
           const [folder, key] = [folders[at], keys[at - firstKey]];
           if (folder !== undefined) return <FolderLink {...{ list, folder, parent, link }} />;
-          return key === undefined ? <MoreFolders list={list} link={link} /> : <KeyLink row={key} parent={parent} link={link} />;
+          return key === undefined ? (
+            <MoreFolders list={list} link={link} />
+          ) : (
+            <KeyLink row={key} parent={parent} link={link} />
+          );
         }}
       />
       {failure}
@@ -215,8 +225,17 @@ interface RowProps {
   readonly link: object;
 }
 
-const FolderLink = ({ list, folder, parent, link }: RowProps & { readonly list: KeyList; readonly folder: FolderRow }) => (
-  <a {...link} class="row is-folder" href={linkTo('keys', { ...route.value.fields, in: folder.prefix, key: undefined })}>
+const FolderLink = ({
+  list,
+  folder,
+  parent,
+  link,
+}: RowProps & { readonly list: KeyList; readonly folder: FolderRow }) => (
+  <a
+    {...link}
+    class="row is-folder"
+    href={linkTo('keys', { ...route.value.fields, in: folder.prefix, key: undefined })}
+  >
     <Icon name="folder" />
     <span class="row-name mono">{textOfKey(folder.prefix.slice(parent.length))}</span>
     <FolderCount key={folder.prefix} list={list} folder={folder} />
@@ -238,7 +257,11 @@ function MoreFolders({ list, link }: { readonly list: KeyList; readonly link: ob
   );
 }
 
-function KeyLink({ row: { key, bytes, ttl, collection }, parent, link }: RowProps & { readonly row: KeyRow }) {
+function KeyLink({
+  row: { key, bytes, ttl, collection },
+  parent,
+  link,
+}: RowProps & { readonly row: KeyRow }) {
   const { fields } = route.value;
   return (
     <a
@@ -267,4 +290,5 @@ const choices = [
 ] as const;
 
 /** The folder part of a prefix. In `app/us`, that is `app/`. */
-const folderOf = (prefix: string, separators: string): string => partsOf(prefix, separators).slice(0, -1).join('');
+const folderOf = (prefix: string, separators: string): string =>
+  partsOf(prefix, separators).slice(0, -1).join('');

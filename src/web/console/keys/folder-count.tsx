@@ -20,7 +20,11 @@ async function countKeys(list: KeyList, prefix: string, signal: AbortSignal): Pr
   const counts = known.get(list) ?? new Map<string, Count>();
   const before = counts.get(prefix);
   if (before !== undefined && before.untilMs > performance.now()) return before.count;
-  const { response } = await read('v1/keys', [`prefix=${prefix}`, 'count=true', `countMax=${COUNT_MAX + 1}`], signal);
+  const { response } = await read(
+    'v1/keys',
+    [`prefix=${prefix}`, 'count=true', `countMax=${COUNT_MAX + 1}`],
+    signal,
+  );
   const { count } = (await response.json()) as { readonly count: number };
   known.set(list, counts.set(prefix, { count, untilMs: performance.now() + count * VALID_MS_PER_KEY }));
   return count;
@@ -34,9 +38,12 @@ export function FolderCount({ list, folder }: { readonly list: KeyList; readonly
     if (!isLarge) return;
     const end = new AbortController();
     // If the request fails, the row keeps its lower bound.
-    lastCount = lastCount.then(() => countKeys(list, folder.prefix, end.signal).then(setRecounted, () => undefined));
+    lastCount = lastCount.then(() =>
+      countKeys(list, folder.prefix, end.signal).then(setRecounted, () => undefined),
+    );
     return () => end.abort();
   }, [list, folder]);
-  const [count, most] = isLarge && recounted !== null ? [recounted, COUNT_MAX] : [folder.count, LISTED_COUNT_MAX];
+  const [count, most] =
+    isLarge && recounted !== null ? [recounted, COUNT_MAX] : [folder.count, LISTED_COUNT_MAX];
   return <span class="row-more">{count > most ? `${countText(most)}+ keys` : counted(count, 'key')}</span>;
 }

@@ -34,7 +34,13 @@ const fromBase64 = (text: string): Uint8Array =>
   Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
 export function lineOf({ key, version, ttlMs: ttl, flags, value = '', base64 }: Exported): string {
-  const entry = { key: toJson(rawOf(key)), value: base64 === undefined ? value : { base64 }, version, ttl, flags };
+  const entry = {
+    key: toJson(rawOf(key)),
+    value: base64 === undefined ? value : { base64 },
+    version,
+    ttl,
+    flags,
+  };
   return `${JSON.stringify(entryFields(entry))}\n`;
 }
 
@@ -44,10 +50,7 @@ export function checkFile(
   format: LoadFormat | undefined,
   signal: AbortSignal,
 ): Promise<CheckedSource> {
-  return checkSource(
-    { name: file.name, read: (offset) => chunksOf(file.slice(offset), signal) },
-    format,
-  );
+  return checkSource({ name: file.name, read: (offset) => chunksOf(file.slice(offset), signal) }, format);
 }
 
 export async function* operationsOf(

@@ -118,7 +118,8 @@ export class KeyList {
     return this.#load(async () => {
       const listing = { ...this.listing.peek() };
       const { length } = listing.folders;
-      while (listing.foldersNext !== null && listing.folders.length === length) await this.#readFolders(listing);
+      while (listing.foldersNext !== null && listing.folders.length === length)
+        await this.#readFolders(listing);
       this.listing.value = listing;
     });
   }
@@ -131,7 +132,8 @@ export class KeyList {
       const version = this.#version;
       const wanted = Math.max(rowCount(old), ROWS_AT_ONCE);
       while (listing.keysNext !== null && rowCount(listing) < wanted) await this.#readPage(listing);
-      while (listing.foldersNext !== null && listing.folders.length < old.folders.length) await this.#readFolders(listing);
+      while (listing.foldersNext !== null && listing.folders.length < old.folders.length)
+        await this.#readFolders(listing);
       this.listing.value = listing;
       if (version === this.#version) this.isOutdated.value = false;
     });
@@ -158,7 +160,14 @@ export class KeyList {
 
   #empty(): Listing {
     const isFlat = this.query.separators === '';
-    return { folders: [], keys: [], foldersNext: isFlat ? null : '', keysNext: '', showsKeys: isFlat, scanned: 0 };
+    return {
+      folders: [],
+      keys: [],
+      foldersNext: isFlat ? null : '',
+      keysNext: '',
+      showsKeys: isFlat,
+      scanned: 0,
+    };
   }
 
   #load(task: () => Promise<void>): Promise<void> {
@@ -185,7 +194,11 @@ export class KeyList {
   }
 
   async #readFolders(listing: Listing): Promise<void> {
-    const { folders = [], next } = await this.#read(listing.foldersNext, 'only=folders', `countMax=${LISTED_COUNT_MAX + 1}`);
+    const { folders = [], next } = await this.#read(
+      listing.foldersNext,
+      'only=folders',
+      `countMax=${LISTED_COUNT_MAX + 1}`,
+    );
     listing.folders.push(...folders);
     listing.foldersNext = next;
     listing.showsKeys ||= next === null || folders.length < ROWS_AT_ONCE;

@@ -41,51 +41,52 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
   };
   const exists = fault instanceof ApiError && fault.status === 412;
   return (
-<>
-    <Dialog
-      title="New key"
-      onClose={close}
-      onSubmit={() => isAllowed && json.confirm(() => void create())}
-      actions={
-        <>
-          <Button onClick={close}>Cancel</Button>
-          <Button kind="primary" type="submit" disabled={!isAllowed} isBusy={isBusy}>
-            Create
-          </Button>
-        </>
-      }
-    >
-      <Field
-        label="Key"
-        required
-        autofocus
-        class="mono"
-        value={name}
-        onInput={({ currentTarget }) => setName(currentTarget.value)}
-        fault={
-          exists
-            ? 'This key already exists.'
-            : isAllowed
-              ? undefined
-              : 'You do not have permission to write this key.'
+    <>
+      <Dialog
+        title="New key"
+        onClose={close}
+        onSubmit={() => isAllowed && json.confirm(() => void create())}
+        actions={
+          <>
+            <Button onClick={close}>Cancel</Button>
+            <Button kind="primary" type="submit" disabled={!isAllowed} isBusy={isBusy}>
+              Create
+            </Button>
+          </>
         }
-      />
-      <div class="field">
-        <label class="field-label" for="new-value">
-          Value
-        </label>
-        <TextArea id="new-value" rows={6} text={value} onText={setValue} />
-        {json.message}
-      </div>
-      <Field
-        label="Time to live"
-        placeholder="no expiry"
-        hint="Seconds, or a duration such as 10m, 2h or 7d."
-        value={ttl}
-        onInput={({ currentTarget }) => setTtl(currentTarget.value)}
-      />
-      {fault !== null && !exists && <Notice tone="bad">{textOfError(fault)}</Notice>}
-    </Dialog>
-{json.dialog}</>
+      >
+        <Field
+          label="Key"
+          required
+          autofocus
+          class="mono"
+          value={name}
+          onInput={({ currentTarget }) => setName(currentTarget.value)}
+          fault={
+            exists
+              ? 'This key already exists.'
+              : isAllowed
+                ? undefined
+                : 'You do not have permission to write this key.'
+          }
+        />
+        <div class="field">
+          <label class="field-label" for="new-value">
+            Value
+          </label>
+          <TextArea id="new-value" rows={6} text={value} onText={setValue} />
+          {json.message}
+        </div>
+        <Field
+          label="Time to live"
+          placeholder="no expiry"
+          hint="Seconds, or a duration such as 10m, 2h or 7d."
+          value={ttl}
+          onInput={({ currentTarget }) => setTtl(currentTarget.value)}
+        />
+        {fault !== null && !exists && <Notice tone="bad">{textOfError(fault)}</Notice>}
+      </Dialog>
+      {json.dialog}
+    </>
   );
 }

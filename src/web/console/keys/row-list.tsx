@@ -46,7 +46,8 @@ export function RowList({ label, contents, count, row, onEnd }: RowListProps) {
     setActive(0);
     look();
     // Wait until the first row is rendered.
-    if (hadFocus) requestAnimationFrame(() => frame.current?.querySelector<HTMLElement>('[data-at="0"]')?.focus());
+    if (hadFocus)
+      requestAnimationFrame(() => frame.current?.querySelector<HTMLElement>('[data-at="0"]')?.focus());
   }, [contents]);
 
   const first = Math.max(0, Math.floor(view.top / view.row) - SPARE);

@@ -173,47 +173,48 @@ function EditDialog({
     }
   };
   return (
-<>
-    <Dialog
-      title={`${action} element`}
-      onClose={onClose}
-      onSubmit={() => json.confirm(() => void submit())}
-      actions={
-        <>
-          <Button onClick={onClose}>Cancel</Button>
-          <Button kind={action === 'Remove' ? 'danger' : 'primary'} type="submit" isBusy={isBusy}>
-            {action === 'Remove' ? action : 'Save'}
-          </Button>
-        </>
-      }
-    >
-      {action === 'Remove' ? (
-        <>
-          <p class="element mono">{shownText(row[0] ?? '')}</p>
-          <p class="quiet">The history does not keep elements, so this cannot be undone.</p>
-        </>
-      ) : (
-        labels.map((label, at) => {
-          const item = row[at] ?? '';
-          const text = editableText(item);
-          return (
-            <div key={label} class="field">
-              <span class="field-label">{text === null ? `${label} (binary, not editable)` : label}</span>
-              <TextArea
- aria-label={label}
-                class="input mono element-input"
-                rows={label === 'Value' ? 6 : 1}
-                disabled={text === null || (at === 0 && action === 'Change' && kind.isNamed === true)}
-                text={text ?? shownText(item)}
-                onText={(to) => setRow(row.with(at, fromJson(to)))}
-              />
-              {at === valueAt && json.message}
-            </div>
-          );
-        })
-      )}
-      {fault !== null && <Notice tone="bad">{fault}</Notice>}
-    </Dialog>
-{json.dialog}</>
+    <>
+      <Dialog
+        title={`${action} element`}
+        onClose={onClose}
+        onSubmit={() => json.confirm(() => void submit())}
+        actions={
+          <>
+            <Button onClick={onClose}>Cancel</Button>
+            <Button kind={action === 'Remove' ? 'danger' : 'primary'} type="submit" isBusy={isBusy}>
+              {action === 'Remove' ? action : 'Save'}
+            </Button>
+          </>
+        }
+      >
+        {action === 'Remove' ? (
+          <>
+            <p class="element mono">{shownText(row[0] ?? '')}</p>
+            <p class="quiet">The history does not keep elements, so this cannot be undone.</p>
+          </>
+        ) : (
+          labels.map((label, at) => {
+            const item = row[at] ?? '';
+            const text = editableText(item);
+            return (
+              <div key={label} class="field">
+                <span class="field-label">{text === null ? `${label} (binary, not editable)` : label}</span>
+                <TextArea
+                  aria-label={label}
+                  class="input mono element-input"
+                  rows={label === 'Value' ? 6 : 1}
+                  disabled={text === null || (at === 0 && action === 'Change' && kind.isNamed === true)}
+                  text={text ?? shownText(item)}
+                  onText={(to) => setRow(row.with(at, fromJson(to)))}
+                />
+                {at === valueAt && json.message}
+              </div>
+            );
+          })
+        )}
+        {fault !== null && <Notice tone="bad">{fault}</Notice>}
+      </Dialog>
+      {json.dialog}
+    </>
   );
 }

@@ -22,50 +22,56 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
   const left =
     seen?.expiresAt == null ? 'no expiry' : `${spanText(Math.max(0, seen.expiresAt - now.value))} remaining`;
   return (
-<>
-    <form
-      class="editor"
-      onSubmit={(event) => {
-        event.preventDefault();
-        submit();
-      }}
-      onKeyDown={(event) => {
-        if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) submit();
-      }}
-    >
-      <TextArea aria-label="Value" autofocus text={text} onText={(to) => (open.draft.value = { ...draft, text: to })} />
-      {json.message}
-      {/* The text area shrinks to make space for this, so the buttons below it do not move under the pointer. */}
-      {open.isOutdated.value && (
-        <Notice tone="warn">
-          This key has changed since you started editing.{' '}
-          <Button kind="quiet" onClick={() => open.showConflict()}>
-            Show changes
-          </Button>
-        </Notice>
-      )}
-      <div class="editor-end">
-        <Field
-          label="Time to live"
-          placeholder={left}
-          value={ttl}
-          onInput={({ currentTarget }) => {
-            open.draft.value = { ...draft, ttl: currentTarget.value };
-          }}
-          hint="Seconds, a duration such as 10m, 2h or 7d, or “never”."
+    <>
+      <form
+        class="editor"
+        onSubmit={(event) => {
+          event.preventDefault();
+          submit();
+        }}
+        onKeyDown={(event) => {
+          if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) submit();
+        }}
+      >
+        <TextArea
+          aria-label="Value"
+          autofocus
+          text={text}
+          onText={(to) => (open.draft.value = { ...draft, text: to })}
         />
-        <Button
-          onClick={() => {
-            open.draft.value = null;
-          }}
-        >
-          Cancel
-        </Button>
-        <Button kind="primary" type="submit" isBusy={open.isBusy.value} title="Ctrl+Enter">
-          Save
-        </Button>
-      </div>
-    </form>
-{json.dialog}</>
+        {json.message}
+        {/* The text area shrinks to make space for this, so the buttons below it do not move under the pointer. */}
+        {open.isOutdated.value && (
+          <Notice tone="warn">
+            This key has changed since you started editing.{' '}
+            <Button kind="quiet" onClick={() => open.showConflict()}>
+              Show changes
+            </Button>
+          </Notice>
+        )}
+        <div class="editor-end">
+          <Field
+            label="Time to live"
+            placeholder={left}
+            value={ttl}
+            onInput={({ currentTarget }) => {
+              open.draft.value = { ...draft, ttl: currentTarget.value };
+            }}
+            hint="Seconds, a duration such as 10m, 2h or 7d, or “never”."
+          />
+          <Button
+            onClick={() => {
+              open.draft.value = null;
+            }}
+          >
+            Cancel
+          </Button>
+          <Button kind="primary" type="submit" isBusy={open.isBusy.value} title="Ctrl+Enter">
+            Save
+          </Button>
+        </div>
+      </form>
+      {json.dialog}
+    </>
   );
 }

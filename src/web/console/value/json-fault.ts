@@ -79,5 +79,10 @@ export function jsonFaultOf(text: string): JsonFault | null {
   const reason = scanner.scan();
   if (reason === null) return null;
   const lines = text.slice(0, scanner.at).split('\n');
-  return { offset: scanner.at, line: lines.length, column: Array.from(lines.at(-1) ?? '').length + 1, reason };
+  return {
+    offset: scanner.at,
+    line: lines.length,
+    column: Array.from(lines.at(-1) ?? '').length + 1,
+    reason,
+  };
 }

@@ -16,14 +16,21 @@ export function applyEdit(text: string, shown: string, caret: number): string {
   const before = withLineFeeds(text);
   const common = Math.min(before.length, shown.length);
   let [head, tail] = [0, 0];
-  while (tail < Math.min(common, shown.length - caret) && before.at(-1 - tail) === shown.at(-1 - tail)) tail++;
+  while (tail < Math.min(common, shown.length - caret) && before.at(-1 - tail) === shown.at(-1 - tail))
+    tail++;
   while (head + tail < common && before[head] === shown[head]) head++;
   while (head + tail < common && before.at(-1 - tail) === shown.at(-1 - tail)) tail++;
 
   const old = text.match(LINE_END) ?? [];
-  const [keptHead, keptTail] = [lineEndsIn(shown.slice(0, head)), lineEndsIn(shown.slice(shown.length - tail))];
+  const [keptHead, keptTail] = [
+    lineEndsIn(shown.slice(0, head)),
+    lineEndsIn(shown.slice(shown.length - tail)),
+  ];
   const lines = shown.split('\n');
-  const added = Array.from({ length: lines.length - 1 - keptHead - keptTail }, () => old[keptHead] ?? old.at(-1));
+  const added = Array.from(
+    { length: lines.length - 1 - keptHead - keptTail },
+    () => old[keptHead] ?? old.at(-1),
+  );
   const ends = [...old.slice(0, keptHead), ...added, ...old.slice(old.length - keptTail)];
   // CR directly before LF would be read as a single line end.
   for (let at = ends.length - 1; at > 0; at--)

@@ -102,7 +102,16 @@ export class Recorder {
       const { term, votedFor, lastIndex } = server.promised;
       const known = before ?? NOTHING;
       const kept = { term, votedFor: idOf(votedFor), lastIndex, durableIndex: lastIndex };
-      return { ...known, ...kept, isUp: false, refusal, role: 'follower', leaderId: null, heard: [], troubles };
+      return {
+        ...known,
+        ...kept,
+        isUp: false,
+        refusal,
+        role: 'follower',
+        leaderId: null,
+        heard: [],
+        troubles,
+      };
     }
     return {
       isUp: true,

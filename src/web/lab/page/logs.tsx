@@ -29,11 +29,7 @@ export function Logs() {
         </thead>
         <tbody>
           {states.map((state, at) => (
-            <tr
-              key={at}
-              style={{ '--own': colourOfServer(at) }}
-              class={state?.isUp ? '' : 'is-down'}
-            >
+            <tr key={at} style={{ '--own': colourOfServer(at) }} class={state?.isUp ? '' : 'is-down'}>
               <th>{at}</th>
               {indexes.map((index) => (
                 <td key={index}>
