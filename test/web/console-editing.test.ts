@@ -11,12 +11,12 @@ const { jsonFaultOf } = await loadPageModule<{
   readonly jsonFaultOf: (text: string) => { line: number; column: number; reason: string } | null;
 }>('web/console/value/json-fault.ts');
 
-const pieces = (...units: string[]) => fc.array(fc.constantFrom(...units), { maxLength: 8 });
+const sequenceOf = (...units: string[]) => fc.array(fc.constantFrom(...units), { maxLength: 8 });
 
 test('an edit keeps all bytes before and after it, with any mix of line ends', () => {
-  const stored = pieces('a', '\ufeff', '\r\n', '\n', '\r').map((units) => units.join(''));
+  const stored = sequenceOf('a', '\ufeff', '\r\n', '\n', '\r').map((units) => units.join(''));
   fc.assert(
-    fc.property(stored, fc.nat(), fc.nat(), pieces('x', '\n'), (text, a, b, typedUnits) => {
+    fc.property(stored, fc.nat(), fc.nat(), sequenceOf('x', '\n'), (text, a, b, typedUnits) => {
       const units = text.match(/\r\n|./gs) ?? [];
       const [from = 0, to = 0] = [a, b].map((at) => at % (units.length + 1)).sort((a, b) => a - b);
       const [head, tail, typed] = [
@@ -40,7 +40,7 @@ test('an edit keeps all bytes before and after it, with any mix of line ends', (
 });
 
 test('the JSON check accepts exactly what JSON.parse accepts', () => {
-  const damage = pieces(...'{}[],:"\\-.0eE1u \n\t\x01', 'true', 'null', '\ufeff').map((units) =>
+  const damage = sequenceOf(...'{}[],:"\\-.0eE1u \n\t\x01'.split(''), 'true', 'null', '\ufeff').map((units) =>
     units.slice(0, 3).join(''),
   );
   fc.assert(

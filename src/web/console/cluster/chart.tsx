@@ -44,7 +44,12 @@ function drawElections(chart: uPlot, times: readonly number[], colour: string): 
   ctx.fillStyle = colour;
   for (const time of times) {
     const x = chart.valToPos(time, 'x', true);
-    ctx.fill(new Path2D(`M${x} ${tip}l${-half} ${-half}l${half} ${-half}l${half} ${half}z`));
+    ctx.beginPath();
+    ctx.moveTo(x, tip);
+    ctx.lineTo(x - half, tip - half);
+    ctx.lineTo(x, tip - 2 * half);
+    ctx.lineTo(x + half, tip - half);
+    ctx.fill();
   }
 }
 
