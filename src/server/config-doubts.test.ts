@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { savedForms, unsupportedForms } from '../base/input/saved-forms.test-support.ts';
+import { silentLogger } from '../base/logger.ts';
+import { checkDoubts } from './config-doubts.ts';
 import type { Environment } from './config-fields.ts';
 import { readConfig, type ClusterConfig } from './config.ts';
 
@@ -39,6 +41,7 @@ test('an error names the line and the cause', () => {
   const cases: [string, RegExp][] = [
     ["'path': 'a'", /line 3, column 1: .*straight double quotes/],
     ['“path”: “a”', /line 3, column 1: .*straight double quotes/],
+    ['"deadPings": NaN', /line 3, column 14: invalid JSON: unexpected "NaN"/],
     ['# comment', /line 3, column 1: .*a comment starts with \/\//],
     ['"path":\u00a0"a"', /line 3, column 8: .*invisible character U\+00A0/],
     ['"path": "C:\\data"', /line 3, column 9: .*write a backslash as \\\\/],
@@ -115,4 +118,14 @@ test('doubtful settings are reported, and keep the meaning that they have in rel
   ];
   for (const [settings, environment, doubt] of others)
     assert.match(read(Buffer.from(configWith(settings), 'latin1'), environment).doubts.join(), doubt);
+});
+
+test('an audit prefix with combining accents is kept, with a warning', () => {
+  const config = read(configWith('"auditLog": {"file": "a", "writes": ["\u00e4/", "a\u0308/"]}'));
+  const warnings: string[] = [];
+  checkDoubts(config, directory, {
+    ...silentLogger,
+    warn: (_: object, text: string) => void warnings.push(text),
+  });
+  assert.match(warnings.join('\n'), /^auditLog: the prefix "a\u0308\/" has combining accents.*$/);
 });

@@ -1,4 +1,6 @@
+import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
+import { isDecomposed } from '../base/input/text.ts';
 import type { Logger } from '../base/logger.ts';
 import { Identity } from '../replica/members/identity.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
@@ -8,12 +10,21 @@ import type { ClusterConfig } from './config.ts';
  * Refuses to start a new server with doubtful settings. A server that has data in `directory` only logs them, because an earlier release
  * may have created that data with the same configuration.
  */
-export function checkDoubts({ doubts }: ClusterConfig, directory: string, logger: Logger): void {
+export function checkDoubts({ doubts, audit }: ClusterConfig, directory: string, logger: Logger): void {
   if (doubts.length > 0 && !Identity.exists(nodeVfs, directory))
     throw new KvraftError('INVALID_CONFIG', doubts.join('; '));
   for (const doubt of doubts)
     logger.warn(
       {},
       `${doubt}. This server starts because it has data in ${directory}, but a new one would not`,
+    );
+  // Keys can have this form too, so it is never an error.
+  const prefixes = [...(audit?.reads ?? []), ...(audit?.writes ?? [])].map((bytes) =>
+    Buffer.from(bytes, 'latin1').toString(),
+  );
+  for (const prefix of prefixes.filter(isDecomposed))
+    logger.warn(
+      {},
+      `auditLog: the prefix ${describe(prefix)} has combining accents (Unicode NFD), and does not match keys with precomposed letters`,
     );
 }

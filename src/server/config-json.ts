@@ -1,5 +1,6 @@
 /** The syntax of a configuration file: JSON with comments and trailing commas. */
 import { parse, printParseErrorCode, visit, type ParseError } from 'jsonc-parser';
+import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
 import { splitLines } from '../base/input/text.ts';
 import type { ConfigNotes } from './config-fields.ts';
@@ -39,15 +40,16 @@ function syntaxError(text: string, file: string, { error, offset }: ParseError):
   const lines = splitLines(text.slice(0, offset));
   const location = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
   const rest = text.slice(offset);
-  const code = rest.codePointAt(0)?.toString(16).toUpperCase().padStart(4, '0');
   const cause =
-    CAUSES.find(([start]) => start.test(rest))?.[1] ??
-    (/^[\p{C}\p{Z}]/u.test(rest)
-      ? `remove the invisible character U+${code}`
-      : printParseErrorCode(error)
-          .replaceAll(/(?<=.)(?=[A-Z])/g, ' ')
-          .toLowerCase());
+    CAUSES.find(([start]) => start.test(rest))?.[1] ?? parserCause(printParseErrorCode(error), rest);
   return new KvraftError('INVALID_CONFIG', `${file}: ${location}: invalid JSON: ${cause}`);
+}
+
+function parserCause(code: string, rest: string): string {
+  const point = rest.codePointAt(0)?.toString(16).toUpperCase().padStart(4, '0');
+  if (/^[\p{C}\p{Z}]/u.test(rest)) return `remove the invisible character U+${point}`;
+  if (code === 'InvalidSymbol') return `unexpected ${describe(/^[^\s,:\]}]*/.exec(rest)?.[0])}`;
+  return code.replaceAll(/(?<=.)(?=[A-Z])/g, ' ').toLowerCase();
 }
 
 /** Finds the line of each setting, and the settings that appear twice, of which the parser silently keeps the last. */

@@ -1,5 +1,5 @@
 /** Passwords, tokens and the credentials file, as users save and type them. Messages never include a secret. */
-import { isGarbled, lineError, NOT_UTF_8, splitLines } from './text.ts';
+import { isDecomposed, isGarbled, lineError, NOT_UTF_8, splitLines } from './text.ts';
 import { isQuoted, trimWord } from './words.ts';
 
 const TOKEN_PREFIX = 'kvraft_';
@@ -21,6 +21,7 @@ export function* credentialsLines(name: string, text: string): Generator<Credent
     const [, server = '', first = '', password = ''] = /^\s*(\S+)\s+(\S+)(?:\s(.*))?$/s.exec(line) ?? [];
     if (first === '')
       throw lineError(name, at + 1, 'expected "host:port token" or "host:port user password"');
+    if (/\p{Cc}/u.test(server)) throw lineError(name, at + 1, 'the address contains a control character');
     const token = trimWord(first);
     const isToken = password === '' || (token.startsWith(TOKEN_PREFIX) && /^\s*(#|$)/.test(password));
     yield {
@@ -61,6 +62,10 @@ export function doubtAboutLogin(
   for (const part of ['token', 'user', 'password'] as const) {
     const text = login[part] ?? '';
     if (isGarbled(text)) return `the ${part} ${NOT_UTF_8}`;
+    if (/(?! )[\p{Cc}\p{Cf}\p{Z}]/u.test(trimWord(text)))
+      return `the ${part} contains an invisible character, such as a no-break space`;
+    // Servers normalize passwords, but not names.
+    if (part === 'user' && isDecomposed(text)) return 'the user has combining accents (Unicode NFD)';
     if (isQuoted(trimWord(text))) return `the ${part} was sent with the quotes around it`;
   }
   return login.token?.startsWith(TOKEN_PREFIX) === false

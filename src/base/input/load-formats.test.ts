@@ -75,7 +75,8 @@ test('the output of etcdctl 3.5 loads, with warnings about leases and missing ke
   assert.deepEqual(await load(file), [['l/é', 'x']]);
   assert.match((await check(file)).warnings.join('\n'), /only the first keys.*\n.*\(1\) will not expire/);
   assert.deepEqual((await check(compact(dump))).warnings, []);
-  assert.deepEqual(await load(`{${header}}`), []);
+  for (const empty of [`{${header}}`, '[]', '\r\n', ''])
+    assert.deepEqual((await check(empty)).warnings, ['f has no entries']);
 });
 
 test('a file that only resembles a Consul export needs a format', async () => {
@@ -106,6 +107,10 @@ test('an invalid file is refused with the line and the cause', async () => {
     ['{"header": {},\n"events": []}', /^f:2: unknown field "events" in an etcd response/],
     [compact({ kvs: [kvs[1]] }), /^f:1: no key has a value.*--keys-only/],
     [compact([{ ...consul[0], flags: 2 ** 61 }]), /flags of " Müller " need more than 32 bits/],
+    [
+      compact([consul[0], { ...consul[0], flags: null }]),
+      /"flags" must be an unsigned 32-bit integer, got null/,
+    ],
     [compact([consul[0], { ...consul[0], namespace: 'b' }]), /several namespaces/],
     ['kvraft backup 1\n', /^f:1: the file is a backup: use kvraft restore/],
   ];

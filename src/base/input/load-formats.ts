@@ -72,14 +72,16 @@ export async function checkSource(source: LoadSource, given?: LoadFormat): Promi
 
   const order = new PartOrder(name);
   let leased = 0;
+  let isEmpty = true;
   const countLease = ({ lease = 0 }: Fields): void => void (leased += Number(lease) === 0 ? 0 : 1);
   for await (const line of file.texts()) {
     const { operation } = entryOf(line, countLease);
+    isEmpty &&= operation === null;
     order.next(operation?.op === 'collection' ? operation : null, line.number);
   }
   order.end();
 
-  const warnings: string[] = [];
+  const warnings = isEmpty ? [`${name} has no entries`] : [];
   if (file.isTruncated)
     warnings.push(`${name} has only the first keys of its range, because etcd was given a limit`);
   if (leased > 0)
@@ -191,8 +193,8 @@ async function detectFormat(file: EntryFile): Promise<LoadFormat> {
     if (fields === null) continue;
     if (file.layout === 'responses' || 'mod_revision' in fields) return detectEtcd(file);
     const names = Object.keys(fields);
-    const { flags, value } = fields;
-    const hasConsulFields = typeof flags === 'number' && names.every((each) => CONSUL_FIELDS.has(each));
+    const { value } = fields;
+    const hasConsulFields = 'flags' in fields && names.every((each) => CONSUL_FIELDS.has(each));
     const isEncoded =
       hasConsulFields && typeof value === 'string' && value.length % 4 === 0 && isBase64(value);
     // Earlier releases load JSON Lines as text. That changes only if every line could come from Consul, which writes the flags first.

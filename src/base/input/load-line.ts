@@ -153,7 +153,8 @@ function syntaxCause(text: string, error: unknown): string {
   if (!text.trimStart().startsWith('{')) return `found ${describe(text)}, but ${ENTRY}`;
   if (/\},\s*$/.test(text))
     return 'a comma follows the object; remove the commas, or put all entries between [ and ]';
-  return messageOf(error);
+  if (/,\s*\}\s*$/.test(text)) return 'a comma follows the last field';
+  return messageOf(error).replaceAll(/\s+/g, ' ');
 }
 
 /** The names of the fields of a valid object, as written. `JSON.parse` silently keeps the last of two fields with the same name. */

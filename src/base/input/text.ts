@@ -56,6 +56,9 @@ export const NOT_UTF_8 =
   'is not valid UTF-8; it may have been saved or typed in another encoding, such as Windows-1252';
 export const isGarbled = (text: string): boolean => /[\ufffd\p{Surrogate}]/u.test(text);
 
+/** Whether the text has a letter with a combining accent, which looks the same as the usual single character. */
+export const isDecomposed = (text: string): boolean => text !== text.normalize('NFC');
+
 export const splitLines = (text: string): string[] => text.split(/\r\n?|\n/);
 
 /** Decodes a whole file strictly. */

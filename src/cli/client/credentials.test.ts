@@ -39,9 +39,12 @@ test('every way of saving a credentials file logs in, or gives an error with the
     await assert.rejects(find(bytes, 'a:1'), { code: 'INVALID_CONFIG', message });
   await assert.rejects(find('\nkvraft_a_b', 'a:1'), /credentials:2: expected "host:port token"/);
   await assert.rejects(find('ada secret', 'a:1'), /credentials:1: the line must start with a server address/);
+  await assert.rejects(find('\x1b[32ma:1 ada secret', 'a:1'), /credentials:1: .*control character/);
   const doubtful: [Buffer, RegExp][] = [
     [Buffer.from(text, 'latin1'), /rejected \(the password is not valid UTF-8/],
     [Buffer.from('* ada "secret"'), /with the quotes/],
+    [Buffer.from('* ada a\u00a0b'), /invisible character/],
+    [Buffer.from('* a\u0308da b'), /combining accents/],
     [Buffer.from('* ada'), /a user needs a password/],
   ];
   for (const [bytes, message] of doubtful)

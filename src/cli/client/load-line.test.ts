@@ -44,6 +44,7 @@ test('an invalid line is rejected with the reason', () => {
   const cases: [string, RegExp][] = [
     ['{"key": "k"', /not JSON/],
     ['[]', /not an object/],
+    ['{"key": "k", "value": "v", }', /a comma follows the last field/],
     ['key,value', /^f:7: not JSON: found "key,value"/],
     ['{"key": "k", "value": "v"},', /a comma follows the object/],
     ['{"key": "a", "value": ":", "k\\u0065y": "b"}', /duplicate field "key"/],
