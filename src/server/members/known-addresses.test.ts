@@ -38,6 +38,14 @@ test('an address edited in the configuration is a move, but an outdated configur
   assert.deepEqual([...start('x', 'y').changed], []);
 });
 
+test('reverting an edit that the cluster never recorded restores the previous address', () => {
+  const { start } = server();
+  start('a', 'b').update({ own: undefined, isReplicated: true, unsettled: none });
+  start('typo', 'b').update({ own: undefined, isReplicated: true, unsettled: new Set([0]) });
+  assert.equal(start('typo', 'b').own.host, 'typo');
+  assert.equal(start('a', 'b').own.host, 'a');
+});
+
 test('nothing is stored until addresses are replicated, and a corrupt file is ignored', () => {
   const { start, vfs } = server();
   start('a').update({ own: undefined, isReplicated: false, unsettled: none });

@@ -69,7 +69,9 @@ export class KnownAddresses {
     const configured = [...this.#options.configured].map(([server, endpoints]) => {
       return [server, unsettled.has(server) ? (before?.[server] ?? endpoints) : endpoints];
     });
-    const { host, logPort, clients } = own ?? this.own;
+    // An edit that the cluster has not recorded can still be reverted, and the previous address must then apply.
+    const previous = unsettled.has(this.#options.serverId) ? this.#known?.own : undefined;
+    const { host, logPort, clients } = previous ?? own ?? this.own;
     const known: Known = { own: { host, logPort, clients }, configured: Object.fromEntries(configured) };
     if (JSON.stringify(known) === JSON.stringify(this.#known)) return;
     this.#known = known;
