@@ -1,16 +1,10 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { MessageChannel } from 'node:worker_threads';
 import { messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
-import { nodeClock } from '../base/node-clock.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
-import { randomPrng } from '../base/random-prng.ts';
-import type { Dial } from '../client/dial.ts';
-import { openClient } from '../client/open-client.ts';
-import { PortClientStream } from '../embedded/port-client-stream.ts';
-import { PortConnectionStream } from '../embedded/port-connection-stream.ts';
 import type { RunningServer } from '../server/server.ts';
+import { connectAsOwner } from './owner-client.ts';
 
 const USER = 'recovery';
 const TTL_MS = 3_600_000;
@@ -22,20 +16,8 @@ const PATIENCE_MS = 24 * TTL_MS;
  * a user with the admin role, and writes a token for that user to a file.
  */
 export async function writeAdminToken(server: RunningServer, file: string, logger: Logger): Promise<void> {
-  const dial: Dial = (_address, handler) => {
-    const { port1, port2 } = new MessageChannel();
-    PortConnectionStream.serve(port2, (stream) => server.accept(stream));
-    return new PortClientStream(port1, handler);
-  };
-  const prng = randomPrng();
-  const options = {
-    servers: 'here:1',
-    learnServers: false,
-    connectTimeout: PATIENCE_MS,
-    timeout: PATIENCE_MS,
-  };
   try {
-    const client = await openClient(options, { clock: nodeClock, prng, dial });
+    const client = await connectAsOwner(server, PATIENCE_MS);
     await client.access.setUser(USER, { roles: ['admin'] });
     const { token } = await client.access.createToken(USER, { ttl: TTL_MS });
     // Remove an existing file first, because overwriting would keep its mode.

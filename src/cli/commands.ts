@@ -17,6 +17,7 @@ export const loadCommands: LoadCommands = commandsOf({
     init: async (program) => (await import('./init-command.ts')).registerInit(program),
     cluster: async (program) => (await import('./cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('./server-command.ts')).registerServer(program),
+    pod: async (program) => (await import('./pod-command.ts')).registerPod(program),
     status: async (program) => (await import('./status-command.ts')).registerStatus(program),
     'slow-requests': async (program) =>
       (await import('./slow-requests-command.ts')).registerSlowRequests(program),

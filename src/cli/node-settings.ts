@@ -1,7 +1,7 @@
 import { NODE_FLAGS, serverEnvironment } from './node-flags.ts';
 
 /** The commands that run a long-lived server in this process. */
-const SERVERS = ['server', 'monitor', 'dev'];
+const SERVERS = ['server', 'pod', 'monitor', 'dev'];
 
 /** The parts of `process` that are used here, so that tests can replace them. */
 export type OwnProcess = Pick<NodeJS.Process, 'argv' | 'execArgv' | 'execPath' | 'platform' | 'send'> & {

@@ -19,7 +19,9 @@ export function logOverrides({ variables }: ClusterConfig, logger: Logger): void
   if (variables.length > 0) logger.info({ variables }, 'environment variables override the configuration');
 }
 
-interface Running {
+export interface Running {
+  /** Work that must precede the shutdown. It has no time limit, so the supervisor's grace period applies. */
+  leave?(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -34,6 +36,7 @@ export function stopOnSignals(logger: Logger): (started: Running) => void {
     if (stopping) return;
     stopping = true;
     logger.info({ signal }, 'stopping');
+    await running?.leave?.();
     setTimeout(() => process.exit(exitCodes.failed), STOP_MS_MAX).unref();
     // An interrupted startup is safe: the next start recovers as it would after a crash.
     await running?.stop();

@@ -5,16 +5,18 @@ import { nodeClock } from '../base/node-clock.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
 import { collectWhenIdle } from './idle-collector.ts';
 import { createLogger } from './logger.ts';
-import { die, stopOnSignals } from './process-lifecycle.ts';
+import { die, stopOnSignals, type Running } from './process-lifecycle.ts';
 
 /** The logger and fatal-error handler that the process provides to its server. */
 export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
+
+type Served = Running & Pick<RunningServer, 'heldBytes'>;
 
 /** Runs a server in this process until it receives a stop signal or fails. */
 export async function serve(
   id: number,
   logLevel: string,
-  start: (incarnation: ServerIncarnation) => Promise<RunningServer>,
+  start: (incarnation: ServerIncarnation) => Promise<Served>,
 ): Promise<void> {
   const logger = await createLogger({ server: id, level: logLevel });
   // Corrupt data may be detected only when it is read. That stops the server, as a disk failure does.
@@ -29,7 +31,7 @@ export async function serve(
 const youngBytes = (): number =>
   getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_used_size ?? 0;
 
-function collectGarbage(server: RunningServer): void {
+function collectGarbage(server: Served): void {
   let last = performance.eventLoopUtilization();
   collectWhenIdle({
     clock: nodeClock,

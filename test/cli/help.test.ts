@@ -77,7 +77,7 @@ test('the top-level help fits one screen and lists every command under its curre
   const names = (await programFor('')).commands.map((command) => command.name());
   assert.deepEqual(
     listed,
-    names.filter((name) => name !== 'remove' && name !== 'transfer'),
+    names.filter((name) => !['remove', 'transfer', 'pod'].includes(name)),
   );
   assert.doesNotMatch(stdout, /explain/);
 });

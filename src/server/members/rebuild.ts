@@ -12,6 +12,7 @@ import type { MonitorStatus, ServerStatus } from '../status.ts';
 
 /** The files and directories in a server's data directory. */
 const CONTENT = ['identity.json', 'log', 'state'];
+const REPLACED = /^replaced-([0-9]+)$/;
 
 /** What the other members currently report about this member. */
 interface Known {
@@ -66,12 +67,18 @@ export async function startOver(
   moveAside(directory, logger);
 }
 
+/** The subdirectories to which `moveAside` has moved the data of earlier incarnations. */
+export const replacedIn = (directory: string): string[] =>
+  readdirSync(directory)
+    .filter((name) => REPLACED.test(name))
+    .map((name) => join(directory, name));
+
 /** Moves the data of the previous incarnation into a new subdirectory, `replaced-<n>`. */
 export function moveAside(directory: string, logger: Logger): void {
   const present = CONTENT.filter((name) => existsSync(join(directory, name)));
   if (present.length === 0) return;
   // Continue from the highest number, because earlier directories may have been deleted.
-  const numbers = readdirSync(directory).map((name) => Number(/^replaced-([0-9]+)$/.exec(name)?.[1] ?? 0));
+  const numbers = readdirSync(directory).map((name) => Number(REPLACED.exec(name)?.[1] ?? 0));
   const aside = join(directory, `replaced-${Math.max(...numbers) + 1}`);
   mkdirSync(aside, PRIVATE_DIRECTORY);
   // Move the identity last: until then, the directory still belongs to the old incarnation.

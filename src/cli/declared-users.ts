@@ -1,0 +1,117 @@
+import { readFileSync } from 'node:fs';
+import { KvraftError, messageOf } from '../base/errors.ts';
+import { passwordLine } from '../base/input/credentials.ts';
+import { decodeText } from '../base/input/text.ts';
+import { limits } from '../base/limits.ts';
+import type { Logger } from '../base/logger.ts';
+import { nodeClock } from '../base/node-clock.ts';
+import type { Access } from '../client/index.ts';
+import { flag, list, optional, record, text } from '../protocols/http/http-shapes.ts';
+import type { RunningServer } from '../server/server.ts';
+import { connectAsOwner } from './owner-client.ts';
+
+const TIMEOUT_MS = 30_000;
+/** Failures are retried at this interval, because each attempt verifies all passwords. */
+const RETRY_MS = 30_000;
+
+const texts = list(text, limits.usersMax);
+const declaration = record({
+  /** Whether authentication is enabled. */
+  required: flag,
+  roles: list(record({ name: text, read: texts, write: texts }), limits.rolesMax),
+  users: list(record({ name: text, roles: texts, passwordFile: optional(text) }), limits.usersMax),
+});
+
+type Declaration = ReturnType<typeof declaration.read>;
+type User = Declaration['users'][number];
+type Server = Pick<RunningServer, 'accept' | 'status'>;
+
+/**
+ * Keeps the users and roles of a cluster as a file declares them. It never removes any, and leaves those that
+ * the file does not name unchanged.
+ */
+export class DeclaredUsers {
+  readonly #file: string;
+  readonly #logger: Logger;
+  /** The input of the last attempt, and when it should be repeated. */
+  #last = { input: '', repeatAtMs: 0 };
+
+  constructor(file: string, logger: Logger) {
+    this.#file = file;
+    this.#logger = logger;
+  }
+
+  /**
+   * Applies the files if they have changed, or if another leader may have applied other versions of them.
+   * Rejects with all failures, after it has applied the rest.
+   */
+  async update(server: Server): Promise<void> {
+    const declared = declaration.read(JSON.parse(readFileSync(this.#file, 'utf8')), this.#file);
+    const passwords = declared.users.map(passwordOf);
+    const input = JSON.stringify([server.status().term, declared, passwords.map(String)]);
+    const nowMs = nodeClock.monotonicMs();
+    if (input === this.#last.input && nowMs < this.#last.repeatAtMs) return;
+    this.#last = { input, repeatAtMs: nowMs + RETRY_MS };
+    const client = await connectAsOwner(server, TIMEOUT_MS);
+    const failures = await apply(server, client.access, declared, passwords).finally(() => client.close());
+    if (failures.length > 0) throw new KvraftError('INVALID_CONFIG', failures.join('; '));
+    this.#last = { input, repeatAtMs: Infinity };
+    this.#logger.info({ required: declared.required }, 'the declared users and roles are up to date');
+  }
+}
+
+/** Returns null for a user without a password, and an error if the file cannot be read. */
+function passwordOf({ passwordFile }: User): string | null | Error {
+  if (passwordFile === undefined) return null;
+  try {
+    const password = passwordLine(decodeText(passwordFile, readFileSync(passwordFile)));
+    return password ?? new KvraftError('INVALID_CONFIG', `${passwordFile} has more than one line`);
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+/** Returns the failures. One invalid user must not leave the cluster without authentication. */
+async function apply(
+  server: Server,
+  access: Access,
+  { required, roles, users }: Declaration,
+  passwords: readonly ReturnType<typeof passwordOf>[],
+): Promise<string[]> {
+  const failures: string[] = [];
+  const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
+  const current = await access.list();
+  for (const { name, read, write } of roles) {
+    const role = current.roles.find((each) => each.name === name);
+    const isCurrent = role !== undefined && isSame([role.read, role.write, role.manage], [read, write, []]);
+    if (!isCurrent) await access.setRole(name, { read, write }).catch(failed(`role ${name}`));
+  }
+  const setUser = async ({ name, roles }: User, password: string | null | Error): Promise<void> => {
+    if (password instanceof Error) throw password;
+    const user = current.users.find((each) => each.name === name);
+    // Setting the same password again would end the user's logins.
+    const hasThisPassword =
+      password === null
+        ? user?.hasPassword === false
+        : user?.hasPassword === true && (await canLogIn(server, name, password));
+    if (!hasThisPassword) await access.setUser(name, { roles, password });
+    else if (!isSame(user?.roles.toSorted(), roles.toSorted())) await access.setUser(name, { roles });
+  };
+  for (const [at, user] of users.entries())
+    await setUser(user, passwords[at] ?? null).catch(failed(`user ${user.name}`));
+  if (current.isOn !== required)
+    await (required ? access.enable() : access.disable()).catch(failed('authentication'));
+  return failures;
+}
+
+const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
+
+async function canLogIn(server: Server, user: string, password: string): Promise<boolean> {
+  try {
+    await (await connectAsOwner(server, TIMEOUT_MS, { user, password })).close();
+    return true;
+  } catch (error) {
+    if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') return false;
+    throw error;
+  }
+}

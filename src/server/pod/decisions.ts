@@ -1,0 +1,90 @@
+/** The membership decisions of a pod, as functions of the status that servers report. */
+import { generationOf, serverOf, type MemberId } from '../../raft/types.ts';
+import type { MemberChange } from '../../replica/members/changes.ts';
+import type { ServerStatus } from '../status.ts';
+
+export type ClusterView = Pick<
+  ServerStatus,
+  | 'clusterId'
+  | 'leaderId'
+  | 'commitIndex'
+  | 'voters'
+  | 'learners'
+  | 'members'
+  | 'places'
+  | 'arePlacesReplicated'
+>;
+
+/** The identity of a pod's data directory. `clusterId` is empty if it has never belonged to a cluster. */
+export interface Volume {
+  readonly member: MemberId;
+  readonly clusterId: string;
+}
+
+/** Whether a server with this host is a pod of the StatefulSet. */
+export type IsPod = (id: number, host: string) => boolean;
+
+/** What a pod that hears no leader must do to become a member. */
+export interface Recovery {
+  /** The cluster does not know the pod's address. */
+  readonly mustAdd: boolean;
+  /** The cluster will never accept this data directory, so the pod must join as a new incarnation. */
+  readonly mustRebuild: boolean;
+}
+
+/**
+ * Decides how a pod that hears no leader becomes a member. Does nothing unless the other servers have a
+ * leader, because only then do they have all acknowledged writes without this pod.
+ */
+export function planRecovery(volume: Volume, others: readonly ClusterView[]): Recovery {
+  const [cluster] = others
+    .filter(({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null)
+    .toSorted((a, b) => b.commitIndex - a.commitIndex);
+  // The data of another cluster may be the only copy, so an operator must decide.
+  if (cluster === undefined || (volume.clusterId !== '' && volume.clusterId !== cluster.clusterId))
+    return { mustAdd: false, mustRebuild: false };
+  const id = serverOf(volume.member);
+  const isMember = cluster.voters.includes(id) || cluster.learners.includes(id);
+  const hasAddress = cluster.arePlacesReplicated === true && cluster.places?.some((place) => place.id === id);
+  const incarnations = cluster.members.filter((member) => serverOf(member) === id);
+  // A server that the cluster has never had joins by itself: see `membership-check.ts`.
+  const isLost = volume.clusterId === '' && incarnations.length > 0;
+  const isReplaced = incarnations.some((member) => generationOf(member) > generationOf(volume.member));
+  const isRemoved = !isMember && incarnations.includes(volume.member);
+  return { mustAdd: !isMember && hasAddress !== true, mustRebuild: isLost || isReplaced || isRemoved };
+}
+
+/** Whether the StatefulSet was scaled down below this pod. Scaling to zero only stops the cluster. */
+export const isSurplus = (ordinal: number, replicas: number): boolean => replicas > 0 && ordinal >= replicas;
+
+/** The ids of the members that are pods. */
+export function podMembers({ voters, learners, places = [] }: ClusterView, isPod: IsPod): number[] {
+  const hostOf = (id: number): string => {
+    const place = places.find((each) => each.id === id);
+    return (place?.at ?? place?.to)?.host ?? '';
+  };
+  return inOrder([...voters, ...learners]).filter((id) => isPod(id, hostOf(id)));
+}
+
+/** The changes that remove the surplus pods from the cluster, including those that were added but never joined. */
+export function planRemovals(cluster: ClusterView, replicas: number, isPod: IsPod): MemberChange[] {
+  const members = podMembers(cluster, isPod);
+  const expected = (cluster.places ?? []).filter(
+    ({ id, at, to }) => at === null && to !== undefined && isPod(id, to.host) && !members.includes(id),
+  );
+  return [
+    ...members.toReversed().map((server) => ({ kind: 'remove', server }) as const),
+    ...expected.map(({ id }) => ({ kind: 'forget', server: id }) as const),
+  ].filter(({ server }) => isSurplus(server, replicas));
+}
+
+/**
+ * Whether a pod without data must delay its start, because others would bootstrap a cluster of other servers
+ * than `founders`. This happens for a moment if the StatefulSet is scaled before the first election.
+ */
+export const foundersDisagree = (founders: readonly number[], others: readonly ClusterView[]): boolean =>
+  others.every(({ clusterId }) => clusterId === '') &&
+  others.some(({ voters }) => voters.length > 0 && voters.join() !== founders.join());
+
+/** Sorts server ids and drops duplicates. */
+export const inOrder = (ids: readonly number[]): number[] => [...new Set(ids)].sort((a, b) => a - b);

@@ -1,0 +1,290 @@
+/**
+ * Runs a server as a pod of a StatefulSet, and keeps the cluster's members equal to the StatefulSet's pods. It
+ * sends the requests that an operator would send with `kvraft member` and `--rebuild`, so all of their checks
+ * apply. Each step starts from the current state and can be repeated: a pod can be killed at any time.
+ * See docs/adr/0038-pods-manage-their-membership.md.
+ */
+import { rm } from 'node:fs/promises';
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { randomPrng } from '../../base/random-prng.ts';
+import { ReasonLog } from '../../base/reason-log.ts';
+import type { Address, ClusterKeys } from '../../net/tcp-sockets.ts';
+import type { MemberChange } from '../../replica/members/changes.ts';
+import { Identity } from '../../replica/members/identity.ts';
+import { nodeVfs } from '../../wal/node-vfs.ts';
+import { serverAddress } from '../addresses.ts';
+import { askServers, statusesOf } from '../admin/client.ts';
+import { serverDirectory, type ServerConfig } from '../config.ts';
+import { endpointsOf } from '../configured-address.ts';
+import { replacedIn } from '../members/rebuild.ts';
+import type { RunningServer, ServerSetup } from '../server.ts';
+import { startServer } from '../start-server.ts';
+import type { ServerStatus } from '../status.ts';
+import {
+  foundersDisagree,
+  inOrder,
+  isSurplus,
+  planRecovery,
+  planRemovals,
+  podMembers,
+  type IsPod,
+  type Volume,
+} from './decisions.ts';
+import type { PodConfig } from './pod-config.ts';
+import type { StatefulSet } from './stateful-set.ts';
+
+const CHECK_EVERY_MS = 1_000;
+/** A pod that hears a leader waits this many times longer between checks. */
+const SLOWDOWN = 5;
+/** A reason to restart the server must hold for this many checks, because it can also appear during an election or a join. */
+const CHECKS_BEFORE_RESTART = 3;
+
+const ORDINALS = Array.from({ length: limits.serversMax }, (_, ordinal) => ordinal);
+
+export interface PodSetup extends Pick<ServerSetup, 'serverId' | 'logger' | 'onFatal'> {
+  readonly config: PodConfig;
+  readonly keys: ClusterKeys;
+  readonly statefulSet: StatefulSet;
+  /** Called at each check while the server is the leader. A rejection is logged. */
+  readonly onLeading?: (server: RunningServer) => Promise<void>;
+  readonly checkEveryMs?: number;
+}
+
+export class Pod {
+  readonly #setup: PodSetup;
+  readonly #own: ServerConfig;
+  readonly #directory: string;
+  readonly #isPod: IsPod;
+  readonly #reasons = new ReasonLog(nodeClock);
+  /** Null until the server has started, and during a restart. */
+  #server: RunningServer | null = null;
+  /** The servers in the running server's configuration. */
+  #configured: readonly number[] = [];
+  /** Settles when the server has finished starting or stopping. */
+  #transition = Promise.resolve();
+  #checksForRestart = 0;
+  #isStopped = false;
+
+  /** Starts the server in the background. Failures of the server are reported to `onFatal`. */
+  constructor(setup: PodSetup) {
+    const { config, serverId } = setup;
+    const alone = config.with([serverId]);
+    this.#setup = setup;
+    this.#own = alone.servers[0] as ServerConfig;
+    this.#directory = serverDirectory(alone, serverId);
+    this.#isPod = (id, host) => config.isPod(id, host);
+    this.#run().catch(setup.onFatal);
+  }
+
+  get heldBytes(): number {
+    return this.#server?.heldBytes ?? 0;
+  }
+
+  /**
+   * Call this before `stop`. If the StatefulSet was scaled down below this pod, resolves only when the server
+   * is no longer a member, because the remaining pods may have no quorum without it.
+   */
+  async leave(): Promise<void> {
+    const { serverId, statefulSet, logger } = this.#setup;
+    let mustLeave = false;
+    while (!this.#isStopped && this.#server !== null && this.#hasJoined) {
+      await this.#attempt('read the number of replicas', async () => {
+        mustLeave = isSurplus(serverId, await statefulSet.replicas());
+      });
+      if (!mustLeave) return;
+      const hasLeft = await this.#attempt('leave the cluster', async () => {
+        await this.#change({ kind: 'remove', server: serverId }).catch((error: unknown) => {
+          // A refusal is final, for example because this server never became a member.
+          if (error instanceof KvraftError && error.code === 'INVALID_ARGUMENT') mustLeave = false;
+          throw error;
+        });
+        logger.info({}, 'left the cluster, because the StatefulSet was scaled down');
+      });
+      if (hasLeft || !mustLeave) return;
+      await this.#pause(1);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#transition;
+    await this.#close();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      const server = this.#server;
+      const status = server?.status();
+      if (server === null || status === undefined) await this.#start();
+      else if (status.leaderId === null) await this.#attempt('join the cluster', () => this.#recover(status));
+      else await this.#maintain(server, status);
+      await this.#pause(status?.leaderId == null ? 1 : SLOWDOWN);
+    }
+  }
+
+  async #start(): Promise<void> {
+    const { config, serverId } = this.#setup;
+    // A damaged identity is fatal, as it is for any server.
+    const hasJoined = this.#hasJoined;
+    // A server with data must also start while the Kubernetes API is down.
+    let ids = hasJoined ? config.savedIds() : [];
+    await this.#attempt('list the pods', async () => {
+      const replicas = await this.#setup.statefulSet.replicas();
+      const found = await this.#serversFor(replicas);
+      if (!hasJoined && foundersDisagree(found, await this.#statusesOf(found)))
+        throw new KvraftError('UNREACHABLE', 'other pods have not seen the new number of replicas yet');
+      ids = found;
+    });
+    if (ids.length > 0) await this.#open(inOrder([...ids, serverId]), false);
+  }
+
+  /**
+   * The servers to configure. Without data, these are the founders, and all of them must be running and empty
+   * before they bootstrap a cluster. So they include the volumes of former pods, which may have the only data.
+   */
+  async #serversFor(replicas: number): Promise<number[]> {
+    const { config, serverId, statefulSet } = this.#setup;
+    const pods = [...ORDINALS.slice(0, replicas), serverId];
+    if (this.#hasJoined) return inOrder([...pods, ...config.savedIds()]);
+    const former = ORDINALS.slice(replicas);
+    const hasVolume = await Promise.all(former.map((ordinal) => statefulSet.hasVolume(ordinal)));
+    return inOrder([...pods, ...former.filter((_, at) => hasVolume[at])]);
+  }
+
+  /** The check of a server that hears no leader. */
+  async #recover({ places = [] }: ServerStatus): Promise<void> {
+    const { serverId, statefulSet, logger } = this.#setup;
+    const replicas = await statefulSet.replicas();
+    if (serverId >= replicas) return;
+    const ids = await this.#serversFor(replicas);
+    const others = await this.#statusesOf(ids);
+    const volume = this.#volumeAt(this.#directory);
+    if (volume === null) return;
+    const { mustAdd, mustRebuild } = planRecovery(volume, others);
+    if (mustAdd)
+      await this.#change({ kind: 'add', server: serverId, place: endpointsOf(this.#own), copy: false }, ids);
+    // A server refuses a leader that was added while it was away, until it is configured with it.
+    const known = [...this.#configured, ...places.map(({ id }) => id)];
+    const isOutdated =
+      volume.clusterId === ''
+        ? ids.join() !== this.#configured.join()
+        : ids.some((id) => !known.includes(id));
+    this.#checksForRestart = mustRebuild || isOutdated ? this.#checksForRestart + 1 : 0;
+    if (this.#checksForRestart < CHECKS_BEFORE_RESTART || this.#server?.status().leaderId !== null) return;
+    this.#checksForRestart = 0;
+    if (mustRebuild) logger.warn({}, 'the cluster has a quorum but does not accept this volume; rebuilding');
+    else logger.info({ servers: ids }, 'restarting the server, because the pods have changed');
+    await this.#close();
+    if (mustRebuild) await this.#open(ids, true);
+  }
+
+  /** The check of a server that hears a leader. */
+  async #maintain(server: RunningServer, status: ServerStatus): Promise<void> {
+    const { serverId, onLeading } = this.#setup;
+    this.#checksForRestart = 0;
+    // A joining server does not know the current members yet.
+    if (status.waiting === '' && status.voters.includes(serverId) && !status.learners.includes(serverId)) {
+      await this.#save(podMembers(status, this.#isPod));
+      await this.#attempt('delete replaced data', () => this.#deleteReplaced(status.clusterId));
+    }
+    if (status.role !== 'leader') return;
+    if (onLeading !== undefined) await this.#attempt('update the users', () => onLeading(server));
+    await this.#attempt('update the members', () => this.#updateMembers(status));
+  }
+
+  /** On the leader: removes the surplus pods that have not left by themselves. */
+  async #updateMembers(status: ServerStatus): Promise<void> {
+    const { serverId, statefulSet, logger } = this.#setup;
+    // Moving a server to its own address records all addresses, so that they no longer depend on when each pod started.
+    if (status.arePlacesReplicated !== true && status.voters.length > 1 && (status.release ?? 1) > 1)
+      await this.#change({ kind: 'move', server: serverId, place: endpointsOf(this.#own) });
+    for (const change of planRemovals(status, await statefulSet.replicas(), this.#isPod)) {
+      // One removal may have to wait for another, so a failure must not end the loop.
+      await this.#attempt(`remove server ${change.server}`, async () => {
+        await this.#change(change);
+        logger.info({ peer: change.server }, 'removed a server, because the StatefulSet was scaled down');
+      });
+    }
+  }
+
+  /** Deletes the old copies of this cluster's data, which would fill the volume after a few rebuilds. */
+  async #deleteReplaced(clusterId: string): Promise<void> {
+    for (const directory of replacedIn(this.#directory)) {
+      const owner = this.#volumeAt(directory)?.clusterId ?? '';
+      if (owner === '' || owner === clusterId) await rm(directory, { recursive: true });
+    }
+  }
+
+  async #open(ids: readonly number[], rebuild: boolean): Promise<void> {
+    const { config, serverId, logger, onFatal } = this.#setup;
+    await this.#save(ids);
+    if (this.#isStopped) return;
+    this.#configured = ids;
+    this.#transition = startServer({ config: config.with(ids), serverId, logger, onFatal, rebuild }).then(
+      (server) => void (this.#server = server),
+      (error: unknown) => {
+        // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
+        if (error instanceof KvraftError && error.code === 'UNREACHABLE') logger.warn({}, error.message);
+        else onFatal(error instanceof Error ? error : new Error(messageOf(error)));
+      },
+    );
+    await this.#transition;
+  }
+
+  #close(): Promise<void> {
+    const server = this.#server;
+    this.#server = null;
+    if (server !== null) this.#transition = server.stop();
+    return this.#transition;
+  }
+
+  async #save(ids: readonly number[]): Promise<void> {
+    const { config, serverId } = this.#setup;
+    await this.#attempt('save the configuration', () => config.save(inOrder([...ids, serverId])));
+  }
+
+  get #hasJoined(): boolean {
+    return (this.#volumeAt(this.#directory)?.clusterId ?? '') !== '';
+  }
+
+  #volumeAt(directory: string): Volume | null {
+    if (!Identity.exists(nodeVfs, directory)) return null;
+    const { serverId } = this.#setup;
+    return Identity.open(nodeVfs, directory, { serverId, foundingServers: [], prng: randomPrng() });
+  }
+
+  #addressesOf(ids: readonly number[]): (Address & { readonly id: number })[] {
+    const { config, keys } = this.#setup;
+    return config.with(ids).servers.map((server) => ({ id: server.id, ...serverAddress(server, keys) }));
+  }
+
+  /** The status of each of these servers that responds, except this one. */
+  #statusesOf(ids: readonly number[]): Promise<ServerStatus[]> {
+    return statusesOf(this.#addressesOf(ids).filter(({ id }) => id !== this.#setup.serverId));
+  }
+
+  async #change(change: MemberChange, ids = this.#configured): Promise<void> {
+    await askServers(change, this.#addressesOf(ids));
+  }
+
+  /** Runs a step that the next check repeats. Returns whether it succeeded, and logs each new reason for a failure. */
+  async #attempt(what: string, step: () => Promise<void> | void): Promise<boolean> {
+    try {
+      await step();
+      this.#reasons.settle(what);
+      return true;
+    } catch (error) {
+      const reason = messageOf(error);
+      if (!this.#isStopped && this.#reasons.shouldLog(what, reason))
+        this.#setup.logger.warn({}, `cannot ${what}: ${reason}`);
+      return false;
+    }
+  }
+
+  #pause(checks: number): Promise<void> {
+    const { checkEveryMs = CHECK_EVERY_MS } = this.#setup;
+    return new Promise((resolve) => nodeClock.setTimer(checks * checkEveryMs, resolve));
+  }
+}

@@ -1,0 +1,233 @@
+/** The membership of pods, with real servers in this process and a StatefulSet that the test controls. */
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { connect } from 'kvraft';
+import { silentLogger } from '#dist/base/logger.js';
+import { statusesOf } from '#dist/server/admin/client.js';
+import { PodConfig } from '#dist/server/pod/pod-config.js';
+import { Pod } from '#dist/server/pod/pod.js';
+import type { ServerStatus } from '#dist/server/status.js';
+import { freePorts } from '../support/ports.ts';
+import { until } from '../support/processes.ts';
+
+const TIMEOUT_MS = 90_000;
+const hostOf = (id: number): string => `127.0.0.${id + 1}`;
+
+class Pods {
+  replicas = 0;
+  isApiDown = false;
+  readonly #directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  readonly #ports: { readonly ClientPort: number; readonly LogPort: number };
+  readonly #pods = new Map<number, Pod>();
+  /** How often each pod has asked for the number of replicas. */
+  readonly #checks = new Map<number, number>();
+  readonly #log: string[] = [];
+  readonly #keys: string[] = [];
+
+  private constructor([ClientPort = 0, LogPort = 0]: readonly number[]) {
+    this.#ports = { ClientPort, LogPort };
+  }
+
+  static async create(): Promise<Pods> {
+    return new Pods(await freePorts(2));
+  }
+
+  volume(id: number): string {
+    return join(this.#directory, `data-${id}`);
+  }
+
+  start(...ids: number[]): void {
+    for (const serverId of ids) {
+      const path = this.volume(serverId);
+      mkdirSync(path, { recursive: true });
+      const template = { path, founding: 'all', servers: [{ Id: 0, ...this.#ports }] };
+      const config = new PodConfig({ template, file: join(path, 'config.json'), hostOf, environment: {} });
+      const answer = <T>(value: T): Promise<T> =>
+        this.isApiDown ? Promise.reject(new Error('the API is down')) : Promise.resolve(value);
+      const statefulSet = {
+        replicas: () => {
+          this.#checks.set(serverId, (this.#checks.get(serverId) ?? 0) + 1);
+          return answer(this.replicas);
+        },
+        hasVolume: (id: number) => answer(existsSync(this.volume(id))),
+      };
+      const log = (_: object, message: string): void => void this.#log.push(`${serverId}: ${message}`);
+      const logger = { ...silentLogger, info: log, warn: log, error: log };
+      const setup = { serverId, config, statefulSet, logger, keys: { tls: null, secret: null } };
+      this.#pods.set(serverId, new Pod({ ...setup, checkEveryMs: 200, onFatal: assert.ifError }));
+    }
+  }
+
+  /** Stops pods as SIGTERM does. */
+  async terminate(...ids: number[]): Promise<void> {
+    const terminate = async (id: number): Promise<void> => {
+      await this.#pods.get(id)?.leave();
+      await this.kill(id);
+    };
+    await Promise.all(ids.map(terminate));
+  }
+
+  /** Stops pods without letting them leave. */
+  async kill(...ids: number[]): Promise<void> {
+    await Promise.all(ids.flatMap((id) => this.#pods.get(id)?.stop() ?? []));
+    for (const id of ids) this.#pods.delete(id);
+  }
+
+  async loseVolume(...ids: number[]): Promise<void> {
+    await this.kill(...ids);
+    for (const id of ids) rmSync(this.volume(id), { recursive: true });
+    this.start(...ids);
+  }
+
+  /** Creates and deletes all affected pods at once, as the StatefulSet controller does. */
+  async scale(replicas: number): Promise<void> {
+    this.replicas = replicas;
+    this.start(...this.#ordinals.filter((id) => !this.#pods.has(id)));
+    await this.terminate(...[...this.#pods.keys()].filter((id) => id >= replicas));
+  }
+
+  statuses(ids = [...this.#pods.keys()]): Promise<ServerStatus[]> {
+    return statusesOf(ids.map((id) => ({ host: hostOf(id), port: this.#ports.LogPort })));
+  }
+
+  /** Waits until these pods have made enough checks to act, several times over. */
+  async checked(...ids: number[]): Promise<void> {
+    this.#checks.clear();
+    await this.until('the pods have made their checks', () =>
+      ids.every((id) => (this.#checks.get(id) ?? 0) > 9),
+    );
+  }
+
+  /** Waits until exactly the desired pods are voters. Then checks all earlier writes on each, and adds one. */
+  async settled(): Promise<ServerStatus> {
+    const ids = this.#ordinals;
+    const isSettled = ({ leaderId, voters, learners, waiting }: ServerStatus): boolean =>
+      leaderId !== null && voters.toSorted().join() === ids.join() && learners.length === 0 && waiting === '';
+    const status = await this.until(`the voters are ${ids.join()}`, async () => {
+      const all = await this.statuses(ids);
+      return all.length === ids.length && all.every(isSettled) && all[0]?.clusterId !== '' && all[0];
+    });
+    for (const id of ids) {
+      const servers = `${hostOf(id)}:${this.#ports.ClientPort}`;
+      await using client = await connect({ servers, learnServers: false, timeout: TIMEOUT_MS });
+      for (const key of this.#keys) assert.ok(await client.get(key), `${key} on server ${id}`);
+      const key = `key-${this.#keys.length}`;
+      await client.put(key, 'acknowledged');
+      this.#keys.push(key);
+    }
+    return status;
+  }
+
+  until<T>(what: string, probe: () => Promise<T | false | undefined> | T | false): Promise<T> {
+    return until<T>(what, async () => probe(), TIMEOUT_MS).catch((error: unknown) => {
+      throw new Error([String(error), ...this.#log.slice(-60)].join('\n'));
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.kill(...this.#pods.keys());
+    rmSync(this.#directory, { recursive: true });
+  }
+
+  get #ordinals(): number[] {
+    return Array.from({ length: this.replicas }, (_, id) => id);
+  }
+}
+
+describe('pods', { concurrency: 3 }, () => {
+  test('scale up from one, down to one, and up again over left-over and deleted volumes', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(1);
+    const { clusterId } = await pods.settled();
+    for (const replicas of [3, 1]) {
+      await pods.scale(replicas);
+      await pods.settled();
+    }
+    rmSync(pods.volume(2), { recursive: true });
+    await pods.scale(3);
+    assert.equal((await pods.settled()).clusterId, clusterId);
+    await pods.until('the old data is deleted', () =>
+      readdirSync(join(pods.volume(1), 'server-1')).every((name) => !name.startsWith('replaced')),
+    );
+  });
+
+  test('scale down although a surplus pod is dead', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    await pods.settled();
+    await pods.kill(1);
+    // Server 2 cannot leave before server 1 is removed: servers 0 and 1 would have no quorum.
+    await pods.scale(1);
+    await pods.settled();
+  });
+
+  test('stay members through restarts, scaling to zero, and an outage of the Kubernetes API', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    await pods.settled();
+    await pods.terminate(2);
+    pods.start(2);
+    await pods.settled();
+    await pods.scale(0);
+    await pods.scale(1);
+    await pods.checked(0);
+    pods.isApiDown = true;
+    await pods.terminate(0);
+    await pods.scale(3);
+    assert.deepEqual((await pods.settled()).members.toSorted(), [0, 1, 2]);
+  });
+
+  test('rejoin each time that they lose a volume', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    await pods.settled();
+    for (const id of [0, 0, 1]) {
+      await pods.loseVolume(id);
+      await pods.settled();
+    }
+  });
+
+  test('neither bootstrap nor rebuild while a majority has lost its volumes', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    const { clusterId } = await pods.settled();
+    const assertEmpty = async (...ids: number[]): Promise<void> => {
+      await pods.checked(...ids);
+      const found = await pods.until('the pods respond', async () => {
+        const all = await pods.statuses(ids);
+        return all.length === ids.length && all;
+      });
+      for (const status of found) assert.deepEqual([status.clusterId, status.term], ['', 0]);
+    };
+    await pods.scale(0);
+    const aside = `${pods.volume(1)}-aside`;
+    renameSync(pods.volume(1), aside);
+    rmSync(pods.volume(0), { recursive: true });
+
+    // The survivor is beyond the number of replicas, and the only pod has never seen it.
+    await pods.scale(1);
+    await assertEmpty(0);
+    await pods.scale(3);
+    await assertEmpty(0, 1);
+    const [survivor] = await pods.statuses([2]);
+    assert.deepEqual([survivor?.clusterId, survivor?.leaderId], [clusterId, null]);
+
+    await pods.kill(1);
+    rmSync(pods.volume(1), { recursive: true });
+    renameSync(aside, pods.volume(1));
+    pods.start(1);
+    assert.equal((await pods.settled()).clusterId, clusterId);
+  });
+
+  test('bootstrap when the pods that could not be scheduled are scaled away', async () => {
+    await using pods = await Pods.create();
+    pods.replicas = 5;
+    pods.start(0, 1, 2);
+    await pods.checked(0, 1, 2);
+    await pods.scale(3);
+    await pods.settled();
+  });
+});
