@@ -1,10 +1,15 @@
+# Generated from helm/kvraft by npm run manifests.
+#
 # Hourly backups of the cluster in kubernetes.yaml, on a separate volume. Set your image name, then run:
 #   kubectl apply --filename deploy/kubernetes-backup.yaml
+
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: kvraft-backups
   labels: { app: kvraft-backup }
+  # Uninstalling the chart must not delete the backups.
+  annotations: { helm.sh/resource-policy: keep }
 spec:
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: 50Gi } }
@@ -24,24 +29,39 @@ spec:
       labels: { app: kvraft-backup }
     spec:
       automountServiceAccountToken: false
+      # The service link variables would start with KVRAFT_ and could be mistaken for kvraft settings.
       enableServiceLinks: false
       securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
         runAsNonRoot: true
         runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: backup
-          image: kvraft
-          args: [backup, --servers, 'kvraft:8000', --every, 1h, --keep, '48', --keep-days, '30', /backups]
-          resources:
-            requests: { cpu: 100m, memory: 256Mi }
-            limits: { memory: 512Mi }
+          image: 'kvraft:0.3.0'
+          imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          args:
+            - backup
+            - --every=1h
+            - --keep=48
+            - --keep-days=30
+            - /backups
+          env:
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: KVRAFT_SERVERS, value: 'kvraft.$(POD_NAMESPACE).svc:8000' }
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 100m
+              memory: 256Mi
           volumeMounts:
             - { name: backups, mountPath: /backups }
       volumes:

@@ -1,33 +1,110 @@
+# Generated from helm/kvraft by npm run manifests.
+#
 # Three servers on three nodes. Set your image name, then run:
 #   kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)"
 #   kubectl apply --filename deploy/kubernetes.yaml
-apiVersion: v1
-kind: ConfigMap
+
+# Only servers may connect to the peer port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
 metadata:
-  name: kvraft
-  labels: { app: kvraft }
-data:
-  config.json: |
-    {
-      "founding": "all",
-      "clusterSecretFile": "cluster-secret",
-      "servers": [
-        { "Id": 0, "Hostname": "kvraft-0.kvraft-servers", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 },
-        { "Id": 1, "Hostname": "kvraft-1.kvraft-servers", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 },
-        { "Id": 2, "Hostname": "kvraft-2.kvraft-servers", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 }
-      ]
-    }
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
+spec:
+  podSelector: { matchLabels: { app: 'kvraft' } }
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: client
+        - port: http
+    - ports:
+        - port: log
+      from:
+        - podSelector: { matchLabels: { app: 'kvraft' } }
+
 ---
-# Gives each server a DNS name. The servers must resolve these names before they are ready.
+# Evictions must leave the cluster with a quorum.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
+spec:
+  maxUnavailable: 1
+  selector: { matchLabels: { app: 'kvraft' } }
+
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
+---
+# The servers read the number of replicas to add and remove members. Before they bootstrap a cluster, they
+# check that no former pod has left a volume.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: ['kvraft']
+    verbs: [get]
+  - apiGroups: ['']
+    resources: [persistentvolumeclaims]
+    resourceNames:
+      - data-kvraft-0
+      - data-kvraft-1
+      - data-kvraft-2
+      - data-kvraft-3
+      - data-kvraft-4
+      - data-kvraft-5
+      - data-kvraft-6
+      - data-kvraft-7
+      - data-kvraft-8
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: 'kvraft' }
+subjects:
+  - { kind: ServiceAccount, name: 'kvraft' }
+
+---
+# Gives each server a DNS name, which must also resolve while its pod is starting or leaving.
 apiVersion: v1
 kind: Service
 metadata:
   name: kvraft-servers
-  labels: { app: kvraft }
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
+    app.kubernetes.io/component: servers
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { app: kvraft }
+  selector: { app: 'kvraft' }
   ports:
     - { name: client, port: 8000 }
     - { name: http, port: 8100 }
@@ -37,43 +114,27 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: kvraft
-  labels: { app: kvraft }
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
 spec:
-  selector: { app: kvraft }
+  type: ClusterIP
+  selector: { app: 'kvraft' }
   ports:
     - { name: client, port: 8000, targetPort: client }
     - { name: http, port: 8100, targetPort: http }
----
-# Only servers may connect to a LogPort.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: kvraft
-  labels: { app: kvraft }
-spec:
-  podSelector: { matchLabels: { app: kvraft } }
-  policyTypes: [Ingress]
-  ingress:
-    - ports: [{ port: client }, { port: http }]
-    - ports: [{ port: log }]
-      from: [{ podSelector: { matchLabels: { app: kvraft } } }]
----
-# Drain only one server's node at a time, so that the cluster keeps its quorum.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: kvraft
-  labels: { app: kvraft }
-spec:
-  maxUnavailable: 1
-  selector: { matchLabels: { app: kvraft } }
+
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: kvraft
-  labels: { app: kvraft }
+  name: 'kvraft'
+  labels:
+    app: 'kvraft'
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: 'kvraft'
 spec:
   serviceName: kvraft-servers
   replicas: 3
@@ -81,30 +142,76 @@ spec:
   podManagementPolicy: Parallel
   minReadySeconds: 10
   updateStrategy: { type: RollingUpdate }
-  selector: { matchLabels: { app: kvraft } }
+  selector: { matchLabels: { app: 'kvraft' } }
   template:
     metadata:
-      labels: { app: kvraft }
+      labels:
+        app: kvraft
+        app.kubernetes.io/instance: kvraft
+        app.kubernetes.io/name: kvraft
+      annotations:
+        # The configuration. Unlike a ConfigMap, an annotation changes only when its pod is replaced, so the
+        # probes of running pods keep working during a rolling update.
+        kvraft/template: |
+          {
+            "clusterSecretFile": "/etc/kvraft/cluster-secret",
+            "founding": "all",
+            "servers": [
+              {
+                "ClientPort": 8000,
+                "HttpPort": 8100,
+                "Id": 0,
+                "LogPort": 9000
+              }
+            ]
+          }
     spec:
+      serviceAccountName: 'kvraft'
+      # After a scale-down, a pod keeps running until it has left the cluster. Other pods stop within seconds.
+      terminationGracePeriodSeconds: 120
       automountServiceAccountToken: false
       # The service link variables would start with KVRAFT_ and could be mistaken for kvraft settings.
       enableServiceLinks: false
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector: { matchLabels: { app: kvraft } }
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+              labelSelector: { matchLabels: { app: 'kvraft' } }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: 'kvraft' } }
       containers:
         - name: kvraft
-          image: kvraft
-          args: [server]
+          image: 'kvraft:0.3.0'
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          args:
+            - pod
+            - $(POD_NAME).kvraft-servers.$(POD_NAMESPACE).svc
+            - --template=/etc/kvraft/template.json
+            - --service-account=/etc/kvraft/kubernetes
+          env:
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: KVRAFT_PATH, value: /var/lib/kvraft }
+            # The server writes this file. The probes and commands that run in the pod read it.
+            - { name: KVRAFT_CONFIG, value: /var/lib/kvraft/config.json }
+            - { name: KVRAFT_LOG_LEVEL, value: info }
+            - name: KVRAFT_HTTP_HOSTS
+              value: 'kvraft.$(POD_NAMESPACE),kvraft.$(POD_NAMESPACE).svc'
           ports:
             - { name: client, containerPort: 8000 }
             - { name: http, containerPort: 8100 }
@@ -122,23 +229,30 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 5
           resources:
-            requests: { cpu: 500m, memory: 2Gi }
-            limits: { memory: 2Gi }
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 2Gi
           volumeMounts:
             - { name: config, mountPath: /etc/kvraft, readOnly: true }
             - { name: data, mountPath: /var/lib/kvraft }
       volumes:
-        # The configuration, and the secret with which the servers authenticate one another.
         - name: config
           projected:
-            defaultMode: 0440
+            defaultMode: 288 # 0440
             sources:
-              - configMap: { name: kvraft }
-              - secret: { name: kvraft }
+              - downwardAPI:
+                  items:
+                    - path: template.json
+                      fieldRef: { fieldPath: "metadata.annotations['kvraft/template']" }
+              - secret:
+                  name: 'kvraft'
+                  items: [{ key: cluster-secret, path: cluster-secret }]
+              - serviceAccountToken: { path: kubernetes/token }
+              - configMap:
+                  name: kube-root-ca.crt
+                  items: [{ key: ca.crt, path: kubernetes/ca.crt }]
   volumeClaimTemplates:
     - metadata:
         name: data

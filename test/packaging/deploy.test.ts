@@ -14,16 +14,13 @@ import { loadCommands } from '#dist/cli/commands.js';
 import { ownId } from '#dist/cli/own-id.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
 import { Authority } from '#dist/tls/authority.test-support.js';
+import { imageVariables as environment } from '../support/kubelet.ts';
 import { freePorts } from '../support/ports.ts';
 import { root } from '../support/root.ts';
 
 const read = (name: string): string => readFileSync(join(root, 'deploy', name), 'utf8');
 
 const dockerfile = read('Dockerfile');
-/** The environment variables that the image sets. */
-const environment = Object.fromEntries(
-  [...dockerfile.matchAll(/\b(KVRAFT_\w+)=(\S+)/g)].map(([, name = '', value = '']) => [name, value]),
-);
 const exposed = /^EXPOSE (.*)$/m.exec(dockerfile)?.[1]?.split(' ').map(Number);
 
 /** The configuration as a container reads it. */
@@ -44,73 +41,28 @@ function configOf(json: string): ClusterConfig {
 const idsOf = ({ servers }: ClusterConfig, machines: readonly string[]): number[] =>
   machines.map((machine) => ownId('server', servers, {}, machine));
 
-interface Port {
-  readonly name: string;
-  readonly port: number;
-  readonly containerPort: number;
-}
 interface Probe {
   readonly exec: { readonly command: readonly string[] };
 }
 interface Manifest {
-  readonly kind: string;
-  readonly metadata: { readonly name: string };
-  readonly data: Record<string, string>;
   readonly spec: {
-    readonly ports: readonly Port[];
-    readonly replicas: number;
-    readonly serviceName: string;
     readonly template: {
       readonly spec: {
         readonly containers: readonly {
           readonly args?: readonly string[];
-          readonly ports: readonly Port[];
+          readonly ports: readonly { readonly containerPort: number }[];
           readonly readinessProbe: Probe;
           readonly livenessProbe: Probe;
-          readonly volumeMounts: readonly { readonly mountPath: string }[];
         }[];
-        readonly volumes: readonly { readonly projected: { readonly sources: readonly object[] } }[];
       };
     };
   };
 }
 
-test('every Kubernetes pod finds its configuration, ID, data directory and ports', () => {
-  const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => {
-    assert.deepEqual(each.errors, []);
-    return each.toJS() as Manifest;
-  });
-  const find = (kind: string, name = 'kvraft'): Manifest => {
-    const found = manifests.find((each) => each.kind === kind && each.metadata.name === name);
-    assert.ok(found, `${kind} ${name}`);
-    return found;
-  };
-  const { replicas, serviceName, template } = find('StatefulSet').spec;
-  const config = configOf(find('ConfigMap').data['config.json'] ?? '');
-  const pods = Array.from({ length: replicas }, (_, at) => `kvraft-${at}`);
-  assert.deepEqual(
-    config.servers.map(({ hostname }) => hostname),
-    pods.map((pod) => `${pod}.${serviceName}`),
-  );
-  assert.deepEqual(
-    idsOf(config, pods),
-    config.servers.map(({ id }) => id),
-  );
-  const [container] = template.spec.containers;
-  assert.ok(container);
-  assert.deepEqual(
-    container.ports.map(({ containerPort }) => containerPort),
-    exposed,
-  );
-  assert.deepEqual(
-    find('Service', serviceName).spec.ports.map(({ port }) => port),
-    exposed,
-  );
-  const { sources } = template.spec.volumes[0]?.projected ?? { sources: [] };
-  assert.deepEqual(sources, [{ configMap: { name: 'kvraft' } }, { secret: { name: 'kvraft' } }]);
-  assert.equal(config.secret?.file, join(environment['KVRAFT_CONFIG'] ?? '', '..', 'cluster-secret'));
-  const mounted = container.volumeMounts.map(({ mountPath }) => mountPath);
-  assert.deepEqual(mounted, [join(environment['KVRAFT_CONFIG'] ?? '', '..'), environment['KVRAFT_PATH']]);
+test('the Kubernetes pods use the ports that the image exposes', () => {
+  const manifest = parseAllDocuments(read('kubernetes.yaml')).at(-1)?.toJS() as Manifest;
+  const ports = manifest.spec.template.spec.containers[0]?.ports.map(({ containerPort }) => containerPort);
+  assert.deepEqual(ports, exposed);
 });
 
 test('the health checks run a valid command', async () => {

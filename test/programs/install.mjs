@@ -33,6 +33,7 @@ const packages = [
   { name: 'etcd-client', get: unpackEtcd, programs: ['etcdctl'] },
   { name: 'kubernetes-server=1.34', get: fromConda, programs: ['kube-apiserver', 'kube-controller-manager'] },
   { name: 'kubernetes-client=1.34', get: fromConda, programs: ['kubectl'] },
+  { name: 'kubernetes-helm=4', get: fromConda, programs: ['helm'] },
   { name: 'redis-server=7.2', get: fromConda, programs: ['redis-server'] },
   { name: 'chromium', get: aptInstall, programs: ['chromium'] },
   { name: 'nginx', get: aptInstall, programs: ['nginx'] },

@@ -10,6 +10,7 @@ export interface KubernetesObject {
   readonly kind: string;
   readonly metadata: {
     readonly name: string;
+    readonly uid: string;
     readonly resourceVersion: string;
     readonly creationTimestamp: string;
     /** In a page of a list, the token for the next page. */
@@ -43,6 +44,13 @@ export class KubernetesApi {
   async ask(method: Method, path: string, body?: object): Promise<KubernetesAnswer> {
     const response = await this.#send(method, path, body);
     return { status: response.statusCode ?? 0, text: await text(response) };
+  }
+
+  /** Sends a request that must succeed, and returns the response's object. */
+  async call<T = KubernetesObject>(method: Method, path: string, body?: object): Promise<T> {
+    const answer = await this.ask(method, path, body);
+    if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.text}`);
+    return JSON.parse(answer.text) as T;
   }
 
   /** Reads all pages of a list. Throws if a page cannot be read. */
@@ -88,7 +96,9 @@ export class KubernetesApi {
       ...{ host: '127.0.0.1', port: this.port, agent: this.#agent, method, path },
       headers: { Authorization: `Bearer ${this.token}`, 'Content-Type': type },
     });
-    sent.end(body === undefined ? undefined : JSON.stringify(body));
+    const content = body === undefined ? '' : JSON.stringify(body);
+    // Node.js does not delimit the body of a DELETE by itself.
+    sent.setHeader('Content-Length', Buffer.byteLength(content)).end(content);
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
     // Later errors are reported through the response.
     sent.on('error', () => undefined);

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { helm } from './helm.ts';
 import { KubernetesApi } from './kubernetes-api.ts';
 import { freePorts } from './ports.ts';
 import { until } from './processes.ts';
@@ -45,17 +46,24 @@ export class Kubernetes {
     );
   }
 
+  /** The certificate of the API server, followed by that of its CA. */
+  get caFile(): string {
+    return join(this.#folder, 'certificates', 'apiserver.crt');
+  }
+
   async isReady(): Promise<boolean> {
     const answer = await this.api.ask('GET', '/readyz').catch(() => null);
     return answer?.status === 200;
   }
 
   /** Starts the controller manager, which creates the pods of deployments and deletes namespaces. */
-  startControllers(): void {
+  startControllers(options: Readonly<Record<string, string>> = {}): void {
     this.#run('kube-controller-manager', {
       kubeconfig: this.#config,
       'leader-elect': 'true',
       'secure-port': '0',
+      'root-ca-file': this.caFile,
+      ...options,
     });
   }
 
@@ -76,6 +84,18 @@ export class Kubernetes {
     const { code, stdout, stderr } = await this.kubectl(...args);
     if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
     return stdout;
+  }
+
+  /** Runs a Helm command that must succeed, and returns its output. */
+  helm(...args: readonly string[]): Promise<string> {
+    return helm(args, { HOME: this.#folder, KUBECONFIG: this.#config });
+  }
+
+  /** Applies a manifest as a user would, with all of `kubectl`'s checks. Fails on a warning too. */
+  async apply(namespace: string, manifest: string): Promise<void> {
+    const file = join(this.#folder, `${randomBytes(8).toString('hex')}.yaml`);
+    writeFileSync(file, manifest);
+    await this.ask('apply', '--warnings-as-errors', '--namespace', namespace, '--filename', file);
   }
 
   /** Creates the given objects. */

@@ -6,7 +6,7 @@ import { delimiter, join } from 'node:path';
 /** The programs that `test/programs/install.mjs` installs. */
 export const programNames = [
   ...['etcd', 'etcdctl'],
-  ...['kube-apiserver', 'kube-controller-manager', 'kubectl'],
+  ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server'],
 ] as const;

@@ -1,0 +1,27 @@
+{{- if .Values.networkPolicy.enabled }}
+# Only servers may connect to the peer port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name | quote }}
+  labels:
+    {{- include "kvraft.labels" . | nindent 4 }}
+spec:
+  podSelector: {{ include "kvraft.selector" . }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        {{- range $name, $_ := include "kvraft.clientPorts" . | fromJson }}
+        - port: {{ $name }}
+        {{- end }}
+      {{- with .Values.networkPolicy.clients }}
+      from:
+        - podSelector: {{ include "kvraft.selector" $ }}
+        - podSelector: { matchLabels: { app: {{ $.Release.Name }}-backup } }
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    - ports:
+        - port: log
+      from:
+        - podSelector: {{ include "kvraft.selector" . }}
+{{- end }}

@@ -1,0 +1,31 @@
+{{- if .Values.auth.enabled }}
+{{- $declared := dict "admin" (dict "roles" (list "admin")) }}
+{{- if .Values.serviceMonitor.enabled }}
+{{- $_ := set $declared "prometheus" (dict "roles" list) }}
+{{- end }}
+{{- range $name, $user := .Values.auth.users }}
+{{- $_ := set $declared $name $user }}
+{{- end }}
+{{- $users := list }}
+{{- range $name, $user := $declared }}
+{{- $entry := dict "name" $name "roles" $user.roles }}
+{{- if dig "password" true $user }}
+{{- $_ := set $entry "passwordFile" (print "/etc/kvraft-passwords/" $name) }}
+{{- end }}
+{{- $users = append $users $entry }}
+{{- end }}
+{{- $roles := list }}
+{{- range $name, $role := .Values.auth.roles }}
+{{- $roles = append $roles (dict "name" $name "read" ($role.read | default list) "write" ($role.write | default list)) }}
+{{- end }}
+# The leader applies changes to this file and to the passwords without a restart.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-users
+  labels:
+    {{- include "kvraft.labels" . | nindent 4 }}
+data:
+  users.json: |
+    {{- dict "required" .Values.auth.required "roles" $roles "users" $users | toPrettyJson | nindent 4 }}
+{{- end }}

@@ -1,0 +1,119 @@
+# See docs/deploying.md. values.schema.json checks these values.
+
+image:
+  # Build deploy/Dockerfile and push it to your registry.
+  repository: kvraft
+  # The default is the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of servers: 1, 3, 5, 7 or 9. Changing it adds or removes members.
+replicas: 3
+
+# The Secret with the key cluster-secret, with which the servers authenticate one another.
+# The default is the name of the release.
+clusterSecretName: ''
+
+# The volume of each server. Kubernetes does not allow changing these values after the installation.
+storage:
+  size: 10Gi
+  # Prefer local SSDs. The default is the cluster's default storage class.
+  className: ''
+
+resources:
+  requests: { cpu: 500m, memory: 2Gi }
+  limits: { memory: 2Gi }
+
+# 0 disables the port of a protocol. The client, HTTP and peer ports are required.
+ports:
+  client: 8000
+  http: 8100
+  peer: 9000
+  etcd: 0
+  redis: 0
+  memcached: 0
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# Further settings of docs/configuration.md, such as historyMsMax: 24h.
+config: {}
+
+logLevel: info
+
+tls:
+  enabled: false
+  # A Secret with tls.crt, tls.key and ca.crt. The certificate must be valid for
+  # *.<release>-servers.<namespace>.svc and <release>.<namespace>.svc.
+  secretName: ''
+  # To enable TLS on a running cluster, roll out allow, then prefer, then require.
+  mode: require
+  # Whether clients must present a certificate.
+  clientCertAuth: false
+  # With clientCertAuth, the Secret with the certificate of backups and Prometheus. The default is secretName.
+  clientSecretName: ''
+
+auth:
+  # Whether to create the user admin, and the roles and users below.
+  enabled: false
+  # Whether clients must log in. Set it to false until all clients of a running cluster have credentials.
+  required: true
+  # A Secret with the password of each user, under the user's name.
+  secretName: ''
+  # For example, shop: { read: [config/], write: [sessions/] }
+  roles: {}
+  # For example, shop: { roles: [shop] }. A user with password: false logs in with a token or a certificate.
+  users: {}
+
+# How to spread the servers: required, preferred or none.
+spread:
+  nodes: required
+  zones: preferred
+
+nodeSelector: {}
+tolerations: []
+priorityClassName: ''
+podAnnotations: {}
+podLabels: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+
+podDisruptionBudget:
+  enabled: true
+  # Must leave a quorum: at most 1 of 3 servers, or 2 of 5.
+  maxUnavailable: 1
+
+# Allows only the servers to connect to the peer port.
+networkPolicy:
+  enabled: true
+  # The NetworkPolicy peers that can use the client ports, including Prometheus. If empty, all can.
+  clients: []
+
+# Scheduled backups to a separate volume.
+backup:
+  enabled: false
+  every: 1h
+  # The number of recent backups to keep, and the number of days for which the last backup is kept.
+  keep: 48
+  keepDays: 30
+  storage:
+    size: 50Gi
+    className: ''
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 512Mi }
+
+# Requires the Prometheus Operator. With auth, the Secret needs a password for the user prometheus.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}

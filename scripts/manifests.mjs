@@ -1,0 +1,50 @@
+// `npm run manifests`: generates the plain Kubernetes manifests from the Helm chart. With `--check`, only reports whether they are current.
+//
+//     node scripts/manifests.mjs [--check] [--helm <program>]
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { format, resolveConfig } from 'prettier';
+
+const deploy = join(import.meta.dirname, '..', 'deploy');
+const { values: options } = parseArgs({
+  options: { check: { type: 'boolean' }, helm: { type: 'string', default: 'helm' } },
+});
+
+const manifests = {
+  'kubernetes.yaml': {
+    args: [],
+    about: [
+      'Three servers on three nodes. Set your image name, then run:',
+      '  kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)"',
+      '  kubectl apply --filename deploy/kubernetes.yaml',
+    ],
+  },
+  'kubernetes-backup.yaml': {
+    args: ['--set', 'backup.enabled=true', '--show-only', 'templates/backup.yaml'],
+    about: [
+      'Hourly backups of the cluster in kubernetes.yaml, on a separate volume. Set your image name, then run:',
+      '  kubectl apply --filename deploy/kubernetes-backup.yaml',
+    ],
+  },
+};
+
+for (const [name, { args, about }] of Object.entries(manifests)) {
+  const file = join(deploy, name);
+  const rendered = execFileSync(options.helm, [
+    'template',
+    'kvraft',
+    join(deploy, 'helm', 'kvraft'),
+    ...args,
+  ]);
+  const head = ['Generated from helm/kvraft by npm run manifests.', '', ...about].map((line) => `# ${line}`);
+  const body = rendered.toString().replaceAll(/^# Source: .*\n+/gm, '');
+  const style = { ...(await resolveConfig(file)), filepath: file };
+  const text = await format(`${head.join('\n')}\n\n${body.replace(/^---\n/, '')}`, style);
+  if (!options.check) writeFileSync(file, text);
+  else if (readFileSync(file, 'utf8') !== text) {
+    console.error(`deploy/${name} is outdated: run npm run manifests`);
+    process.exitCode = 1;
+  }
+}

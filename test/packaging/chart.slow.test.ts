@@ -1,0 +1,137 @@
+/** The checks of the Helm chart that need no cluster. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { parse, parseAllDocuments } from 'yaml';
+import { parseConfig } from '#dist/server/config.js';
+import { programVersion } from '#dist/server/program-version.js';
+import { chart, helm, valueArguments } from '../support/helm.ts';
+import { programFile, whyWithout } from '../support/programs.ts';
+import { root } from '../support/root.ts';
+
+interface Manifest {
+  readonly kind: string;
+  readonly spec: {
+    readonly template: { readonly metadata: { readonly annotations: Readonly<Record<string, string>> } };
+    readonly ingress: readonly object[];
+    readonly endpoints: readonly object[];
+  };
+}
+
+async function render(values: object, release = 'db'): Promise<(kind: string) => Manifest['spec']> {
+  const text = await helm(['template', release, chart, '--namespace=shop', ...valueArguments(values)]);
+  const manifests = parseAllDocuments(text).map((document) => document.toJS() as Manifest);
+  return (kind) => manifests.find((each) => each.kind === kind)?.spec ?? assert.fail(`no ${kind}`);
+}
+
+async function configOf(values: object): Promise<ReturnType<typeof parseConfig>> {
+  const { annotations } = (await render(values))('StatefulSet').template.metadata;
+  return parseConfig(annotations['kvraft/template'] ?? '', 'template.json');
+}
+
+const tls = { enabled: true, secretName: 'certificate' };
+const auth = { enabled: true, secretName: 'passwords' };
+
+describe('the Helm chart', { skip: whyWithout('helm') }, () => {
+  test('passes the linter, and has the version of kvraft', async () => {
+    await helm(['lint', '--strict', chart]);
+    const { version, appVersion } = parse(readFileSync(join(chart, 'Chart.yaml'), 'utf8')) as Record<
+      string,
+      string
+    >;
+    assert.deepEqual([version, appVersion], [programVersion, programVersion]);
+  });
+
+  test('is the source of the plain manifests', () => {
+    const script = join(root, 'scripts', 'manifests.mjs');
+    execFileSync(process.execPath, [script, '--check', '--helm', programFile('helm')]);
+  });
+
+  test('refuses mistakes, and names the value', async () => {
+    const mistakes: readonly (readonly [object, RegExp])[] = [
+      [{ replica: 5 }, /'replica' not allowed/],
+      [{ replicas: 4 }, /replicas.*must be one of 1, 3, 5, 7, 9/],
+      [{ storage: { size: '10GB' } }, /storage\/size/],
+      [{ resources: { limits: { memory: '2048m' } } }, /resources\/limits\/memory/],
+      [{ image: { repository: 'example:5000/kvraft:1' } }, /image\/repository/],
+      [{ ports: { redis: 80 } }, /ports\/redis/],
+      [{ ports: { http: 0 } }, /ports\/http/],
+      [{ ports: { redis: 8000 } }, /ports.client and ports.redis are both 8000/],
+      [{ config: { founding: 'majority' } }, /'founding' not allowed/],
+      [{ config: { auditLog: { file: '/var/log/audit.log' } } }, /config\/auditLog\/file/],
+      [{ podDisruptionBudget: { maxUnavailable: 2 } }, /must be at most 1.*quorum of 3 servers/],
+      [{ podLabels: { app: 'web' } }, /cannot set the label app/],
+      [{ networkPolicy: { clients: [{ matchLabels: {} }] } }, /networkPolicy\/clients\/0/],
+      [{ tls: { enabled: true } }, /requires tls.secretName/],
+      [{ tls: { clientCertAuth: true } }, /no effect without tls.enabled/],
+      [{ auth: { enabled: true } }, /requires auth.secretName/],
+      [{ auth: { users: { ada: { roles: [] } } } }, /no effect without auth.enabled/],
+      [
+        { auth: { ...auth, users: { ada: { roles: ['shop'] } } } },
+        /users.ada: the role shop is not in auth.roles/,
+      ],
+      [
+        { auth: { ...auth, users: { ada: { roles: [], password: 'secret' } } } },
+        /auth\/users\/ada\/password/,
+      ],
+      [{ backup: { every: 'hourly' } }, /backup\/every/],
+    ];
+    for (const [values, reason] of mistakes) await assert.rejects(render(values), { stderr: reason });
+    await assert.rejects(render({}, 'db.prod'), { stderr: /release name/ });
+  });
+
+  test('allows only settings that a server accepts, at both ends of their ranges', async () => {
+    const schema = JSON.parse(readFileSync(join(chart, 'values.schema.json'), 'utf8')) as {
+      properties: { config: { properties: Record<string, { minimum?: number; maximum?: number }> } };
+    };
+    const others = {
+      ...{ httpHosts: ['kv.example'], publicMetrics: true, etcdCompacts: false, redisMasterName: 'main' },
+      ...{ auditLog: { file: '/var/lib/kvraft/audit.log' }, finishUpgrade: 'manual', historyMsMax: '1d' },
+      ...{ requestTimeoutMs: '10s', heartbeatIntervalMs: 100, electionTimeoutMs: '1s', diskStallMsMax: '5s' },
+    } as Record<string, unknown>;
+    for (const end of ['minimum', 'maximum'] as const) {
+      const settings = Object.entries(schema.properties.config.properties).map(([name, range]) => [
+        name,
+        range[end] ?? others[name] ?? assert.fail(`no example of ${name}`),
+      ]);
+      const { history } = await configOf({ config: Object.fromEntries(settings) as object });
+      assert.equal(history.msMax, 86_400_000);
+    }
+  });
+
+  test('passes each TLS mode to the servers', async () => {
+    for (const mode of ['allow', 'prefer', 'require'])
+      assert.equal((await configOf({ tls: { ...tls, mode } })).tls?.mode, mode);
+  });
+
+  test('restricts the ports to the listed clients and its own pods', async () => {
+    const web = { namespaceSelector: { matchLabels: { team: 'web' } } };
+    const podsOf = (app: string): object => ({ podSelector: { matchLabels: { app } } });
+    const specOf = await render({ ports: { redis: 6379 }, networkPolicy: { clients: [web] } });
+    assert.deepEqual(specOf('NetworkPolicy').ingress, [
+      {
+        ports: ['client', 'http', 'redis'].map((port) => ({ port })),
+        from: [podsOf('db'), podsOf('db-backup'), web],
+      },
+      { ports: [{ port: 'log' }], from: [podsOf('db')] },
+    ]);
+  });
+
+  test('gives Prometheus its credentials, and uses TLS once every server has it', async () => {
+    const endpointOf = async (mode: string): Promise<object | undefined> =>
+      (await render({ tls: { ...tls, mode }, auth, serviceMonitor: { enabled: true } }))('ServiceMonitor')
+        .endpoints[0];
+    const plain = {
+      ...{ port: 'http', path: '/metrics', interval: '30s' },
+      basicAuth: {
+        username: { name: 'db-prometheus', key: 'username' },
+        password: { name: 'passwords', key: 'prometheus' },
+      },
+    };
+    assert.deepEqual(await endpointOf('allow'), plain);
+    const tlsConfig = { serverName: 'db.shop.svc', ca: { secret: { name: 'certificate', key: 'ca.crt' } } };
+    assert.deepEqual(await endpointOf('prefer'), { ...plain, scheme: 'https', tlsConfig });
+  });
+});

@@ -1,0 +1,352 @@
+/**
+ * Installs the chart and the plain manifest on a real Kubernetes control plane, whose pods run as processes
+ * (see `kubelet.ts`). The control plane stores its own objects in two kvraft clusters.
+ */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { after, before, describe, test } from 'node:test';
+import { Redis } from 'ioredis';
+import { connect } from 'kvraft';
+import { ApiStatefulSet } from '#dist/server/pod/stateful-set.js';
+import { programVersion } from '#dist/server/program-version.js';
+import type { StatusRow } from '#dist/server/status.js';
+import { Authority } from '#dist/tls/authority.test-support.js';
+import { startKvraft, type EtcdCluster } from '../support/etcd.ts';
+import { chart, valueArguments } from '../support/helm.ts';
+import { Kubelet, type RunningPod } from '../support/kubelet.ts';
+import { Kubernetes } from '../support/kubernetes.ts';
+import { freePorts } from '../support/ports.ts';
+import { whyWithout } from '../support/programs.ts';
+import { RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { root } from '../support/root.ts';
+
+const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm');
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+const images: Record<string, string> = { [`kvraft:${programVersion}`]: root };
+const disposables: AsyncDisposable[] = [];
+let main: EtcdCluster;
+let busy: EtcdCluster;
+let kubernetes: Kubernetes;
+let kubelet: Kubelet;
+
+/** Creates a namespace that admits only pods which meet the strictest Pod Security Standard. */
+async function createNamespace(name: string, secrets: Record<string, Record<string, string>>): Promise<void> {
+  const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
+  await kubernetes.api.call('POST', '/api/v1/namespaces', { metadata: { name, labels } });
+  for (const [secret, stringData] of Object.entries(secrets)) {
+    const body = { metadata: { name: secret }, stringData };
+    await kubernetes.api.call('POST', `/api/v1/namespaces/${name}/secrets`, body);
+  }
+}
+
+const clusterSecret = (): Record<string, string> => ({
+  'cluster-secret': randomBytes(32).toString('base64'),
+});
+
+const serversIn = (namespace: string): RunningPod[] =>
+  kubelet.pods(namespace).filter(({ container }) => container.readinessProbe !== undefined);
+
+const uidsOf = (objects: readonly { readonly metadata: { readonly uid: string } }[]): string[] =>
+  objects.map(({ metadata }) => metadata.uid);
+
+/** Runs a command that must succeed in a pod. */
+async function run(pod: RunningPod | undefined, ...command: readonly string[]): Promise<string> {
+  assert.ok(pod);
+  const { code, output } = await kubelet.exec(pod, ...command);
+  assert.equal(code, 0, output);
+  return output;
+}
+
+/** Waits until `count` pods are ready and vote, none of them `replaced`. Returns the members of the cluster. */
+async function settled(
+  namespace: string,
+  count: number,
+  replaced: readonly RunningPod[] = [],
+): Promise<number[]> {
+  return kubelet.until(`${count} pods in ${namespace} are ready voters`, async () => {
+    const pods = serversIn(namespace);
+    const [first] = pods;
+    if (first === undefined || pods.length !== count) return false;
+    if (pods.some((pod) => !pod.isReady || replaced.includes(pod))) return false;
+    const { items = [] } = await kubernetes.api.list(`/api/v1/namespaces/${namespace}/pods`);
+    const isAnyTerminating = items.length > kubelet.pods(namespace).length;
+    if (isAnyTerminating) return false;
+    const { code, output } = await kubelet.exec(first, 'kvraft', 'status', '--json');
+    if (code !== 0) return false;
+    const [row] = (JSON.parse(output) as { servers: StatusRow[] }).servers;
+    const isSettled = row?.up === true && row.voters.length === count && row.learners.length === 0;
+    return isSettled && row.members.toSorted((a, b) => a - b);
+  });
+}
+
+describe('Kubernetes', { skip }, () => {
+  before(async () => {
+    disposables.push((main = await startKvraft(1)), (busy = await startKvraft(1)));
+    const overrides = ['/events', 'coordination.k8s.io/leases'].map(
+      (resource) => `${resource}#http://127.0.0.1:${busy.ports[0]}`,
+    );
+    kubernetes = await Kubernetes.start(main.ports, { 'etcd-servers-overrides': overrides.join(',') });
+    const controllers = 'statefulset,deployment,replicaset,disruption,pvc-protection,root-ca-cert-publisher';
+    kubernetes.startControllers({ controllers, 'leader-elect': 'false' });
+    disposables.push(kubernetes, (kubelet = new Kubelet(kubernetes.api, images)));
+  });
+
+  after(async () => {
+    for (const each of disposables.toReversed()) await each[Symbol.asyncDispose]();
+    rmSync(directory, { recursive: true });
+  });
+
+  test('keeps events and leases in a second cluster with --etcd-servers-overrides', async () => {
+    const { api } = kubernetes;
+    const metadata = { name: 'example' };
+    const paths = {
+      configmaps: '/api/v1/namespaces/default/configmaps',
+      events: '/api/v1/namespaces/default/events',
+      leases: '/apis/coordination.k8s.io/v1/namespaces/default/leases',
+    };
+    for (const [resource, path] of Object.entries(paths)) {
+      const changes = api.watch(path, (await api.list(path)).metadata.resourceVersion);
+      const involvedObject = { namespace: 'default', name: 'example' };
+      await api.call('POST', path, { metadata, ...(resource === 'events' && { involvedObject }) });
+      for await (const { object } of changes) if (object.metadata.name === metadata.name) break;
+    }
+    const resourcesIn = async ({ cluster }: EtcdCluster): Promise<string[]> => {
+      await using client = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
+      const resources = Object.keys(paths);
+      const entries = await Promise.all(
+        resources.map((each) => client.get(`/registry/${each}/default/example`)),
+      );
+      return resources.filter((_, at) => entries[at] != null);
+    };
+    assert.deepEqual(await resourcesIn(main), ['configmaps']);
+    assert.deepEqual(await resourcesIn(busy), ['events', 'leases']);
+  });
+
+  test(
+    'the plain manifest applies over that of 0.2.0, keeps its data, scales, and recovers from a lost majority',
+    { skip: whyNotBuildable(RELEASE_2) },
+    async (context) => {
+      const namespace = 'plain';
+      context.after(() => kubelet.shutDown(namespace));
+      const [client, http, peer] = await freePorts(3);
+      const ports: Record<string, number | undefined> = { 8000: client, 8100: http, 9000: peer };
+      const manifestOf = (build: string): string =>
+        ['kubernetes.yaml', 'kubernetes-backup.yaml']
+          .map((name) => readFileSync(join(build, 'deploy', name), 'utf8'))
+          .join('---\n')
+          .replaceAll(/\b(8000|8100|9000)\b/g, (port) => String(ports[port]));
+      const claims = async (): Promise<string[]> =>
+        uidsOf(
+          (await kubernetes.api.list(`/api/v1/namespaces/${namespace}/persistentvolumeclaims`)).items ?? [],
+        );
+      const valueIn = (at: number): Promise<string> =>
+        run(serversIn(namespace)[at], 'kvraft', 'get', 'greeting');
+
+      images['kvraft'] = await releasedBuild(RELEASE_2);
+      await createNamespace(namespace, { kvraft: clusterSecret() });
+      await kubernetes.apply(namespace, manifestOf(images['kvraft']));
+      await settled(namespace, 3);
+      const [oldPods, oldClaims] = [serversIn(namespace), await claims()];
+      await run(oldPods[0], 'kvraft', 'put', 'greeting', 'hello');
+
+      await kubernetes.apply(namespace, manifestOf(root));
+      assert.deepEqual(await settled(namespace, 3, oldPods), [0, 1, 2], 'no member was removed or rebuilt');
+      assert.deepEqual(await claims(), oldClaims);
+      assert.match(await valueIn(0), /hello/);
+
+      const [first] = serversIn(namespace);
+      for (const replicas of [1, 3]) {
+        await kubernetes.ask(
+          'scale',
+          'statefulset',
+          'kvraft',
+          '--namespace',
+          namespace,
+          `--replicas=${replicas}`,
+        );
+        await settled(namespace, replicas);
+      }
+      assert.equal(serversIn(namespace)[0], first, 'scaling restarts no pod');
+      assert.deepEqual(await claims(), oldClaims);
+      assert.match(await valueIn(2), /hello/);
+
+      const values = valueArguments({ ports: { client, http, peer } });
+      const adopt = ['--take-ownership', '--force-conflicts'];
+      await kubernetes.helm('install', '-n', namespace, 'kvraft', chart, ...adopt, ...values);
+      assert.deepEqual(await claims(), oldClaims);
+
+      // The documented procedure for the loss of a majority.
+      const kubectl = (...args: string[]): Promise<string> =>
+        kubernetes.ask('--namespace', namespace, ...args);
+      const lost = serversIn(namespace).slice(0, 2);
+      const names = lost.flatMap(({ metadata: { name } }) => [`pvc/data-${name}`, `pod/${name}`]);
+      await kubectl('delete', '--wait=false', ...names.toSorted().toReversed());
+      await kubelet.until('both empty pods have found the old cluster', () => {
+        const pods = serversIn(namespace).filter((pod) => !lost.includes(pod));
+        return pods.length === 3 && pods.slice(0, 2).every(({ log }) => log.includes('will not bootstrap'));
+      });
+      const rescue = join(directory, 'rescue.kvb');
+      const survivor = ['--servers', `kvraft-2.kvraft-servers:${client}`];
+      await run(serversIn(namespace)[2], 'kvraft', 'backup', '--stale', ...survivor, rescue);
+      await kubectl('scale', 'statefulset', 'kvraft', '--replicas=0');
+      await kubectl('delete', 'pvc', '--selector', 'app=kvraft');
+      await kubectl('scale', 'statefulset', 'kvraft', '--replicas=1');
+      await settled(namespace, 1);
+      await run(serversIn(namespace)[0], 'kvraft', 'restore', rescue);
+      assert.match(await valueIn(0), /hello/);
+    },
+  );
+
+  test('the chart runs with all features, scales, and survives an eviction and a lost volume', async (context) => {
+    const namespace = 'shop';
+    const { api } = kubernetes;
+    context.after(() => kubelet.shutDown(namespace));
+    const authority = await Authority.create(directory);
+    const servername = `db.${namespace}.svc`;
+    const files = await authority.issue('db', { hosts: [`*.db-servers.${namespace}.svc`, servername] });
+    const read = (file: string): string => readFileSync(file, 'utf8');
+    const tls = { servername, ca: read(files.ca), cert: read(files.cert), key: read(files.key) };
+    await createNamespace(namespace, {
+      db: clusterSecret(),
+      certificate: { 'ca.crt': tls.ca, 'tls.crt': tls.cert, 'tls.key': tls.key },
+      passwords: { admin: 'admin secret', prometheus: 'metrics secret', cart: 'cart secret' },
+    });
+    await defineServiceMonitors();
+    const [client, http, peer, etcd, redis, memcached] = await freePorts(6);
+    const values = {
+      ports: { client, http, peer, etcd, redis, memcached },
+      config: { historyMsMax: '2h', historyBytesMax: 2 ** 31 },
+      storage: { size: '1Gi', className: 'fast' },
+      spread: { nodes: 'preferred', zones: 'required' },
+      tls: { enabled: true, secretName: 'certificate', clientCertAuth: true },
+      auth: {
+        ...{ enabled: true, secretName: 'passwords' },
+        ...{ roles: { cart: { write: ['redis/0/cart:'] } }, users: { cart: { roles: ['cart'] } } },
+      },
+      networkPolicy: { clients: [{ podSelector: { matchLabels: { app: 'web' } } }] },
+      backup: { enabled: true },
+      serviceMonitor: { enabled: true },
+    };
+    const deploy = (replicas: number): Promise<string> =>
+      kubernetes.helm(
+        'upgrade',
+        '--install',
+        '-n',
+        namespace,
+        'db',
+        chart,
+        ...valueArguments({ ...values, replicas }),
+      );
+    const withRedis = async <T>(at: number, use: (client: Redis) => Promise<T>): Promise<T> => {
+      const host = serversIn(namespace)[at]?.ip ?? assert.fail(`no pod ${at}`);
+      const client = new Redis({
+        host,
+        port: redis ?? 0,
+        tls,
+        username: 'cart',
+        password: 'cart secret',
+        enableReadyCheck: false,
+      });
+      return use(client).finally(() => client.disconnect());
+    };
+
+    assert.match(await deploy(3), new RegExp(`redis +${redis}`));
+    await settled(namespace, 3);
+    const pods = serversIn(namespace);
+    await kubelet.until('the users exist', () =>
+      pods.some(({ log }) => log.includes('roles are up to date')),
+    );
+    await run(pods[1], ...(pods[1]?.container.livenessProbe?.exec.command ?? []));
+    assert.match(
+      (await kubelet.exec(pods[0] as RunningPod, 'kvraft', 'get', 'cart:1')).output,
+      /authenticat/i,
+    );
+    await withRedis(0, async (client) => {
+      await client.set('cart:1', 'apples');
+      await assert.rejects(client.set('other', 'pears'), /NOPERM/);
+    });
+    const request = get({
+      ...tls,
+      host: pods[2]?.ip,
+      port: http,
+      path: '/metrics',
+      auth: 'prometheus:metrics secret',
+    });
+    assert.match(
+      await text(((await once(request, 'response')) as [IncomingMessage])[0]),
+      /^kvraft_has_leader/m,
+    );
+    await kubelet.until('a backup is written', () => {
+      const backups = kubelet
+        .pods(namespace)
+        .find(({ mounts }) => mounts.has('/backups'))
+        ?.mounts.get('/backups');
+      return backups !== undefined && readdirSync(backups).some((name) => name.endsWith('.kvb'));
+    });
+
+    await deploy(5);
+    await settled(namespace, 5);
+    await deploy(3);
+    const members = await settled(namespace, 3);
+    assert.deepEqual(uidsOf(serversIn(namespace)), uidsOf(pods), 'scaling restarts no pod');
+
+    const podsPath = `/api/v1/namespaces/${namespace}/pods`;
+    const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'db-2' } };
+    await kubelet.until(
+      'the disruption budget allows an eviction',
+      async () => (await api.ask('POST', `${podsPath}/db-2/eviction`, eviction)).status === 201,
+    );
+    assert.deepEqual(await settled(namespace, 3, pods.slice(2)), members, 'an eviction removes no member');
+
+    await api.call('DELETE', `/api/v1/namespaces/${namespace}/persistentvolumeclaims/data-db-0`);
+    await api.call('DELETE', `${podsPath}/db-0`);
+    await settled(namespace, 3, pods.slice(0, 1));
+    assert.notEqual(
+      serversIn(namespace)[0]?.mounts.get('/var/lib/kvraft'),
+      pods[0]?.mounts.get('/var/lib/kvraft'),
+    );
+    assert.equal(await withRedis(0, (client) => client.get('cart:1')), 'apples');
+  });
+
+  test('a pod that cannot read its StatefulSet reports the reason and assumes nothing', async () => {
+    const { api } = kubernetes;
+    writeFileSync(join(directory, 'ca.crt'), readFileSync(kubernetes.caFile));
+    const location = { name: 'missing', namespace: 'default', host: '127.0.0.1', port: api.port };
+    const statefulSet = new ApiStatefulSet({ ...location, credentials: directory });
+    writeFileSync(join(directory, 'token'), api.token);
+    await assert.rejects(statefulSet.replicas(), /the StatefulSet does not exist/);
+    assert.equal(await statefulSet.hasVolume(3), false);
+
+    const accounts = '/api/v1/namespaces/default/serviceaccounts';
+    await api.call('POST', accounts, { metadata: { name: 'unbound' } });
+    const { status } = await api.call<{ status: { token: string } }>('POST', `${accounts}/unbound/token`, {
+      spec: {},
+    });
+    writeFileSync(join(directory, 'token'), status.token);
+    await assert.rejects(statefulSet.replicas(), /cannot get resource "statefulsets\/scale"/);
+    await assert.rejects(statefulSet.hasVolume(3), /cannot get resource "persistentvolumeclaims"/);
+  });
+});
+
+/** Defines the resource type of the Prometheus Operator, without its schema. */
+async function defineServiceMonitors(): Promise<void> {
+  const [group, plural] = ['monitoring.coreos.com', 'servicemonitors'];
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  await kubernetes.api.call('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    metadata: { name: `${plural}.${group}` },
+    spec: {
+      ...{ group, scope: 'Namespaced', names: { plural, kind: 'ServiceMonitor' } },
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  });
+  await kubelet.until('ServiceMonitors are served', async () =>
+    (await kubernetes.ask('api-resources', '--cached=false')).includes(plural),
+  );
+}

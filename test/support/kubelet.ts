@@ -1,0 +1,356 @@
+/**
+ * Stands in for the scheduler, the volume provisioner, DNS and the kubelet, without a container engine. Each
+ * pod's command runs as a process, with the arguments, variables and files that its spec and the image give
+ * it. Two things differ: mount paths are rewritten to directories of the pod, and each pod binds its own
+ * loopback address. Security contexts, resource limits and network policies have no effect.
+ */
+import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import type { KubernetesApi } from './kubernetes-api.ts';
+import { executableOf, until } from './processes.ts';
+import { root } from './root.ts';
+
+const TIMEOUT_MS = 120_000;
+const RETRY_MS = 500;
+
+interface Metadata {
+  readonly name: string;
+  readonly namespace: string;
+  readonly uid: string;
+  readonly deletionTimestamp?: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly annotations?: Readonly<Record<string, string>>;
+}
+interface FieldRef {
+  readonly fieldPath: string;
+}
+interface Keys {
+  readonly name: string;
+  readonly items?: readonly { readonly key: string; readonly path: string }[];
+}
+interface Source {
+  readonly secret?: Keys;
+  readonly configMap?: Keys;
+  readonly serviceAccountToken?: { readonly path: string };
+  readonly downwardAPI?: {
+    readonly items: readonly { readonly path: string; readonly fieldRef: FieldRef }[];
+  };
+}
+interface Variable {
+  readonly name: string;
+  readonly value?: string;
+  readonly valueFrom?: {
+    readonly fieldRef?: FieldRef;
+    readonly secretKeyRef?: { readonly name: string; readonly key: string };
+  };
+}
+interface Probe {
+  readonly exec: { readonly command: readonly string[] };
+}
+interface Container {
+  readonly image: string;
+  readonly args: readonly string[];
+  readonly env?: readonly Variable[];
+  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
+  readonly readinessProbe?: Probe;
+  readonly livenessProbe?: Probe;
+}
+interface PodObject {
+  readonly metadata: Metadata;
+  readonly spec: {
+    readonly subdomain?: string;
+    readonly serviceAccountName?: string;
+    readonly containers: readonly [Container];
+    readonly volumes: readonly {
+      readonly name: string;
+      readonly persistentVolumeClaim?: { readonly claimName: string };
+      readonly projected?: { readonly sources: readonly Source[] };
+    }[];
+  };
+}
+
+/** A pod on the node. */
+export interface RunningPod {
+  readonly metadata: Metadata;
+  readonly container: Container;
+  readonly ip: string;
+  /** The directory behind each mount path. */
+  readonly mounts: Map<string, string>;
+  readonly env: Record<string, string>;
+  process: ChildProcess | null;
+  log: string;
+  isReady: boolean;
+  isDeleted: boolean;
+}
+
+/** The environment variables that the image sets. */
+export const imageVariables: Readonly<Record<string, string>> = Object.fromEntries(
+  [...readFileSync(join(root, 'deploy', 'Dockerfile'), 'utf8').matchAll(/\b(KVRAFT_\w+)=(\S+)/g)].map(
+    ([, name = '', value = '']) => [name, value],
+  ),
+);
+
+export class Kubelet {
+  readonly #api: KubernetesApi;
+  /** The build directory of each image. */
+  readonly #images: Readonly<Record<string, string>>;
+  readonly #directory = mkdtempSync(join(tmpdir(), 'kvraft-kubelet-'));
+  readonly #hostsFile = join(this.#directory, 'hosts.json');
+  readonly #hosts: Record<string, string> = {};
+  /** All pods so far, by UID. */
+  readonly #pods = new Map<string, RunningPod>();
+  #failure: unknown = null;
+
+  constructor(api: KubernetesApi, images: Readonly<Record<string, string>>) {
+    this.#api = api;
+    this.#images = images;
+    this.#watch().catch(this.#fail);
+  }
+
+  /** The pods of a namespace that have not been deleted, by name. */
+  pods(namespace: string): RunningPod[] {
+    return [...this.#pods.values()]
+      .filter(({ metadata, isDeleted }) => metadata.namespace === namespace && !isDeleted)
+      .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name));
+  }
+
+  /** Like `until`, but fails if the kubelet has failed, and shows the logs of the pods. */
+  until<T>(what: string, probe: () => Promise<T | false | undefined> | T | false | undefined): Promise<T> {
+    const checked = async (): Promise<T | false | undefined> => {
+      assert.ifError(this.#failure);
+      return probe();
+    };
+    return until(what, checked, TIMEOUT_MS).catch((error: unknown) => {
+      const logs = [...this.#pods.values()]
+        .slice(-6)
+        .map(({ metadata, log }) => `${metadata.name}:\n${log.slice(-2_000)}`);
+      throw new Error([String(error), ...logs].join('\n'));
+    });
+  }
+
+  /** Runs a command in a pod, as `kubectl exec` does. */
+  async exec(
+    pod: RunningPod,
+    ...command: readonly string[]
+  ): Promise<{ code: number | null; output: string }> {
+    assert.equal(command[0], 'kvraft');
+    const child = this.#spawn(pod, command.slice(1));
+    let output = '';
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on('data', (chunk) => (output += String(chunk)));
+    const [code] = (await once(child, 'close')) as [number | null];
+    return { code, output };
+  }
+
+  /** Kills the pods of a namespace, and leaves their objects as they are. */
+  async shutDown(namespace: string): Promise<void> {
+    const pods = [...this.#pods.values()].filter(({ metadata }) => metadata.namespace === namespace);
+    await Promise.all(pods.map((pod) => stop(pod, 'SIGKILL')));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#api.close();
+    await Promise.all([...this.#pods.values()].map((pod) => stop(pod, 'SIGKILL')));
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  readonly #fail = (error: unknown): void => void (this.#failure ??= error);
+
+  async #watch(): Promise<void> {
+    for await (const event of this.#api.watch('/api/v1/pods', '0')) {
+      if (event.type === 'BOOKMARK') continue;
+      const object = event.object as unknown as PodObject;
+      const pod = this.#pods.get(object.metadata.uid);
+      if (pod === undefined) this.#run(object).catch(this.#fail);
+      else if (
+        !pod.isDeleted &&
+        (event.type === 'DELETED' || object.metadata.deletionTimestamp !== undefined)
+      )
+        this.#terminate(pod).catch(this.#fail);
+    }
+  }
+
+  async #run(object: PodObject): Promise<void> {
+    const { metadata, spec } = object;
+    const [container] = spec.containers;
+    const ip = `127.0.1.${this.#pods.size + 1}`;
+    const state = { process: null, log: '', isReady: false, isDeleted: false };
+    const pod: RunningPod = { metadata, container, ip, mounts: new Map(), env: {}, ...state };
+    this.#pods.set(metadata.uid, pod);
+    await this.#mount(pod, object);
+    const binding = { metadata: { name: metadata.name }, target: { kind: 'Node', name: 'node' } };
+    await this.#api.call('POST', `${pathOf(metadata)}/binding`, binding);
+    await this.#setVariables(pod);
+    if (spec.subdomain !== undefined) {
+      this.#publish(`${metadata.name}.${spec.subdomain}.${metadata.namespace}.svc`, ip);
+      // The Service for clients always routes to the first pod.
+      if (metadata.name.endsWith('-0'))
+        this.#publish(`${metadata.labels['app']}.${metadata.namespace}.svc`, ip);
+    }
+    await Promise.all([this.#keepRunning(pod), this.#probe(pod)]);
+  }
+
+  async #keepRunning(pod: RunningPod): Promise<void> {
+    while (!pod.isDeleted) {
+      const args = pod.container.args.map((text) => expand(text, pod.env));
+      pod.process = this.#spawn(pod, args);
+      pod.process.stdout?.resume();
+      pod.process.stderr?.on('data', (chunk) => (pod.log += String(chunk)));
+      await once(pod.process, 'close');
+      // A backup exits if it starts before the cluster. A server has no reason to exit.
+      if (!pod.isDeleted && pod.container.readinessProbe !== undefined)
+        throw new Error(`${pod.metadata.name} has exited`);
+      await sleep(RETRY_MS);
+    }
+  }
+
+  /** Runs the probes until they have succeeded once. To save CPU time, it first waits for a leader in the log. */
+  async #probe(pod: RunningPod): Promise<void> {
+    const { readinessProbe } = pod.container;
+    if (readinessProbe === undefined) return;
+    const isReady = async (): Promise<boolean> =>
+      /"leader":\d/.test(pod.log) && (await this.exec(pod, ...readinessProbe.exec.command)).code === 0;
+    while (!pod.isDeleted && !(await isReady())) await sleep(RETRY_MS);
+    if (pod.isDeleted) return;
+    // Backdate the condition, so that a rolling update does not wait for `minReadySeconds`.
+    const lastTransitionTime = new Date(Date.now() - 60_000).toISOString();
+    const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] };
+    await this.#api.ask('PATCH', `${pathOf(pod.metadata)}/status`, { status });
+    pod.isReady = true;
+  }
+
+  async #terminate(pod: RunningPod): Promise<void> {
+    await stop(pod, 'SIGTERM');
+    const options = { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } };
+    await this.#api.ask('DELETE', pathOf(pod.metadata), options);
+  }
+
+  #spawn(pod: RunningPod, args: readonly string[]): ChildProcess {
+    const build = this.#images[pod.container.image];
+    assert.ok(build !== undefined, `unknown image ${pod.container.image}`);
+    const env = Object.entries(pod.env).map(([name, value]) => [name, mounted(pod, value)]);
+    return spawn(process.execPath, [executableOf(build), ...args.map((text) => mounted(pod, text))], {
+      cwd: '/',
+      env: Object.fromEntries(env) as Record<string, string>,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+  }
+
+  #publish(name: string, ip: string): void {
+    this.#hosts[name] = ip;
+    writeFileSync(`${this.#hostsFile}.new`, JSON.stringify(this.#hosts));
+    renameSync(`${this.#hostsFile}.new`, this.#hostsFile);
+  }
+
+  async #setVariables({ env, container, metadata, ip }: RunningPod): Promise<void> {
+    this.#publish('localhost', '127.0.0.1');
+    Object.assign(env, imageVariables, {
+      ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(this.#api.port) },
+      ...{ HOSTNAME: metadata.name, HOME: this.#directory, KVRAFT_BIND: ip },
+      NODE_OPTIONS: `--import=${pathToFileURL(join(import.meta.dirname, 'pod-network.js')).href}`,
+      ...{ POD_HOSTS: this.#hostsFile, POD_DOMAIN: `${metadata.namespace}.svc` },
+    });
+    for (const { name, value = '', valueFrom: { fieldRef, secretKeyRef: secret } = {} } of container.env ??
+      []) {
+      if (fieldRef !== undefined) env[name] = fieldOf(metadata, fieldRef);
+      else if (secret === undefined) env[name] = expand(value, env);
+      else env[name] = valueOf(await this.#dataOf(metadata, 'secrets', secret.name), secret.key);
+    }
+  }
+
+  async #mount(pod: RunningPod, object: PodObject): Promise<void> {
+    const files = new Map<string, string>();
+    for (const { name, mountPath } of pod.container.volumeMounts) {
+      const volume = object.spec.volumes.find((each) => each.name === name);
+      const claim = volume?.persistentVolumeClaim?.claimName;
+      const id = claim === undefined ? `${pod.metadata.uid}-${name}` : await this.#bind(pod.metadata, claim);
+      const directory = join(this.#directory, id);
+      mkdirSync(directory, { recursive: true });
+      pod.mounts.set(mountPath, directory);
+      for (const source of volume?.projected?.sources ?? [])
+        for (const [path, text] of await this.#filesOf(source, object))
+          files.set(join(directory, path), text);
+    }
+    for (const [file, text] of files) {
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, mounted(pod, text), { mode: 0o440 });
+    }
+  }
+
+  /** Binds a claim once it exists, and returns the name of its volume. */
+  async #bind({ namespace }: Metadata, claim: string): Promise<string> {
+    const path = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${claim}`;
+    const { uid } = await this.#find<{ metadata: Metadata }>(path).then(({ metadata }) => metadata);
+    await this.#api.call('PATCH', path, { spec: { volumeName: `volume-${uid}` } });
+    return `volume-${uid}`;
+  }
+
+  async #filesOf(source: Source, { metadata, spec }: PodObject): Promise<(readonly [string, string])[]> {
+    const { secret, configMap, serviceAccountToken, downwardAPI } = source;
+    if (downwardAPI !== undefined)
+      return downwardAPI.items.map(({ path, fieldRef }) => [path, fieldOf(metadata, fieldRef)]);
+    if (serviceAccountToken !== undefined) {
+      const path = `/api/v1/namespaces/${metadata.namespace}/serviceaccounts/${spec.serviceAccountName}/token`;
+      const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: metadata.name, uid: metadata.uid };
+      const { status } = await this.#api.call<{ status: { token: string } }>('POST', path, {
+        spec: { boundObjectRef },
+      });
+      return [[serviceAccountToken.path, status.token]];
+    }
+    const { name, items } = secret ?? configMap ?? assert.fail('unknown kind of volume source');
+    const data = await this.#dataOf(metadata, secret === undefined ? 'configmaps' : 'secrets', name);
+    return items?.map(({ key, path }) => [path, valueOf(data, key)]) ?? Object.entries(data);
+  }
+
+  async #dataOf(
+    { namespace }: Metadata,
+    kind: 'secrets' | 'configmaps',
+    name: string,
+  ): Promise<Record<string, string>> {
+    const path = `/api/v1/namespaces/${namespace}/${kind}/${name}`;
+    const { data } = await this.#find<{ metadata: Metadata; data: Record<string, string> }>(path);
+    if (kind === 'configmaps') return data;
+    return Object.fromEntries(Object.entries(data).map(([key, text]) => [key, atob(text)]));
+  }
+
+  /** Waits until an object exists and is not being deleted. */
+  #find<T extends { readonly metadata: Metadata }>(path: string): Promise<T> {
+    return this.until(`${path} exists`, async () => {
+      const { status, text } = await this.#api.ask('GET', path);
+      const object = JSON.parse(text) as T;
+      return status === 200 && object.metadata.deletionTimestamp === undefined && object;
+    });
+  }
+}
+
+async function stop(pod: RunningPod, signal: NodeJS.Signals): Promise<void> {
+  pod.isDeleted = true;
+  if (pod.process?.kill(signal) === true) await once(pod.process, 'exit');
+}
+
+const pathOf = ({ namespace, name }: Metadata): string => `/api/v1/namespaces/${namespace}/pods/${name}`;
+
+/** Replaces the mount paths in a text with the pod's directories. */
+const mounted = ({ mounts }: RunningPod, text: string): string =>
+  text.replaceAll(
+    new RegExp(`(?<=^|[="])(${[...mounts.keys()].join('|')})(?=$|[/"])`, 'g'),
+    (path) => mounts.get(path) ?? path,
+  );
+
+const expand = (text: string, env: Readonly<Record<string, string>>): string =>
+  text.replaceAll(/\$\((\w+)\)/g, (_, name: string) => valueOf(env, name));
+
+const valueOf = (data: Readonly<Record<string, string>>, key: string): string =>
+  data[key] ?? assert.fail(`${key} is not defined`);
+
+function fieldOf({ name, namespace, annotations = {} }: Metadata, { fieldPath }: FieldRef): string {
+  const [, annotation] = /^metadata\.annotations\['(.*)'\]$/.exec(fieldPath) ?? [];
+  if (annotation !== undefined) return valueOf(annotations, annotation);
+  return valueOf({ 'metadata.name': name, 'metadata.namespace': namespace }, fieldPath);
+}
