@@ -62,6 +62,11 @@ export const rareSequences: Readonly<Record<string, readonly Step[]>> = {
     step('RoleGrantPermission', { name: 'reader', perm: { key: 'a', range_end: 'a\0' } }),
     step('RoleGet', { role: 'reader' }),
   ],
+  'a compaction at the revision that creates a key again': [
+    step('Put', { key: 'a' }),
+    step('Txn', { success: [{ request_delete_range: ALL_KEYS }, { request_put: { key: 'a' } }] }),
+    step('Compact', { revision: new Ref('now', 0), physical: true }),
+  ],
   'a denied branch with a compacted revision': [
     ...USERS,
     step(

@@ -367,3 +367,14 @@ test('a transaction that keeps the value of a key that it has deleted fails as a
   assert.throws(() => bench.ask('Txn', { success }), /key not found/);
   assert.equal(bench.revision, 2);
 });
+
+test('a key that a transaction deletes and puts again survives a compaction at that revision', () => {
+  const bench = new KvBench();
+  bench.write(set('a', 'old'));
+  const put = { key: bytes('a'), value: bytes('new') };
+  bench.ask('Txn', { success: [{ request_delete_range: boundsOf('', null) }, { request_put: put }] });
+  const { revision } = bench;
+  bench.ask('Compact', { revision });
+  bench.write(set('a', 'newer'));
+  assert.deepEqual(pairsOf(bench.ask('Range', { key: bytes('a'), revision }).kvs), [['a', 'new']]);
+});

@@ -44,20 +44,19 @@ export function nested(request: Fields, name: string): Fields[] {
 export const mayWrite = (txn: Fields): boolean =>
   [...children(txn, 'success'), ...children(txn, 'failure')].some((op) => !('request_range' in op));
 
-/** Whether a put with `ignore_value` or `ignore_lease` can follow a deletion of its key. etcd rejects that only if the range has an end. */
-export function keepsDeletedKey(txn: Fields): boolean {
+/** The puts of a transaction that can follow a deletion of their key. etcd rejects those only if the range has an end. */
+export function putsAfterDeletion(txn: Fields): Fields[] {
   const inOrder = (ops: readonly Fields[]): Fields[] =>
     ops.flatMap((op) => [
       op,
       ...['success', 'failure'].flatMap((name) => inOrder(children(child(op, 'request_txn'), name))),
     ]);
-  return ['success', 'failure'].some((name) => {
+  return ['success', 'failure'].flatMap((name) => {
     const starts: string[] = [];
-    return inOrder(children(txn, name)).some((op) => {
+    return inOrder(children(txn, name)).flatMap((op) => {
       const [removal, put] = [child(op, 'request_delete_range'), child(op, 'request_put')];
       if (removal['range_end'] === '\0') starts.push(text(removal, 'key'));
-      const keeps = put['ignore_value'] === true || put['ignore_lease'] === true;
-      return keeps && starts.some((start) => start <= text(put, 'key'));
+      return starts.some((start) => start <= text(put, 'key')) ? [put] : [];
     });
   });
 }
@@ -154,7 +153,7 @@ export const differences = {
           countsIn(each.results[0]).some((count) => count > STABLE_SORT_MAX)),
     ),
 
-  'Keeping the value or lease of a deleted key': 'such transactions are skipped, because etcd exits',
+  'A key that a transaction deletes and puts again': 'sequence-run.ts skips what would crash etcd',
 
   'Comparing lease ids': ({ path, request, results }) =>
     (path === '' || branchesOf(results[0]) !== branchesOf(results[1])) &&

@@ -11,7 +11,7 @@ import {
   type Fields,
   type Value,
 } from './codec.ts';
-import { keepsDeletedKey, nested, type Difference } from './differences.ts';
+import { nested, putsAfterDeletion, type Difference } from './differences.ts';
 import { errorOf } from './endpoint.ts';
 import { both, ETCD, KVRAFT, type Side } from './servers.ts';
 import { ALL_KEYS, Diverged, leaseOfKey, RESPONSE_MS_MAX, type Request, type Session } from './session.ts';
@@ -38,6 +38,8 @@ export class SequenceRun {
   readonly #session: Session;
   readonly #watches: Watches;
   readonly #waiters: Waiters;
+  /** The revisions in which a key may have been deleted and put again. */
+  readonly #recreating = new Set<bigint>();
   /** What references resolve to. Leases and leaders are sorted newest first. */
   readonly #known: Record<'lease' | 'leader' | 'member' | 'url', Value[]> = {
     lease: [],
@@ -149,7 +151,9 @@ export class SequenceRun {
   async #followUp({ method, request }: Request, result: Fields): Promise<void> {
     const session = this.#session;
     if (errorOf(result) !== undefined) return;
-    if (method === 'LeaseGrant') {
+    if (method === 'Txn') {
+      if (putsAfterDeletion(request).length > 0) this.#recreating.add(revisionIn(result));
+    } else if (method === 'LeaseGrant') {
       const ID = int(result, 'ID');
       if (int(result, 'TTL') < SAFE_TTL_S) await this.#revoke(ID);
       else if (int(request, 'ID') === 0n) this.#known.lease.unshift(ID);
@@ -168,14 +172,18 @@ export class SequenceRun {
 
   /** The listed difference that prevents a comparison of this request, if there is one. */
   async #reasonToSkip(request: Request): Promise<Difference | null> {
-    if (request.method === 'Txn' && keepsDeletedKey(request.request))
-      return 'Keeping the value or lease of a deleted key';
+    if (this.#wouldCrashEtcd(request)) return 'A key that a transaction deletes and puts again';
     // etcd keeps the range of exactly one key apart from that key, in every later call on the role.
     const perm = child(request.request, 'perm');
     if (perm['range_end'] === `${text(perm, 'key')}\0` && perm['key'] !== '') return 'Permissions';
     if (request.user === undefined) return null;
     if (await this.#namesForeignLease(request)) return 'Attaching a key to a lease';
     return (await this.#isDeniedAfterEntering(request)) ? 'Locks and elections' : null;
+  }
+
+  #wouldCrashEtcd({ method, request }: Request): boolean {
+    if (method === 'Compact') return this.#recreating.has(int(request, 'revision'));
+    return putsAfterDeletion(request).some((put) => 'ignore_value' in put || 'ignore_lease' in put);
   }
 
   /** Whether etcd denies these operations to the user. It checks a branch that it does not take, so nothing changes. */
