@@ -213,8 +213,10 @@ test('import redis', { skip }, async (t) => {
     }
     await ok('import', 'redis', secure('ada:p%40ss%20word'), ...files);
     assert.equal(await redis.get('a'), '1');
-    const env = { KVRAFT_REDIS_PASSWORD: 'default-password' };
-    assert.equal((await kvraftIn({ env }, 'import', 'redis', url, '--config', cluster.configFile)).code, 0);
+    for (const password of ['default-password', 'default-password\r']) {
+      const env = { KVRAFT_REDIS_PASSWORD: password };
+      assert.equal((await kvraftIn({ env }, 'import', 'redis', url, '--config', cluster.configFile)).code, 0);
+    }
   });
 
   await t.test('gives up on a server that does not answer', async () => {

@@ -108,6 +108,10 @@ export class RedisSource {
     redis.on('error', (error) => (cause ??= error));
     try {
       await redis.connect();
+      // ioredis is ready before the reply to AUTH has arrived. PING itself may be forbidden or renamed.
+      await redis.ping().catch((error: unknown) => {
+        if (!isReplyError(error) || /^(?:NOAUTH|WRONGPASS)/.test(error.message)) throw error;
+      });
       if (database !== 0) await redis.select(database);
       return redis;
     } catch (error) {
