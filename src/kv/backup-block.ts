@@ -1,7 +1,7 @@
 /**
  * A block of a backup: a sequence of entries of the replicated state.
  *
- *     0  key length     u16   at least 2
+ *     0  key length     u16   at least 2, or 1 for the quota on the empty prefix
  *     2  value length   u32
  *     6  key            as in the storage, starting with its namespace character
  *        value          for a client key, its record (records.ts)
@@ -9,6 +9,7 @@
  * Numbers are little-endian.
  */
 import type { StateKey } from '../store/store.ts';
+import { namespaces } from './namespaces.ts';
 
 const HEADER_BYTES = 6;
 
@@ -40,8 +41,9 @@ export function decodeBlock(bytes: Uint8Array): BackupEntry[] | null {
     const keyAt = at + HEADER_BYTES;
     const valueAt = keyAt + block.readUInt16LE(at);
     const end = valueAt + block.readUInt32LE(at + 2);
-    if (valueAt < keyAt + 2 || end > block.length) return null;
-    entries.push([block.toString('latin1', keyAt, valueAt), block.subarray(valueAt, end)]);
+    const key = block.toString('latin1', keyAt, valueAt);
+    if ((key.length < 2 && key !== namespaces.quota) || end > block.length) return null;
+    entries.push([key, block.subarray(valueAt, end)]);
     at = end;
   }
   return entries;

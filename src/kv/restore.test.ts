@@ -289,6 +289,22 @@ test('quotas are restored and count the restored keys, unless the cluster has it
   checkSaved(dropped);
 });
 
+test('a quota on all keys is backed up, and restored from release 3', () => {
+  const source = release2();
+  new Client(source.machine).batch(0, [{ op: 'access', change: { action: 'set-quota', prefix: '', keys: 3 } }]);
+  const blocks = blocksOf(source, 0);
+  for (const [release, expected] of [
+    [2, []],
+    [3, [['', 3]]],
+  ] as const) {
+    const { machine } = release2();
+    machine.upgrade(release, 0);
+    begin(machine, 0);
+    for (const [i, bytes] of blocks.entries()) block(machine, 0, i, bytes);
+    assert.deepEqual([...machine.quotas].map(({ prefix, limits }) => [prefix, limits.keys]), expected);
+  }
+});
+
 test('a malformed backup block changes nothing', () => {
   const { machine } = release2();
   begin(machine, 0);

@@ -219,6 +219,8 @@ export class Restore {
   }
 
   #isSound([key, record]: BackupEntry): boolean {
+    // Release 2 rejects the quota on the empty prefix.
+    if (key === namespaces.quota && this.#parts.release() < 3) return false;
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
     const hasRedis = this.#parts.release() >= 3;
     if (key.startsWith(namespaces.page))
