@@ -1,16 +1,14 @@
 import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
 import { hashPassword } from '../base/password-hash.ts';
 import { makeToken } from '../base/token.ts';
-import { parseReply, type AccessPage, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply, type AccessPage } from '../protocols/rpc/wire/rpc-replies.ts';
 import {
-  isAccessName,
-  capacityError,
   excessOf,
   tooNew,
   type UserChange,
   type AccessChange,
 } from '../protocols/rpc/wire/rpc-requests.ts';
+import { accessFailure, checkedName, checkedPassword, checkedRole, checkedTokenId, emptyQuota } from '../wire/access-changes.ts';
 import type { RangeGrant } from '../wire/access-page.ts';
 import type {
   Access,
@@ -66,98 +64,50 @@ export class AccessManager implements Access {
         password: password === null ? null : await hashPassword(checkedPassword(password)),
       }),
     } as const;
-    const missing = [
-      ...(ifPresent === true ? [`unknown user: ${quoted(name)}`] : []),
-      ...(roles === undefined
-        ? []
-        : [`${roles.length === 1 ? 'unknown role' : 'at least one unknown role'}: ${roles.join(', ')}`]),
-    ];
-    await this.#change(change, options, {
-      exists: new KvraftError('EXISTS', `user ${quoted(name)} already exists`),
-      'not-found': new KvraftError('NOT_FOUND', missing.join(', or ')),
-      'not-applied': lockedOut(),
-    });
+    await this.#change(change, options);
   }
 
   async removeUser(name: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'remove-user', user: checkedName(name, 'user') }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `unknown user: ${quoted(name)}`),
-      'not-applied': lockedOut(),
-    });
+    await this.#change({ action: 'remove-user', user: checkedName(name, 'user') }, options);
   }
 
   async setRole(name: string, options: RoleOptions): Promise<void> {
     checkOptions(options, optionNames.role);
-    await this.#change({ action: 'set-role', role: checkedRole(name), grants: grantsOf(options) }, options, {
-      'not-applied': lockedOut(),
-    });
+    await this.#change({ action: 'set-role', role: checkedRole(name), grants: grantsOf(options) }, options);
   }
 
   async removeRole(name: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'remove-role', role: checkedRole(name) }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `unknown role: ${quoted(name)}`),
-      'not-applied': lockedOut(),
-    });
+    await this.#change({ action: 'remove-role', role: checkedRole(name) }, options);
   }
 
   async createToken(user: string, options: TokenOptions = {}): Promise<NewToken> {
     checkOptions(options, optionNames.token);
     const { id, hash, text } = makeToken();
     const change = { user: checkedName(user, 'user'), token: id, hash, ttlMs: ttlMs(options.ttl) };
-    await this.#change({ action: 'add-token', ...change }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `unknown user: ${quoted(user)}`),
-    });
+    await this.#change({ action: 'add-token', ...change }, options);
     return { id, token: text };
   }
 
   async removeToken(id: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    if (typeof id !== 'string' || !/^[0-9a-z]{1,32}$/.test(id))
-      throw invalid('invalid token ID: expected the digits and lowercase letters that `list` returns');
-    await this.#change({ action: 'remove-token', token: id }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `unknown token: ${quoted(id)}`),
-    });
+    await this.#change({ action: 'remove-token', token: checkedTokenId(id) }, options);
   }
 
   async enable(options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'switch', on: true }, options, { 'not-applied': lockedOut() });
+    await this.#change({ action: 'switch', on: true }, options);
   }
 
   async disable(options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'switch', on: false }, options, {});
+    await this.#change({ action: 'switch', on: false }, options);
   }
 
-  #change(change: UserChange, options: CallOptions, reasons: Reasons): Promise<void> {
-    return changeAccess(this.#sender, change, options, reasons);
+  #change(change: UserChange, options: CallOptions): Promise<void> {
+    return changeAccess(this.#sender, change, options);
   }
-}
-
-const quoted = (name: unknown): string => JSON.stringify(name);
-
-const lockedOut = (): KvraftError =>
-  invalid(
-    'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
-  );
-
-function checkedName(name: unknown, what: string): string {
-  if (isAccessName(name)) return name;
-  throw invalid(
-    `invalid ${what} name ${quoted(name)}: use up to ${limits.nameCharsMax} characters, with no colons, control characters, or leading or trailing spaces`,
-  );
-}
-
-function checkedRole(name: unknown): string {
-  if (name === 'admin') throw invalid('the admin role is built in and cannot be changed or removed');
-  return checkedName(name, 'role');
-}
-
-function checkedPassword(password: unknown): string {
-  if (typeof password === 'string' && /^[^\p{Cc}]+$/u.test(password)) return password;
-  throw invalid('a password must be a non-empty string without control characters, or null for no password');
 }
 
 function listOf<T>(list: readonly T[], what: string): readonly T[] {
@@ -194,15 +144,11 @@ const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({
   end: end === null ? null : shownBytes(end),
 });
 
-/** The error to throw for each result status that rejects a change. */
-type Reasons = { readonly [S in OpResult['status']]?: KvraftError };
-
 /** Sends a change to users, roles or quotas, and throws if it is rejected. */
 async function changeAccess(
   sender: Sender,
   change: AccessChange,
   { signal, timeout }: CallOptions,
-  reasons: Reasons,
 ): Promise<void> {
   const excess = excessOf(change);
   if (excess !== null) throw excess;
@@ -212,11 +158,8 @@ async function changeAccess(
     ...(signal !== undefined && { signal }),
     ...(timeout !== undefined && { timeout }),
   });
-  if (status === 'ok') return;
-  if (status === 'too-large') throw capacityError(change);
-  throw (
-    reasons[status] ?? new KvraftError('INTERNAL', `the server rejected the change with status ${status}`)
-  );
+  const failure = accessFailure(change, status);
+  if (failure !== null) throw failure;
 }
 
 /** Lists users, roles and quotas, page by page. */
@@ -263,16 +206,14 @@ export class QuotaManager implements Quotas {
       if (!Number.isSafeInteger(limit) || limit < 0) throw invalid(`${what} must be a non-negative integer`);
       return [[what, limit] as const];
     });
-    if (limits.length === 0) throw invalid('a quota must set at least one of keys, bytes and requests');
+    if (limits.length === 0) throw emptyQuota();
     const change = { action: 'set-quota', prefix: prefixOf(prefix), ...Object.fromEntries(limits) } as const;
-    await changeAccess(this.#sender, change, options, {});
+    await changeAccess(this.#sender, change, options);
   }
 
   async remove(prefix: Bytes, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await changeAccess(this.#sender, { action: 'remove-quota', prefix: prefixOf(prefix) }, options, {
-      'not-found': new KvraftError('NOT_FOUND', 'no quota is set for this prefix'),
-    });
+    await changeAccess(this.#sender, { action: 'remove-quota', prefix: prefixOf(prefix) }, options);
   }
 }
 

@@ -7,6 +7,8 @@ export interface ShownToken {
   readonly id: string;
   /** The remaining lifetime, at least 1, or 0 if the token does not expire. */
   readonly ttlMs: number;
+  /** Marks a token that a login has created. */
+  readonly isLogin?: true;
 }
 
 export interface ShownUser {

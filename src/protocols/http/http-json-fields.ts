@@ -3,9 +3,10 @@ import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { invalid, ttlMsOf } from './http-key-requests.ts';
 import { made, optional, text, whole, type Shape } from './http-shapes.ts';
 
-/** A key, optionally percent-encoded as in a path. Unescaped characters are encoded as UTF-8. */
-export const keyBytes: Shape<string> = made(text, (written) => {
-  const key = unescapeBytes(Buffer.from(written, 'utf8').toString('latin1'));
+/** A key prefix, optionally percent-encoded as in a path. Unescaped characters are encoded as UTF-8. */
+export const prefixBytes: Shape<string> = made(text, (written) => unescapeBytes(Buffer.from(written, 'utf8').toString('latin1')));
+
+export const keyBytes: Shape<string> = made(prefixBytes, (key) => {
   if (key === '') throw invalid('a key must not be empty');
   return key;
 });

@@ -1,6 +1,7 @@
 import { HttpConnection, type HttpConnectionSetup } from './http-connection.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { HttpHosts } from './http-hosts.ts';
+import { accessRoutes } from './http-access.ts';
 import { batchRoute } from './http-batches.ts';
 import { redisRoute } from './http-redis.ts';
 import { changesRoute } from './http-changes.ts';
@@ -43,6 +44,7 @@ const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
     redisRoute(options),
     ...lockRoutes(options),
     ...loginRoutes(options),
+    ...accessRoutes(options),
   ]);
 
 /** Serves a route table over HTTP on one port. */

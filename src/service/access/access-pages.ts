@@ -87,8 +87,9 @@ const shown = (name: string, { roles, password, tokens }: User, logTimeMs: numbe
   name,
   roles,
   hasPassword: password !== null,
-  tokens: Object.entries(tokens).map(([id, { endsAtMs }]) => ({
+  tokens: Object.entries(tokens).map(([id, { endsAtMs, isLogin }]) => ({
     id,
     ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - logTimeMs),
+    ...(isLogin && { isLogin }),
   })),
 });

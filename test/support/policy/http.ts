@@ -79,6 +79,10 @@ const route = (needs: Row['needs'], traits: Row['traits'], parts: Request): Row 
   entry(needs, traits, (http, fixture) => http.send(...parts(fixture)));
 const page = (needs: Row['needs'], path: string): Row => route(needs, ['totals'], () => ['GET', path]);
 const holders = (what: string): Row => route('login', [], () => ['GET', `/v1/cluster/holders?what=${what}`]);
+const access = (change: (fixture: Fixture) => object, ...traits: Row['traits']): Row =>
+  route('admin', traits, (f) => ['POST', '/v1/access', change(f)]);
+/** Removes something that does not exist. */
+const removal = (change: (fixture: Fixture) => object): Row => ({ ...access(change), passes: /^404 / });
 const batch = (needs: Row['needs'], traits: Row['traits'], op: (fixture: Fixture) => object): Row =>
   route(needs, traits, (f) => ['POST', '/v1/batch', { operations: [{ key: f.key, ...op(f) }] }]);
 
@@ -112,6 +116,19 @@ const entries: Readonly<Record<string, Row>> = {
     '/v1/cluster/members',
     { change: 'transfer', id: 0 },
   ]),
+  'GET /v1/access': route('login', [], () => ['GET', '/v1/access']),
+  'GET /v1/access, stale': route('login', [], () => ['GET', '/v1/access?consistency=stale']),
+  'POST /v1/access': access((f) => ({ op: 'set-user', user: f.scratch, roles: [] })),
+  'POST /v1/access, password': access((f) => ({ op: 'set-user', user: f.scratch, password: 'another' })),
+  'POST /v1/access, remove-user': access((f) => ({ op: 'remove-user', user: f.scratch })),
+  'POST /v1/access, set-role': access((f) => ({ op: 'set-role', role: f.scratch })),
+  'POST /v1/access, remove-role': access((f) => ({ op: 'remove-role', role: f.scratch })),
+  'POST /v1/access, create-token': access((f) => ({ op: 'create-token', user: f.scratch })),
+  'POST /v1/access, remove-token': removal(() => ({ op: 'remove-token', id: 'unknown' })),
+  'POST /v1/access, set-quota': access((f) => ({ op: 'set-quota', prefix: f.scratch, keys: 1 })),
+  'POST /v1/access, remove-quota': removal((f) => ({ op: 'remove-quota', prefix: f.scratch })),
+  'POST /v1/access, enable': access(() => ({ op: 'enable' })),
+  'POST /v1/access, disable': access(() => ({ op: 'disable' }), 'alone'),
   'GET /v1/keys/{key}': route('read', READS, (f) => ['GET', `/v1/keys/${f.key}`]),
   'GET /v1/keys/{key}, HEAD': route('read', ['key'], (f) => ['HEAD', `/v1/keys/${f.key}`]),
   'GET /v1/keys/{key}, stale': route('read', READS, (f) => [

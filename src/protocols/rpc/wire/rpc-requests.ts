@@ -19,9 +19,7 @@ import { allFeatures, feature } from './rpc-handshake.ts';
 export type { Fence } from '../../../kv/ops.ts';
 export type { Credentials } from '../../../wire/credentials.ts';
 export {
-  capacityError,
   excessOf,
-  isAccessName,
   type AccessChange,
   type UserChange,
 } from '../../../kv/access/access-change.ts';

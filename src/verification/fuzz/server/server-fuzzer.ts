@@ -62,7 +62,7 @@ export class ServerFuzzer implements FuzzProtocol {
       // Valid requests from root can lock out the bystander client, by setting a quota, starting a restore or revoking
       // its token.
       if (!isUsable || !(await this.#checkMetrics(server))) return await this.close();
-      if (/auth.?disable/i.test(target.name)) await server.enableAuthentication();
+      if (/auth.?disable|POST \/v1\/access/i.test(target.name)) await server.enableAuthentication();
     } catch (cause) {
       await sleep(200);
       const state = server.isRunning ? 'is running' : 'has exited';

@@ -1,0 +1,71 @@
+/** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
+import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
+import { capacityError, isAccessName, type AccessChange } from '../kv/access/access-change.ts';
+import type { OpStatus } from '../kv/replies.ts';
+
+const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
+
+const quoted = (name: unknown): string => JSON.stringify(name);
+
+/** Throws `INVALID_ARGUMENT`, as do the other checks. */
+export function checkedName(name: unknown, what: 'user' | 'role'): string {
+  if (isAccessName(name)) return name;
+  throw invalid(
+    `invalid ${what} name ${quoted(name)}: use up to ${limits.nameCharsMax} characters, with no colons, control characters, or leading or trailing spaces`,
+  );
+}
+
+/** The name of a role that can be changed. */
+export function checkedRole(name: unknown): string {
+  if (name === 'admin') throw invalid('the admin role is built in and cannot be changed or removed');
+  return checkedName(name, 'role');
+}
+
+export function checkedPassword(password: unknown): string {
+  if (typeof password === 'string' && /^[^\p{Cc}]+$/u.test(password)) return password;
+  throw invalid('a password must be a non-empty string without control characters, or null for no password');
+}
+
+export function checkedTokenId(id: unknown): string {
+  if (typeof id === 'string' && /^[0-9a-z]{1,32}$/.test(id)) return id;
+  throw invalid('invalid token ID: expected the digits and lowercase letters from the list of tokens');
+}
+
+export const emptyQuota = (): KvraftError => invalid('a quota must set at least one of keys, bytes and requests');
+
+/** Returns the error for a change that the state machine rejected, or null if it succeeded. */
+export function accessFailure(change: AccessChange, status: OpStatus): KvraftError | null {
+  if (status === 'ok') return null;
+  if (status === 'too-large') return capacityError(change);
+  if (status === 'not-found') return new KvraftError('NOT_FOUND', missingFor(change));
+  if (status === 'exists' && change.action === 'set-user')
+    return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
+  if (status === 'not-applied')
+    return invalid(
+      'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
+    );
+  return new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
+}
+
+function missingFor(change: AccessChange): string {
+  switch (change.action) {
+    case 'set-user': {
+      const { user, when, roles = [] } = change;
+      const which = roles.length === 1 ? 'unknown role' : 'at least one unknown role';
+      return [
+        ...(when === 'present' ? [`unknown user: ${quoted(user)}`] : []),
+        ...(roles.length === 0 ? [] : [`${which}: ${roles.join(', ')}`]),
+      ].join(', or ');
+    }
+    case 'remove-user':
+    case 'add-token':
+      return `unknown user: ${quoted(change.user)}`;
+    case 'remove-role':
+      return `unknown role: ${quoted(change.role)}`;
+    case 'remove-token':
+      return `unknown token: ${quoted(change.token)}`;
+    default:
+      return 'no quota is set for this prefix';
+  }
+}
