@@ -2,13 +2,15 @@ import { KvraftError } from '../base/errors.ts';
 import { hashPassword } from '../base/password-hash.ts';
 import { makeToken } from '../base/token.ts';
 import { parseReply, type AccessPage } from '../protocols/rpc/wire/rpc-replies.ts';
+import { excessOf, tooNew, type UserChange, type AccessChange } from '../protocols/rpc/wire/rpc-requests.ts';
 import {
-  excessOf,
-  tooNew,
-  type UserChange,
-  type AccessChange,
-} from '../protocols/rpc/wire/rpc-requests.ts';
-import { accessFailure, checkedName, checkedPassword, checkedRole, checkedTokenId, emptyQuota } from '../wire/access-changes.ts';
+  accessFailure,
+  checkedName,
+  checkedPassword,
+  checkedRole,
+  checkedTokenId,
+  emptyQuota,
+} from '../wire/access-changes.ts';
 import type { RangeGrant } from '../wire/access-page.ts';
 import type {
   Access,

@@ -291,7 +291,9 @@ test('quotas are restored and count the restored keys, unless the cluster has it
 
 test('a quota on all keys is backed up, and restored from release 3', () => {
   const source = release2();
-  new Client(source.machine).batch(0, [{ op: 'access', change: { action: 'set-quota', prefix: '', keys: 3 } }]);
+  new Client(source.machine).batch(0, [
+    { op: 'access', change: { action: 'set-quota', prefix: '', keys: 3 } },
+  ]);
   const blocks = blocksOf(source, 0);
   for (const [release, expected] of [
     [2, []],
@@ -301,7 +303,10 @@ test('a quota on all keys is backed up, and restored from release 3', () => {
     machine.upgrade(release, 0);
     begin(machine, 0);
     for (const [i, bytes] of blocks.entries()) block(machine, 0, i, bytes);
-    assert.deepEqual([...machine.quotas].map(({ prefix, limits }) => [prefix, limits.keys]), expected);
+    assert.deepEqual(
+      [...machine.quotas].map(({ prefix, limits }) => [prefix, limits.keys]),
+      expected,
+    );
   }
 });
 

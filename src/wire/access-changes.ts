@@ -32,7 +32,8 @@ export function checkedTokenId(id: unknown): string {
   throw invalid('invalid token ID: expected the digits and lowercase letters from the list of tokens');
 }
 
-export const emptyQuota = (): KvraftError => invalid('a quota must set at least one of keys, bytes and requests');
+export const emptyQuota = (): KvraftError =>
+  invalid('a quota must set at least one of keys, bytes and requests');
 
 /** Returns the error for a change that the state machine rejected, or null if it succeeded. */
 export function accessFailure(change: AccessChange, status: OpStatus): KvraftError | null {

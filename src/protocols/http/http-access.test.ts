@@ -47,10 +47,19 @@ test('roles and quotas keep the bytes of their prefixes', async (t) => {
   const { roles, quotas } = await list();
   assert.deepEqual(roles[0], { name: '..', read: ['%C3%A9%2F', '%FF'], write: [''], manage: [], ranges });
   assert.deepEqual(quotas, [
-    { prefix: 'a%20%2F', keys: { used: 0, max: 0 }, bytes: { used: 0, max: null }, requests: 5, isCounted: true },
+    {
+      prefix: 'a%20%2F',
+      keys: { used: 0, max: 0 },
+      bytes: { used: 0, max: null },
+      requests: 5,
+      isCounted: true,
+    },
   ]);
   const own = await list(APP);
-  assert.deepEqual([own.users.map(({ name }) => name), own.roles.map(({ name }) => name), own.quotas], [['app'], ['app'], []]);
+  assert.deepEqual(
+    [own.users.map(({ name }) => name), own.roles.map(({ name }) => name), own.quotas],
+    [['app'], ['app'], []],
+  );
 });
 
 test('a token is returned once, works, and stops working when it is revoked', async (t) => {
@@ -117,9 +126,13 @@ test('a long list continues at its cursor', async (t) => {
   const { store, list } = await open(t);
   const read = Array.from({ length: 100 }, (_, at) => `${at}/`.padEnd(1_000, 'x'));
   const names = Array.from({ length: 12 }, (_, at) => `日本 ${10 + at}`);
-  for (const role of names) store.change({ action: 'set-role', role, grants: { read, write: [], manage: [] } });
+  for (const role of names)
+    store.change({ action: 'set-role', role, grants: { read, write: [], manage: [] } });
   const first = await list();
   const second = await list(ADA, first.next ?? assert.fail('the list has two pages'));
-  assert.deepEqual([...first.roles, ...second.roles].map(({ name }) => name), ['admin', 'app', ...names]);
+  assert.deepEqual(
+    [...first.roles, ...second.roles].map(({ name }) => name),
+    ['admin', 'app', ...names],
+  );
   assert.deepEqual([second.users.length, second.next], [2, null]);
 });

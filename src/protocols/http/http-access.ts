@@ -75,13 +75,22 @@ const changeShape = operation({
   'remove-role': record({ op: oneOf('remove-role'), role }),
   'create-token': record({ op: oneOf('create-token'), user, ttl: optional(duration) }),
   'remove-token': record({ op: oneOf('remove-token'), id: made(text, checkedTokenId) }),
-  'set-quota': record({ op: oneOf('set-quota'), prefix: prefixBytes, keys: limit, bytes: limit, requests: limit }),
+  'set-quota': record({
+    op: oneOf('set-quota'),
+    prefix: prefixBytes,
+    keys: limit,
+    bytes: limit,
+    requests: limit,
+  }),
   'remove-quota': record({ op: oneOf('remove-quota'), prefix: prefixBytes }),
   enable: record({ op: oneOf('enable') }),
   disable: record({ op: oneOf('disable') }),
 });
 
-const seconds: Shape<number> = { ...whole(0), schema: { type: 'number', description: 'seconds until expiry' } };
+const seconds: Shape<number> = {
+  ...whole(0),
+  schema: { type: 'number', description: 'seconds until expiry' },
+};
 const use = record({ used: whole(0), max: orNull(whole(0)) });
 
 const pageShape = record({

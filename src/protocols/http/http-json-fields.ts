@@ -4,7 +4,9 @@ import { invalid, ttlMsOf } from './http-key-requests.ts';
 import { made, optional, text, whole, type Shape } from './http-shapes.ts';
 
 /** A key prefix, optionally percent-encoded as in a path. Unescaped characters are encoded as UTF-8. */
-export const prefixBytes: Shape<string> = made(text, (written) => unescapeBytes(Buffer.from(written, 'utf8').toString('latin1')));
+export const prefixBytes: Shape<string> = made(text, (written) =>
+  unescapeBytes(Buffer.from(written, 'utf8').toString('latin1')),
+);
 
 export const keyBytes: Shape<string> = made(prefixBytes, (key) => {
   if (key === '') throw invalid('a key must not be empty');

@@ -18,11 +18,7 @@ import { allFeatures, feature } from './rpc-handshake.ts';
 
 export type { Fence } from '../../../kv/ops.ts';
 export type { Credentials } from '../../../wire/credentials.ts';
-export {
-  excessOf,
-  type AccessChange,
-  type UserChange,
-} from '../../../kv/access/access-change.ts';
+export { excessOf, type AccessChange, type UserChange } from '../../../kv/access/access-change.ts';
 export { countOp } from '../../../kv/counting.ts';
 export { isUrgent, readsBack, tooNew } from '../../../kv/operations.ts';
 export type { Op } from '../../../kv/ops.ts';

@@ -27,6 +27,12 @@ export interface ServerState {
   readonly uptimeMs: number;
   readonly walBytesOnDisk: number;
   readonly program?: string;
+  /** The cluster version. Absent means 1. */
+  readonly release?: number;
+  /** What the cluster is waiting for before it raises its version, or an empty string. */
+  readonly upgrade?: string;
+  /** When the last backup was taken, in milliseconds since the Unix epoch. */
+  readonly lastBackupAt?: number | null;
   readonly refusal: string;
   readonly places?: readonly { readonly id: number; readonly at: ServerEndpoints | null }[];
   readonly diskFreeBytes?: number | null;

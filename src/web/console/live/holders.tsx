@@ -53,7 +53,7 @@ function whoOf({ holder, address, clientName }: Holder): ComponentChild {
         origin || '–'
       ) : (
         <>
-          {clientName} <span class="quiet">{origin}</span>
+          {clientName} {origin !== '' && <span class="quiet">({origin})</span>}
         </>
       )}
     </span>
@@ -88,7 +88,7 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
       title: 'Waiters',
       cell: ({ waiting = [] }) => (waiting.length === 0 ? 'none' : waiting.map(whoOf)),
     },
-    since,
+    { ...since, isMinor: true },
     left,
   ],
   leases: [

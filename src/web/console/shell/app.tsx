@@ -1,12 +1,15 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Toasts, Button, Dialog, Field, Mark, Notice } from '../../ui/index.ts';
+import { AccessView } from '../access/access-view.tsx';
 import { account, watchAccount, logIn } from '../api/account.ts';
 import { watchCluster } from '../api/cluster.ts';
 import { ApiError, textOfError } from '../api/request.ts';
+import { BackupsView } from '../backups/backups-view.tsx';
 import { ClusterView } from '../cluster/cluster-view.tsx';
 import { textOfKey } from '../keys/key-text.ts';
 import { KeysView } from '../keys/keys-view.tsx';
 import { LiveView } from '../live/live-view.tsx';
+import { QuotasView } from '../quotas/quotas-view.tsx';
 import { SlowView } from '../slow/slow-view.tsx';
 import { Condition } from './condition.tsx';
 import { Header, titles } from './header.tsx';
@@ -20,6 +23,9 @@ const contents: Readonly<Record<View, () => preact.JSX.Element>> = {
   keys: KeysView,
   live: LiveView,
   slow: SlowView,
+  access: AccessView,
+  quotas: QuotasView,
+  backups: BackupsView,
 };
 
 export function App() {

@@ -11,6 +11,9 @@ export const titles: Readonly<Record<View, string>> = {
   keys: 'Keys',
   live: 'Live',
   slow: 'Slow requests',
+  access: 'Access',
+  quotas: 'Quotas',
+  backups: 'Backups',
 };
 
 export function Header() {

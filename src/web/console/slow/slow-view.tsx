@@ -53,6 +53,8 @@ async function load(signal: AbortSignal): Promise<void> {
 /** A latency breakdown of the slowest recent requests. */
 export function SlowView() {
   useEffect(() => whileVisible(POLL_INTERVAL_MS, load), []);
+  // Another user may log in next.
+  useEffect(() => () => (requests.value = null), []);
   const list = requests.value;
   const slowest = list?.[0]?.totalMs ?? 0;
   return (

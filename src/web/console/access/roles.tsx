@@ -1,0 +1,217 @@
+import { useState } from 'preact/hooks';
+import { trimName } from '../../../base/input/words.ts';
+import { counted } from '../../ui/figures.ts';
+import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
+import { access, type Access, type Grants, type KeyRange, type Role } from '../api/access.ts';
+import type { Permission } from '../api/account.ts';
+import { actionsColumn, manages, Open, titled } from './access-page.tsx';
+import { ChangeDialog } from './change-dialog.tsx';
+import { Prefix, PrefixInput, prefixOf, typedOf, type TypedPrefix } from './inputs.tsx';
+
+const BUILT_IN = 'admin';
+
+const permissions: readonly (readonly [Permission, title: string])[] = [
+  ['read', 'Read'],
+  ['write', 'Read and write'],
+  ['manage', 'Manage'],
+];
+
+const rangeTitles: Readonly<Record<KeyRange['right'], string>> = {
+  read: 'Read',
+  write: 'Write only',
+  both: 'Read and write',
+};
+
+const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) => (
+  <span class="permission">
+    {rangeTitles[right]}: from {start === '' ? 'the first key' : <Prefix prefix={start} />} to{' '}
+    {end === null ? (
+      'the last key'
+    ) : (
+      <>
+        <Prefix prefix={end} /> (exclusive)
+      </>
+    )}
+  </span>
+);
+
+/** A role's permissions, with one line for each kind. */
+export function Permissions({ grants }: { readonly grants: Grants }) {
+  const granted = permissions.filter(([right]) => grants[right].length > 0);
+  if (granted.length + grants.ranges.length === 0)
+    return <span class="permission quiet">no permissions</span>;
+  return (
+    <>
+      {granted.map(([right, title]) => (
+        <span key={right} class="permission">
+          {title}:{' '}
+          {grants[right].map((prefix) => (
+            <>
+              <Prefix prefix={prefix} />{' '}
+            </>
+          ))}
+        </span>
+      ))}
+      {grants.ranges.map((range) => (
+        <Range range={range} />
+      ))}
+    </>
+  );
+}
+
+export function Roles({ state: { roles, users } }: { readonly state: Access }) {
+  const userCount = (role: Role): number => users.filter((user) => user.roles.includes(role.name)).length;
+  const columns: Column<Role>[] = [
+    {
+      title: 'Role',
+      cell: ({ name }) => (
+        <>
+          <bdi>{name}</bdi> {name === BUILT_IN && <Badge>Built in</Badge>}
+        </>
+      ),
+    },
+    { title: 'Permissions', cell: (role) => <Permissions grants={role} /> },
+  ];
+  if (manages())
+    columns.push(
+      titled({ title: 'Users', isNumber: true, cell: userCount }),
+      actionsColumn((role) =>
+        role.name === BUILT_IN ? null : (
+          <>
+            <Open kind="quiet" label={`Edit ${role.name}`} text="Edit" opens={<RoleDialog role={role} />} />
+            <Open
+              kind="quiet"
+              icon="delete"
+              label={`Delete ${role.name}`}
+              text={null}
+              opens={<DeleteDialog role={role.name} users={userCount(role)} />}
+            />
+          </>
+        ),
+      ),
+    );
+  return (
+    <>
+      {manages() && <Open kind="primary" icon="add" label="New role" opens={<RoleDialog role={null} />} />}
+      <Table
+        label="Roles"
+        columns={columns}
+        rows={roles}
+        keyOf={({ name }) => name}
+        empty="You have no roles."
+      />
+    </>
+  );
+}
+
+interface Line {
+  readonly right: Permission;
+  readonly prefix: TypedPrefix;
+}
+
+const NEW_LINE: Line = { right: 'read', prefix: '' };
+
+const linesOf = (grants: Grants): Line[] =>
+  permissions.flatMap(([right]) => grants[right].map((prefix) => ({ right, prefix: typedOf(prefix) })));
+
+/** Creates a role if `role` is null, and edits it otherwise. */
+function RoleDialog({ role }: { readonly role: Role | null }) {
+  const [typed, setTyped] = useState(role?.name ?? '');
+  const name = trimName(typed);
+  const [lines, setLines] = useState(role === null ? [NEW_LINE] : linesOf(role));
+  const [ranges, setRanges] = useState(role?.ranges ?? []);
+  const isTaken = role === null && access.value?.roles.some((other) => other.name === name) === true;
+  const prefixes = (wanted: Permission): string[] => [
+    ...new Set(
+      lines
+        .filter(({ right, prefix }) => right === wanted && prefix !== '')
+        .map(({ prefix }) => prefixOf(prefix)),
+    ),
+  ];
+  const grants = { read: prefixes('read'), write: prefixes('write'), manage: prefixes('manage'), ranges };
+  return (
+    <ChangeDialog
+      title={role === null ? 'New role' : `Edit role ${name}`}
+      verb={role === null ? 'Create role' : 'Save'}
+      change={isTaken ? null : { op: 'set-role', role: name, ...grants }}
+      done={role === null ? 'Role created.' : 'Role saved.'}
+    >
+      {role === null && (
+        <Field
+          label="Name"
+          required
+          autofocus
+          autocapitalize="none"
+          fault={isTaken ? 'A role with this name already exists.' : undefined}
+          value={typed}
+          onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+        />
+      )}
+      <fieldset class="grants">
+        <legend class="field-label">Permissions</legend>
+        {lines.map((line, at) => (
+          <div key={at} class="grant">
+            <select
+              class="input"
+              aria-label="Permission"
+              value={line.right}
+              onChange={({ currentTarget }) =>
+                setLines(lines.with(at, { ...line, right: currentTarget.value as Permission }))
+              }
+            >
+              {permissions.map(([right, title]) => (
+                <option key={right} value={right}>
+                  {title}
+                </option>
+              ))}
+            </select>
+            <PrefixInput
+              value={line.prefix}
+              onChange={(prefix) => setLines(lines.with(at, { ...line, prefix }))}
+            />
+            <Button
+              kind="quiet"
+              icon="close"
+              aria-label="Remove permission"
+              onClick={() => setLines(lines.toSpliced(at, 1))}
+            />
+          </div>
+        ))}
+        {ranges.map((range, at) => (
+          <div key={`range ${at}`} class="grant">
+            <Range range={range} />
+            <Button
+              kind="quiet"
+              icon="close"
+              aria-label="Remove range"
+              onClick={() => setRanges(ranges.toSpliced(at, 1))}
+            />
+          </div>
+        ))}
+        <Button icon="add" onClick={() => setLines([...lines, NEW_LINE])}>
+          Add permission
+        </Button>
+      </fieldset>
+      <p class="quiet">
+        Manage on all keys makes a user an administrator. On a prefix, it is the same as read and write.
+      </p>
+    </ChangeDialog>
+  );
+}
+
+const DeleteDialog = ({ role, users }: { readonly role: string; readonly users: number }) => (
+  <ChangeDialog
+    title={`Delete role ${role}?`}
+    verb="Delete role"
+    isDestructive
+    change={{ op: 'remove-role', role }}
+    done="Role deleted."
+  >
+    <p>
+      {users === 0
+        ? 'No user has this role.'
+        : `${counted(users, 'user')} will lose its permissions immediately.`}{' '}
+      This cannot be undone.
+    </p>
+  </ChangeDialog>
+);

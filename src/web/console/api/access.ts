@@ -1,0 +1,157 @@
+import { computed, signal } from '@preact/signals';
+import { whileVisible } from '../shell/visible.ts';
+import { account, readAccount } from './account.ts';
+import { isLeaderless, ownState } from './cluster.ts';
+import { ApiError, callJson, isReached } from './request.ts';
+
+export interface Token {
+  readonly id: string;
+  /** The remaining lifetime in seconds, or null if the token does not expire. */
+  readonly ttl: number | null;
+  /** True if a login to the console or through the etcd API has created the token. */
+  readonly isLogin: boolean;
+}
+
+export interface User {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly hasPassword: boolean;
+  readonly tokens: readonly Token[];
+}
+
+/** A permission on the keys from `start` to `end` (exclusive, or null for no bound). Only etcd clients create these. */
+export interface KeyRange {
+  readonly right: 'read' | 'write' | 'both';
+  readonly start: string;
+  readonly end: string | null;
+}
+
+/** The prefixes on which a role has each permission. All keys and prefixes are percent-encoded. */
+export interface Grants {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  readonly manage: readonly string[];
+  readonly ranges: readonly KeyRange[];
+}
+
+export interface Role extends Grants {
+  readonly name: string;
+}
+
+export interface Usage {
+  readonly used: number;
+  readonly max: number | null;
+}
+
+export interface Quota {
+  readonly prefix: string;
+  readonly keys: Usage;
+  readonly bytes: Usage;
+  readonly requests: number | null;
+  /** False while the keys that existed before the quota are still being counted. */
+  readonly isCounted: boolean;
+}
+
+/** The users, roles and quotas that the current user is allowed to see. */
+export interface Access {
+  /** True if authentication is enabled. */
+  readonly isOn: boolean;
+  readonly user: string | null;
+  /** The ID of the token with which this browser is logged in. */
+  readonly token: string | null;
+  readonly users: readonly User[];
+  readonly roles: readonly Role[];
+  readonly quotas: readonly Quota[];
+  /** The clients that connected to this server without credentials. */
+  readonly unnamed: readonly { readonly address: string; readonly connections: number }[];
+}
+
+export interface QuotaLimits {
+  readonly keys?: number;
+  readonly bytes?: number;
+  readonly requests?: number;
+}
+
+export type AccessChange =
+  | {
+      readonly op: 'set-user';
+      readonly user: string;
+      readonly when: 'absent' | 'present';
+      readonly roles?: readonly string[];
+      readonly password?: string | null;
+    }
+  | { readonly op: 'remove-user'; readonly user: string }
+  | ({ readonly op: 'set-role'; readonly role: string } & Grants)
+  | { readonly op: 'remove-role'; readonly role: string }
+  | { readonly op: 'create-token'; readonly user: string; readonly ttl?: string }
+  | { readonly op: 'remove-token'; readonly id: string }
+  | ({ readonly op: 'set-quota'; readonly prefix: string } & QuotaLimits)
+  | { readonly op: 'remove-quota'; readonly prefix: string }
+  | { readonly op: 'enable' | 'disable' };
+
+type Page = Access & { readonly next: string | null };
+
+const POLL_INTERVAL_MS = 5_000;
+
+/** Null until the first response. */
+export const access = signal<Access | null>(null);
+export const accessFault = signal<ApiError | null>(null);
+
+/** True if the cluster version is too old for users, quotas and the time of the last backup. */
+export const needsUpgrade = computed(() => ownState.value !== null && (ownState.value.release ?? 1) < 2);
+
+export const isChangeable = computed(() => isReached.value && !isLeaderless.value && !needsUpgrade.value);
+
+/** True if one of the user's roles can manage all keys. */
+export const isAdministrator = (user: Pick<User, 'roles'>, roles: readonly Role[]): boolean =>
+  roles.some(({ name, manage }) => user.roles.includes(name) && manage.includes(''));
+
+/** Identifies the newest read. Older ones may have missed a change, or were made for another user. */
+let reads = 0;
+
+export async function readAccess(): Promise<void> {
+  const read = ++reads;
+  try {
+    const state = await readPages();
+    if (read !== reads) return;
+    access.value = state;
+    accessFault.value = null;
+    const own = state.users.find(({ name }) => name === state.user);
+    const manages = !state.isOn || (own !== undefined && isAdministrator(own, state.roles));
+    if (state.isOn !== account.value?.asksForUsers || manages !== account.value.manages) await readAccount();
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    // The login form handles a 401.
+    if (read === reads && error.status !== 401) accessFault.value = error;
+  }
+}
+
+async function readPages(): Promise<Access> {
+  const path = `v1/access?consistency=${isLeaderless.value ? 'stale' : 'linearizable'}`;
+  let all: Page = await callJson('GET', path);
+  while (all.next !== null) {
+    const page: Page = await callJson('GET', `${path}&after=${all.next}`);
+    all = {
+      ...page,
+      users: [...all.users, ...page.users],
+      roles: [...all.roles, ...page.roles],
+      quotas: [...all.quotas, ...page.quotas],
+    };
+  }
+  return all;
+}
+
+/** Polls until the returned function is called, which also discards the data, because another user may log in next. */
+export function watchAccess(): () => void {
+  const stop = whileVisible(POLL_INTERVAL_MS, readAccess);
+  return () => {
+    stop();
+    reads++;
+    access.value = null;
+    accessFault.value = null;
+  };
+}
+
+/** Rejects with an `ApiError`. `token` is set for `create-token`. */
+export const changeAccess = (change: AccessChange): Promise<{ readonly token?: string }> =>
+  callJson('POST', 'v1/access', { json: change });

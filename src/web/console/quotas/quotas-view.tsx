@@ -1,0 +1,209 @@
+import { useState } from 'preact/hooks';
+import { parseBytes } from '../../../base/input/parse-bytes.ts';
+import { trimWord } from '../../../base/input/words.ts';
+import { bytesText, countText } from '../../ui/figures.ts';
+import { Badge, Field, Notice, Table, type Column } from '../../ui/index.ts';
+import { AccessPage, actionsColumn, manages, Open, titled } from '../access/access-page.tsx';
+import { ChangeDialog } from '../access/change-dialog.tsx';
+import { Prefix, PrefixInput, prefixOf, type TypedPrefix } from '../access/inputs.tsx';
+import { access, type Quota, type QuotaLimits, type Usage } from '../api/access.ts';
+import './quotas.css';
+
+/** The share of a limit above which usage is highlighted. */
+const NEARLY_FULL = 0.9;
+
+interface MeterProps {
+  readonly usage: Usage;
+  readonly isCounted: boolean;
+  readonly text: (amount: number) => string;
+}
+
+function Meter({ usage: { used, max }, isCounted, text }: MeterProps) {
+  const amount = `${isCounted ? '' : 'at least '}${text(used)}`;
+  if (max === null) return <>{amount}</>;
+  const level = used >= max ? 'full' : used >= max * NEARLY_FULL ? 'nearly-full' : 'low';
+  return (
+    <span class="usage">
+      <span>
+        {amount} of {text(max)} {level === 'full' && <Badge tone="bad">Full</Badge>}
+        {level === 'nearly-full' && <Badge tone="warn">Nearly full</Badge>}
+      </span>
+      <span class={`meter is-${level}`} aria-hidden="true">
+        <span style={{ width: `${level === 'full' ? 100 : (used / max) * 100}%` }} />
+      </span>
+    </span>
+  );
+}
+
+const columns: readonly Column<Quota>[] = [
+  { title: 'Prefix', cell: ({ prefix }) => <Prefix prefix={prefix} /> },
+  titled({
+    title: 'Keys',
+    cell: ({ keys, isCounted }) => <Meter usage={keys} isCounted={isCounted} text={countText} />,
+  }),
+  titled({
+    title: 'Size',
+    cell: ({ bytes, isCounted }) => <Meter usage={bytes} isCounted={isCounted} text={bytesText} />,
+  }),
+  titled({
+    title: 'Rate limit',
+    isNumber: true,
+    cell: ({ requests }) => (requests === null ? 'none' : `${countText(requests)}/s`),
+  }),
+];
+
+const actions = actionsColumn<Quota>((quota) => (
+  <>
+    <Open kind="quiet" label="Edit" opens={<QuotaDialog quota={quota} />} />
+    <Open
+      kind="quiet"
+      icon="delete"
+      label="Delete"
+      text={null}
+      opens={<DeleteDialog prefix={quota.prefix} />}
+    />
+  </>
+));
+
+/** The quotas and their usage. */
+export const QuotasView = () => (
+  <AccessPage
+    title="Quotas"
+    what="Quotas"
+    restriction="You are not an administrator, so you see only the quotas on keys that you can read, and cannot change them."
+  >
+    {({ quotas, isOn }) => (
+      <>
+        <div class="admin-row">
+          <p class="quiet">
+            A quota limits the keys under a prefix, their size, and the requests that each server accepts for
+            them. {!isOn && 'Authentication is disabled, so every client can change quotas.'}
+          </p>
+          {manages() && (
+            <Open kind="primary" icon="add" label="New quota" opens={<QuotaDialog quota={null} />} />
+          )}
+        </div>
+        <Table
+          label="Quotas"
+          columns={manages() ? [...columns, actions] : columns}
+          rows={quotas}
+          keyOf={({ prefix }) => prefix}
+          empty="No quotas."
+        />
+      </>
+    )}
+  </AccessPage>
+);
+
+const parseCount = (text: string): number | null => (/^\d{1,15}$/.test(text) ? Number(text) : null);
+
+const limitFields = [
+  { name: 'keys', label: 'Maximum number of keys', form: 'a whole number', parse: parseCount },
+  {
+    name: 'bytes',
+    label: 'Maximum size of keys and values',
+    form: 'a size, such as 500MB or 1GiB',
+    parse: parseBytes,
+  },
+  {
+    name: 'requests',
+    label: 'Maximum requests per second on each server',
+    form: 'a whole number',
+    parse: parseCount,
+  },
+] as const;
+
+const units = [
+  ['TiB', 2 ** 40],
+  ['TB', 1e12],
+  ['GiB', 2 ** 30],
+  ['GB', 1e9],
+  ['MiB', 2 ** 20],
+  ['MB', 1e6],
+  ['KiB', 2 ** 10],
+  ['kB', 1e3],
+] as const;
+
+/** Formats a size without rounding, so that saving the form does not change it. */
+function exactSize(bytes: number): string {
+  const [name, size] = units.find(([, size]) => bytes >= size && bytes % size === 0) ?? ['', 1];
+  return `${bytes / size}${name}`;
+}
+
+/** Creates a quota if `quota` is null, and edits it otherwise. */
+function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
+  const [typedPrefix, setPrefix] = useState<TypedPrefix>('');
+  const [typed, setTyped] = useState({
+    keys: String(quota?.keys.max ?? ''),
+    bytes: quota?.bytes.max == null ? '' : exactSize(quota.bytes.max),
+    requests: String(quota?.requests ?? ''),
+  });
+  const prefix = quota?.prefix ?? prefixOf(typedPrefix);
+  const isTaken =
+    quota === null &&
+    typedPrefix !== '' &&
+    access.value?.quotas.some((other) => other.prefix === prefix) === true;
+  const parsed = limitFields.flatMap(({ name, parse }) => {
+    const text = trimWord(typed[name]);
+    return text === '' ? [] : [[name, parse(text)] as const];
+  });
+  const invalid = parsed.filter(([, limit]) => limit === null).map(([name]) => name);
+  const limits: QuotaLimits = Object.fromEntries(parsed.filter(([, limit]) => limit !== null));
+  const isExceeded =
+    quota !== null &&
+    (quota.keys.used > (limits.keys ?? Infinity) || quota.bytes.used > (limits.bytes ?? Infinity));
+  return (
+    <ChangeDialog
+      title={quota === null ? 'New quota' : 'Edit quota'}
+      verb={quota === null ? 'Create quota' : 'Save'}
+      change={
+        isTaken || parsed.length === 0 || invalid.length > 0 ? null : { op: 'set-quota', prefix, ...limits }
+      }
+      done={quota === null ? 'Quota created.' : 'Quota saved.'}
+    >
+      {quota === null ? (
+        <div class="field">
+          <span class="field-label">Applies to</span>
+          <PrefixInput value={typedPrefix} onChange={setPrefix} />
+          {isTaken && <p class="field-fault">This prefix already has a quota.</p>}
+        </div>
+      ) : (
+        <p>
+          <Prefix prefix={prefix} />
+        </p>
+      )}
+      {limitFields.map(({ name, label, form }) => (
+        <Field
+          key={name}
+          label={label}
+          placeholder="no limit"
+          hint={name === 'bytes' ? 'Such as 500MB or 1GiB.' : undefined}
+          fault={invalid.includes(name) ? `Enter ${form}.` : undefined}
+          value={typed[name]}
+          onInput={({ currentTarget }) => setTyped({ ...typed, [name]: currentTarget.value })}
+        />
+      ))}
+      {isExceeded ? (
+        <Notice tone="warn">
+          The usage already exceeds this limit. Existing keys are kept, but writes that add data will fail.
+        </Notice>
+      ) : (
+        <p class="quiet">Set at least one limit. Existing keys are kept, even if they exceed it.</p>
+      )}
+    </ChangeDialog>
+  );
+}
+
+const DeleteDialog = ({ prefix }: { readonly prefix: string }) => (
+  <ChangeDialog
+    title="Delete this quota?"
+    verb="Delete quota"
+    isDestructive
+    change={{ op: 'remove-quota', prefix }}
+    done="Quota deleted."
+  >
+    <p>
+      The limits on <Prefix prefix={prefix} /> will no longer apply. No keys are deleted.
+    </p>
+  </ChangeDialog>
+);
