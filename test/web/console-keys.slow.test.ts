@@ -233,7 +233,7 @@ test('folders come first with their counts, also behind many keys or in large nu
   await page.keyboard.press('End');
   await seen(page, '1,500 folders so far');
   await page.keyboard.press('End');
-  await seen(page, /^1,500 folders and 1 key$/);
+  await seen(page, '1,500 folders and 1 key');
   await page.keyboard.press('Enter');
   await startsWith('name 1 byte');
   await list.locator(':focus').waitFor();

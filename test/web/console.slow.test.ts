@@ -235,7 +235,15 @@ test('charts show the chosen time range, and mark elections apart from the data'
   const elections = Array.from({ length: 361 }, (_, at) => Number(at === 348 || at === 180));
   const series = { writes: elections.map(() => 5), elections };
   const json = { everyMs: 10_000, fromMs: Date.UTC(2025, 0, 1, 11), series };
-  await page.route(/v1\/cluster\/series/, (route) => route.fulfill({ json }));
+  // Another server reports the same elections one sample later.
+  const later = { ...json, series: { ...series, elections: [0, ...elections.slice(0, -1)] } };
+  await page.route(/v1\/cluster\/series\?server=0/, (route) => route.fulfill({ json }));
+  await page.route(/v1\/cluster\/series\?server=1/, (route) => route.fulfill({ json: later }));
+  const state = (await (await fetch(`${fixture.address(0)}v1/cluster`)).json()) as { servers: object[] };
+  state.servers.push({ id: 1, up: false });
+  await page.route(/v1\/cluster$/, (route) => route.fulfill({ json: state }));
+  await page.reload();
+  await seen(page, 'Server 1 is down');
   await page.getByRole('link', { name: 'Cluster', exact: true }).click();
   const chart = page.getByRole('figure').first();
   const hover = (share: number, time: RegExp): Promise<unknown> =>

@@ -96,7 +96,12 @@ function OneChart({ series, ids, seen, rangeMs, ...rest }: OneChartProps) {
 /** The times of leader elections. An election that several servers report counts once. */
 function electionsOf(ids: readonly number[], rangeMs: number): number[] {
   const { times, values } = linesOf('elections', ids, rangeMs);
-  return times.filter((_, at) => values.some((line) => (line[at] ?? 0) > 0));
+  const reporters = (at: number): typeof values => values.filter((line) => (line[at] ?? 0) > 0);
+  // Servers take their samples at different moments, so some report an election one slot after the others.
+  return times.filter((_, at) => {
+    const before = reporters(at - 1);
+    return reporters(at).some((line) => before.length === 0 || before.includes(line));
+  });
 }
 
 function ElectionText({ times }: { readonly times: readonly number[] }) {
