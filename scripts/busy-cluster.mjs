@@ -1,7 +1,7 @@
 // A cluster with sample keys and recent traffic, for the screenshots of the console.
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const BUSY_MS = 150_000;
+const BUSY_MS = 320_000;
 
 /** Returns a `ConsoleFixture` (see `test/support/browser.ts`), which the caller must close. */
 export async function busyCluster() {
