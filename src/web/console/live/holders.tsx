@@ -70,6 +70,7 @@ const who: Column<Holding> = { title: 'Held by', cell: whoOf };
 const since: Column<Holding> = {
   title: 'Held for',
   isNumber: true,
+  isMinor: true,
   cell: ({ since }) => (since === null ? '–' : spanText(Math.max(0, now.value - since))),
 };
 const left: Column<Holding> = {
@@ -88,7 +89,7 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
       title: 'Waiters',
       cell: ({ waiting = [] }) => (waiting.length === 0 ? 'none' : waiting.map(whoOf)),
     },
-    { ...since, isMinor: true },
+    since,
     left,
   ],
   leases: [
@@ -102,7 +103,7 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
     since,
     left,
   ],
-  sessions: [id, who, since, left],
+  sessions: [id, who, { ...since, isMinor: false }, left],
   clients: [
     { title: 'Client', cell: whoOf },
     { title: 'Protocol', cell: ({ protocol }) => protocol },
