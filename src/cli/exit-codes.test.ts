@@ -11,4 +11,5 @@ test('an exceeded storage quota exits with 2, and an exceeded rate limit with 4'
 
 test('a compacted version exits with 2, because 1 would mean that the keys did not exist', () => {
   assert.equal(exitCodeOf(new KvraftError('COMPACTED', 'compacted')), 2);
+  assert.equal(exitCodeOf(new KvraftError('COMPACTED', 'compacted', { outcome: 'unknown' })), 5);
 });

@@ -43,9 +43,10 @@ export function exitCodeOf(error: unknown): number {
     case 'PERMISSION_DENIED':
     case 'WRONG_CLUSTER':
     case 'WRONG_INCARNATION':
-    // A version that is no longer available says nothing about its keys.
-    case 'COMPACTED':
       return exitCodes.usage;
+    case 'COMPACTED':
+      // A version that is no longer available says nothing about its keys.
+      return error.outcome === 'unknown' ? exitCodes.unknown : exitCodes.usage;
     case 'LOG_DAMAGED':
     case 'STORE_DAMAGED':
       return exitCodes.damaged;
