@@ -209,7 +209,8 @@ test('import redis', { skip }, async (t) => {
     ] as const) {
       const { code, stderr } = await run('import', 'redis', ...args);
       assert.match(stderr, message);
-      assert.deepEqual([code, stderr.includes('secret')], [exitCode, false]);
+      assert.doesNotMatch(stderr, /secret|KVRAFT_USER/);
+      assert.equal(code, exitCode);
     }
     await ok('import', 'redis', secure('ada:p%40ss%20word'), ...files);
     assert.equal(await redis.get('a'), '1');

@@ -33,6 +33,10 @@ function parseUrl(text: string): { url: URL; username: string; password: string 
   throw invalid('expected a URL such as redis://host:6379 or rediss://user:password@host:6379/0');
 }
 
+const PASSWORD_ADVICE = 'Put the password in the URL or in KVRAFT_REDIS_PASSWORD';
+
+const isRejectedLogin = (error: unknown): boolean => /^(?:NOAUTH|WRONGPASS)/.test(messageOf(error));
+
 function pemOf(file: string | undefined): Buffer | undefined {
   try {
     return file === undefined ? undefined : readPem(file);
@@ -96,7 +100,7 @@ export class RedisSource {
     return tryPassword(
       this.#options.password ?? '',
       (password) => this.#connectWith(password, database),
-      (error) => error instanceof KvraftError && error.code === 'UNAUTHENTICATED',
+      (error) => error instanceof KvraftError && isRejectedLogin(error.cause),
     );
   }
 
@@ -110,7 +114,7 @@ export class RedisSource {
       await redis.connect();
       // ioredis is ready before the reply to AUTH has arrived. PING itself may be forbidden or renamed.
       await redis.ping().catch((error: unknown) => {
-        if (!isReplyError(error) || /^(?:NOAUTH|WRONGPASS)/.test(error.message)) throw error;
+        if (!isReplyError(error) || isRejectedLogin(error)) throw error;
       });
       if (database !== 0) await redis.select(database);
       return redis;
@@ -121,11 +125,8 @@ export class RedisSource {
 
   #failure(cause: unknown): KvraftError {
     const message = `Redis at ${this.address}: ${messageOf(cause)}`;
-    if (/NOAUTH|WRONGPASS/.test(message))
-      return new KvraftError(
-        'UNAUTHENTICATED',
-        `${message} Put the password in the URL or in KVRAFT_REDIS_PASSWORD`,
-      );
+    // `UNAUTHENTICATED` would refer the user to the credentials for kvraft.
+    if (isRejectedLogin(cause)) return new KvraftError('INVALID_ARGUMENT', `${message} ${PASSWORD_ADVICE}`, { cause });
     return new KvraftError(isReplyError(cause) ? 'INVALID_ARGUMENT' : 'UNREACHABLE', message, { cause });
   }
 }
