@@ -3,6 +3,8 @@ import { isDecomposed, isGarbled, lineError, NOT_UTF_8, splitLines } from './tex
 import { isQuoted, trimWord } from './words.ts';
 
 const TOKEN_PREFIX = 'kvraft_';
+/** A user name can have that prefix too, and a password can start with `#`. */
+const WHOLE_TOKEN = /^kvraft_[0-9a-z]+_[\w-]{43}$/;
 
 type Login = { readonly token: string } | { readonly user: string; readonly password: string };
 
@@ -23,7 +25,7 @@ export function* credentialsLines(name: string, text: string): Generator<Credent
       throw lineError(name, at + 1, 'expected "host:port token" or "host:port user password"');
     if (/\p{Cc}/u.test(server)) throw lineError(name, at + 1, 'the address contains a control character');
     const token = trimWord(first);
-    const isToken = password === '' || (token.startsWith(TOKEN_PREFIX) && /^\s*(#|$)/.test(password));
+    const isToken = password === '' || (WHOLE_TOKEN.test(token) && /^\s*(#|$)/.test(password));
     yield {
       number: at + 1,
       server: trimWord(server),

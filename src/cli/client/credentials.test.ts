@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
 import { savedForms, unsupportedForms } from '../../base/input/saved-forms.test-support.ts';
+import { makeToken } from '../../base/token.ts';
 import type { Credentials } from '../../client/index.ts';
 import { findCredentials, tryLogin } from './credentials.ts';
 
@@ -29,10 +30,11 @@ async function attempts(login: Credentials | null, right: string): Promise<strin
 }
 
 test('every way of saving a credentials file logs in, or gives an error with the cause', async () => {
-  const text = '# Zugänge\nA:1    kvraft_a_b\nb:1\tkvraft_c_d  # expires in May\n*      ada     größe  42\n';
+  const [a, b] = [makeToken().text, makeToken().text];
+  const text = `# Zugänge\nA:1    ${a}\nb:1\t${b}  # expires in May\n*      ada     größe  42\n`;
   for (const [form, bytes] of savedForms(text)) {
-    assert.deepEqual(await find(bytes, 'a:1'), { token: 'kvraft_a_b' }, form);
-    assert.deepEqual(await find(bytes, 'b:1'), { token: 'kvraft_c_d' }, form);
+    assert.deepEqual(await find(bytes, 'a:1'), { token: a }, form);
+    assert.deepEqual(await find(bytes, 'b:1'), { token: b }, form);
     assert.equal((await attempts(await find(bytes, 'c:1'), 'größe  42')).length, 2, form);
   }
   for (const [message, bytes] of unsupportedForms(text))
@@ -49,6 +51,10 @@ test('every way of saving a credentials file logs in, or gives an error with the
   ];
   for (const [bytes, message] of doubtful)
     await assert.rejects(attempts(await find(bytes, 'c:1'), 'secret'), { code: 'UNAUTHENTICATED', message });
+});
+
+test('a user whose name starts like a token can have a password that starts like a comment', async () => {
+  assert.deepEqual(await find('* kvraft_ci_bot #1 pw', 'a:1'), { user: 'kvraft_ci_bot', password: '#1 pw' });
 });
 
 test('a password is tried as written first, and again only after a rejection', async () => {
