@@ -45,8 +45,8 @@ const THREAD = new URL('server-worker.js', import.meta.url);
  * one.
  *
  * Without `id` and `config`, starts a standalone server, like `kvraft dev`. That server stores its data in
- * `./data` and accepts only local connections, on ports 8000 (text and RPC), 8100 (HTTP) and 6379 (Redis) or
- * the next free ones. `status()` reports the ports.
+ * `./data` and accepts only local connections, on ports 8000 (text and RPC), 8100 (HTTP), 8700 (etcd) and 8800
+ * (Redis) or the next free ones. `status()` reports the ports.
  *
  * Rejects with a `KvraftError`: `INVALID_ARGUMENT`, `INVALID_CONFIG` (also if a port or directory is
  * unavailable; `retryable` if that may be temporary), `DATA_LOCKED` (another process or thread is running

@@ -17,3 +17,10 @@ test('a start that fails because a port is in use is retried a limited number of
   const never = startAlone({}, () => Promise.reject(taken));
   await assert.rejects(never, taken);
 });
+
+test('the default ports of etcd and Redis are left free unless they are requested', async () => {
+  const { config } = await startAlone({}, async () => running);
+  const ports = config.servers.flatMap(({ listeners }) => listeners.map(({ port }) => port));
+  assert.equal(ports.length, 4);
+  assert.ok(Math.min(...ports) >= 8_000, ports.join());
+});

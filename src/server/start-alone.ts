@@ -2,19 +2,19 @@ import { KvraftError } from '../base/errors.ts';
 import { isTakenPort } from '../base/listening-port.ts';
 import type { Environment } from './config-fields.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from './config.ts';
-import { FIRST_PORTS, plainServers, DEFAULT_PORTS, type PlainServer } from './plain-config.ts';
+import { DEFAULT_PORTS, FIRST_PORTS, LOCAL_PORTS, plainServers, type PlainServer } from './plain-config.ts';
 import type { ServerStatus } from './status.ts';
 
 export interface AloneOptions {
   /** The directory that contains the server's data directory. Default: `./data`. */
   readonly dataDir?: string;
   readonly environment?: Environment;
+  /** Use the default ports of etcd and Redis. A real etcd or Redis that starts later then cannot have them. */
+  readonly usesDefaultPorts?: boolean;
 }
 
 /** The Id of a server without a configuration. */
 export const ALONE = 0;
-
-const ALONE_PORTS = { ...FIRST_PORTS, EtcdPort: DEFAULT_PORTS.etcd, RedisPort: DEFAULT_PORTS.redis } as const;
 
 /**
  * The limit of start attempts. Other processes may be probing for free ports at the same time, and hold each
@@ -61,14 +61,17 @@ export function multiServerError(config: ClusterConfig, { voters }: ServerStatus
   );
 }
 
-async function configAlone({ dataDir, environment = {} }: AloneOptions): Promise<ClusterConfig> {
+async function configAlone({ dataDir, environment = {}, usesDefaultPorts }: AloneOptions): Promise<ClusterConfig> {
   const configWith = (server: PlainServer): ClusterConfig => {
     const text = JSON.stringify({ ...(dataDir !== undefined && { path: dataDir }), servers: [server] });
     return parseConfig(text, 'the single-server configuration', { environment });
   };
   const [usual] = plainServers(['localhost']) as [PlainServer];
   const { bind = null } = configWith(usual).servers[0] ?? {};
-  const ports: Record<keyof typeof ALONE_PORTS, number> = { ...ALONE_PORTS };
+  const ports: Record<keyof typeof FIRST_PORTS | keyof typeof LOCAL_PORTS, number> = {
+    ...FIRST_PORTS,
+    ...(usesDefaultPorts ? { EtcdPort: DEFAULT_PORTS.etcd, RedisPort: DEFAULT_PORTS.redis } : LOCAL_PORTS),
+  };
   for (const name of Object.keys(ports) as (keyof typeof ports)[])
     while (await isTakenPort({ port: ports[name], host: bind })) ports[name]++;
   return configWith({ ...usual, ...ports });
