@@ -9,7 +9,7 @@ type Setup = Pick<ServerSetup, 'config' | 'serverId' | 'listen'>;
 /** Another process may take a port between the check and the start. The last attempt omits the default ports. */
 const TRIES_MAX = 3;
 
-/** Starts a server that also listens on the default ports of etcd and Redis, as far as they are free. */
+/** Starts a server that also listens on the default ports of etcd and Redis, if they are free. */
 export async function startWithDefaultPorts<Started>(
   setup: Setup,
   start: (listen: readonly ListenerConfig[]) => Promise<Started>,

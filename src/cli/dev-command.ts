@@ -22,8 +22,9 @@ export function registerDev(program: Command): void {
     .addOption(logLevelOption('warn'))
     .action(({ logLevel }: { logLevel: string }) =>
       serve(ALONE, logLevel, async (incarnation) => {
-        const { config, server } = await startAlone({ environment: process.env, usesDefaultPorts: true }, (config) =>
-          startServer({ config, serverId: ALONE, rebuild: false, ...incarnation }),
+        const { config, server } = await startAlone(
+          { environment: process.env, usesDefaultPorts: true },
+          (config) => startServer({ config, serverId: ALONE, rebuild: false, ...incarnation }),
         );
         const fault = multiServerError(config, server.status());
         if (fault !== null) incarnation.onFatal(fault);

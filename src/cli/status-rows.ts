@@ -40,12 +40,12 @@ export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'
 export const leaderOf = (rows: readonly StatusRow[]): StatusRow | undefined =>
   rows.find((row) => row.up && row.leaderId === row.id);
 
-/** Says why a member gave no status. `what` is `server` or `monitor`. */
+/** Describes why a member returned no status. `what` is `server` or `monitor`. */
 export function absenceOf(what: string, row: (StatusRow | MonitorRow) & { readonly up: false }): string {
   const state = row.refused ? 'refused the connection' : 'is not responding';
   return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
 }
 
-/** The exit code if no server gave its status. */
+/** The exit code if no server returned its status. */
 export const absenceExitCode = (rows: readonly StatusRow[]): number =>
   rows.some(({ refused }) => refused) ? exitCodes.usage : exitCodes.unreachable;

@@ -47,7 +47,7 @@ function cleanerOf(placeholder: string, hasParser: boolean, command: Command): C
   return hasParser || /^(?:host.*|endpoints|url|id|permission)$/.test(placeholder) ? trimWord : null;
 }
 
-/** Makes the options and arguments of a command and its subcommands ignore stray blanks, except where they may be meant. */
+/** Makes the options and arguments of a command and its subcommands ignore surrounding whitespace, except where it is significant. */
 export function cleanArguments(command: Command): void {
   const install = (target: Option | Argument, placeholder: string): void => {
     const parse = target.parseArg?.bind(target) as ((text: string, earlier: unknown) => unknown) | undefined;

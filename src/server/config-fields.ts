@@ -11,7 +11,7 @@ import type { ConfigInput } from './config-input.ts';
 /** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */
 const NO_HOST = /[\s:/,;@[\]]/;
 
-/** What all objects of one configuration share. */
+/** State that all objects of one configuration share. */
 export interface ConfigNotes {
   /** The line of each setting, by its path in lower case. */
   readonly lines: ReadonlyMap<string, number>;
@@ -79,7 +79,7 @@ export class ConfigFields<Field extends string = string> {
     return this.#replaced.has(name) || this.#values.has(name.toLowerCase());
   }
 
-  /** Reads a string in which surrounding whitespace means nothing. */
+  /** Reads a string and trims it. */
   word(name: Field, fallback: string): string {
     return trimWord(this.text(name, fallback));
   }
@@ -196,7 +196,7 @@ export class ConfigFields<Field extends string = string> {
     });
   }
 
-  /** Like `texts`, for strings in which surrounding whitespace means nothing. */
+  /** Like `texts`, but trims each string. */
   words(name: Field, max: number): string[] {
     return this.texts(name, max).map(trimWord);
   }

@@ -15,7 +15,7 @@ export const FIRST_PORTS = { ClientPort: 8_000, LogPort: 9_000, HttpPort: 8_100 
 /** The ports that etcd and Redis clients use by default. A real etcd or Redis may have them. */
 export const DEFAULT_PORTS = { etcd: 2_379, redis: 6_379 } as const;
 
-/** Local servers count from these ports, which do not conflict with a real etcd or Redis. */
+/** The first etcd and Redis ports of local servers, which do not conflict with a real etcd or Redis. */
 export const LOCAL_PORTS = { EtcdPort: 8_700, RedisPort: 8_800 } as const;
 
 /** Creates the entries of a cluster on this machine. */

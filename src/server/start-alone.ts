@@ -61,7 +61,11 @@ export function multiServerError(config: ClusterConfig, { voters }: ServerStatus
   );
 }
 
-async function configAlone({ dataDir, environment = {}, usesDefaultPorts }: AloneOptions): Promise<ClusterConfig> {
+async function configAlone({
+  dataDir,
+  environment = {},
+  usesDefaultPorts,
+}: AloneOptions): Promise<ClusterConfig> {
   const configWith = (server: PlainServer): ClusterConfig => {
     const text = JSON.stringify({ ...(dataDir !== undefined && { path: dataDir }), servers: [server] });
     return parseConfig(text, 'the single-server configuration', { environment });

@@ -35,8 +35,8 @@ export function* credentialsLines(name: string, text: string): Generator<Credent
 }
 
 /**
- * Calls `attempt` with the password as written. Blanks around it may or may not be meant, so after each rejection, calls it again with
- * fewer of them. Throws the first rejection if none succeeds.
+ * Calls `attempt` with the password as written. Surrounding whitespace may be accidental, so after each rejection, calls it again with
+ * less of it. Throws the first rejection if none succeeds.
  */
 export async function tryPassword<T>(
   written: string,

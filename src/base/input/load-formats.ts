@@ -38,7 +38,7 @@ export interface CheckedSource {
   readonly format: LoadFormat;
   /** Whether each entry is one line. */
   readonly isLines: boolean;
-  /** What the user should know about a file that is valid. */
+  /** Warnings about a valid file. */
   readonly warnings: readonly string[];
   /** Reads the entries of the file, or those after a position. */
   entries(after?: Position): AsyncGenerator<Entry, undefined>;

@@ -109,8 +109,8 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
   } catch (error) {
     if (!(error instanceof KvraftError) || last.lines === 0) throw error;
     const { code, outcome, message } = error;
-    const place = isLines ? `line ${last.lines}` : `byte ${last.offset}`;
-    throw new KvraftError(code, `${message}; the file was loaded up to ${place}`, {
+    const position = isLines ? `line ${last.lines}` : `byte ${last.offset}`;
+    throw new KvraftError(code, `${message}; the file was loaded up to ${position}`, {
       outcome,
       cause: error,
     });

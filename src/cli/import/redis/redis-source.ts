@@ -126,7 +126,8 @@ export class RedisSource {
   #failure(cause: unknown): KvraftError {
     const message = `Redis at ${this.address}: ${messageOf(cause)}`;
     // `UNAUTHENTICATED` would refer the user to the credentials for kvraft.
-    if (isRejectedLogin(cause)) return new KvraftError('INVALID_ARGUMENT', `${message} ${PASSWORD_ADVICE}`, { cause });
+    if (isRejectedLogin(cause))
+      return new KvraftError('INVALID_ARGUMENT', `${message} ${PASSWORD_ADVICE}`, { cause });
     return new KvraftError(isReplyError(cause) ? 'INVALID_ARGUMENT' : 'UNREACHABLE', message, { cause });
   }
 }
