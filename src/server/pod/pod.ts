@@ -2,7 +2,7 @@
  * Runs a server as a pod of a StatefulSet, and keeps the cluster's members equal to the StatefulSet's pods. It
  * sends the requests that an operator would send with `kvraft member` and `--rebuild`, so all of their checks
  * apply. Each step starts from the current state and can be repeated: a pod can be killed at any time.
- * See docs/adr/0038-pods-manage-their-membership.md.
+ * See docs/adr/0039-pods-manage-their-membership.md.
  */
 import { rm } from 'node:fs/promises';
 import { KvraftError, messageOf } from '../../base/errors.ts';
