@@ -41,12 +41,21 @@ export class DeclaredUsers {
     this.#logger = logger;
   }
 
+  /** Whether the file requires authentication. Also true if it cannot be read, which `update` reports. */
+  get isRequired(): boolean {
+    try {
+      return this.#read().required;
+    } catch {
+      return true;
+    }
+  }
+
   /**
    * Applies the files if they have changed, or if another leader may have applied other versions of them.
    * Rejects with all failures, after it has applied the rest.
    */
   async update(server: Server): Promise<void> {
-    const declared = declaration.read(JSON.parse(readFileSync(this.#file, 'utf8')), this.#file);
+    const declared = this.#read();
     const passwords = declared.users.map(passwordOf);
     const input = JSON.stringify([server.status().term, declared, passwords.map(String)]);
     const nowMs = nodeClock.monotonicMs();
@@ -57,6 +66,10 @@ export class DeclaredUsers {
     if (failures.length > 0) throw new KvraftError('INVALID_CONFIG', failures.join('; '));
     this.#last = { input, repeatAtMs: Infinity };
     this.#logger.info({ required: declared.required }, 'the declared users and roles are up to date');
+  }
+
+  #read(): Declaration {
+    return declaration.read(JSON.parse(readFileSync(this.#file, 'utf8')), this.#file);
   }
 }
 

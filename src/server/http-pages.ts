@@ -14,6 +14,7 @@ export interface HttpPagesContext {
   readonly clock: Clock;
   readonly metrics: (principal: Principal) => string;
   readonly status: () => ServerStatus;
+  readonly whyNotReady: () => string;
   readonly config: Pick<ClusterConfig, 'publicMetrics'>;
 }
 
@@ -36,13 +37,18 @@ export function httpPages({
   clock,
   metrics,
   status,
+  whyNotReady,
   config,
 }: HttpPagesContext): readonly HttpRoute[] {
   const answerReady = (exchange: HttpExchange): void =>
     replicator.readBarrier(clock.monotonicMs() + READY_MS_MAX, (outcome) => {
-      if (outcome.ok) return exchange.answerJson({ ready: true });
-      const { code, message } = outcome.error;
-      exchange.fail(new KvraftError(code, status().waiting || message), 503);
+      if (!outcome.ok) {
+        const { code, message } = outcome.error;
+        return exchange.fail(new KvraftError(code, status().waiting || message), 503);
+      }
+      const reason = whyNotReady();
+      if (reason === '') exchange.answerJson({ ready: true });
+      else exchange.fail(new KvraftError('UNREACHABLE', reason), 503);
     });
   return [
     route({

@@ -37,6 +37,8 @@ export interface ListenerContext {
   /** The components that the metrics are read from. */
   readonly measured: () => MeasuredParts;
   readonly status: () => ServerStatus;
+  /** Empty unless the readiness check must fail although the server can serve requests. */
+  readonly whyNotReady: () => string;
   readonly admin: Admin;
   /** Null if clients connect without TLS. */
   readonly tls: Tls | null;

@@ -61,6 +61,8 @@ export interface ServerSetup {
   readonly rebuild: boolean;
   /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
   readonly joins?: NewIncarnation;
+  /** Returns a reason to fail the readiness check although the server can serve requests, or an empty string. */
+  readonly whyNotReady?: (isAuthenticationOn: boolean) => string;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
   readonly onFatal: (error: Error) => void;
 }
@@ -320,6 +322,7 @@ class Server implements OpenServer {
       metrics: (principal) => metricsOf(this.#measured, principal),
       measured: () => this.#measured,
       status: () => this.status(),
+      whyNotReady: () => setup.whyNotReady?.(machine.access.isOn) ?? '',
       admin: this.admin,
       tls,
     });

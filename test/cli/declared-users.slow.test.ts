@@ -45,6 +45,7 @@ test('declared users follow their files, and unchanged ones keep their logins', 
     return [isOn, users.map(({ name }) => name).join(), roles.find(({ name }) => name === 'shop')?.write];
   };
   await owner.access.setUser('other', {});
+  assert.equal(declared.isRequired, true);
 
   await assert.rejects(declared.update(server), /^[^;]*user late: ENOENT[^;]*$/);
   assert.deepEqual(
@@ -68,6 +69,7 @@ test('declared users follow their files, and unchanged ones keep their logins', 
   await assert.rejects(admin.put('key', 'value'), { code: 'UNAUTHENTICATED' });
 
   declare(false, 'b/');
+  assert.equal(declared.isRequired, false);
   await declared.update(server);
   assert.equal((await owner.access.list()).isOn, false);
 });

@@ -6,33 +6,37 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { connect } from 'kvraft';
 import { silentLogger } from '#dist/base/logger.js';
+import { connectAsOwner } from '#dist/cli/owner-client.js';
 import { statusesOf } from '#dist/server/admin/client.js';
 import { PodConfig } from '#dist/server/pod/pod-config.js';
-import { Pod } from '#dist/server/pod/pod.js';
+import { Pod, type PodSetup } from '#dist/server/pod/pod.js';
 import type { ServerStatus } from '#dist/server/status.js';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
 const TIMEOUT_MS = 90_000;
+const READY = /"ready":true/;
 const hostOf = (id: number): string => `127.0.0.${id + 1}`;
 
 class Pods {
   replicas = 0;
   isApiDown = false;
+  /** The declared users of the pods that start from now on. */
+  users: Pick<PodSetup, 'onLeading' | 'requiresUsers'> = {};
   readonly #directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  readonly #ports: { readonly ClientPort: number; readonly LogPort: number };
+  readonly #ports: Readonly<Record<'ClientPort' | 'LogPort' | 'HttpPort', number>>;
   readonly #pods = new Map<number, Pod>();
   /** How often each pod has asked for the number of replicas. */
   readonly #checks = new Map<number, number>();
   readonly #log: string[] = [];
   readonly #keys: string[] = [];
 
-  private constructor([ClientPort = 0, LogPort = 0]: readonly number[]) {
-    this.#ports = { ClientPort, LogPort };
+  private constructor([ClientPort = 0, LogPort = 0, HttpPort = 0]: readonly number[]) {
+    this.#ports = { ClientPort, LogPort, HttpPort };
   }
 
   static async create(): Promise<Pods> {
-    return new Pods(await freePorts(2));
+    return new Pods(await freePorts(3));
   }
 
   volume(id: number): string {
@@ -57,7 +61,7 @@ class Pods {
       const log = (_: object, message: string): void => void this.#log.push(`${serverId}: ${message}`);
       const logger = { ...silentLogger, info: log, warn: log, error: log };
       const setup = { serverId, config, statefulSet, logger, keys: { tls: null, secret: null } };
-      this.#pods.set(serverId, new Pod({ ...setup, checkEveryMs: 200, onFatal: assert.ifError }));
+      this.#pods.set(serverId, new Pod({ ...setup, ...this.users, checkEveryMs: 200, onFatal: assert.ifError }));
     }
   }
 
@@ -91,6 +95,15 @@ class Pods {
 
   statuses(ids = [...this.#pods.keys()]): Promise<ServerStatus[]> {
     return statusesOf(ids.map((id) => ({ host: hostOf(id), port: this.#ports.LogPort })));
+  }
+
+  /** Waits until the response to a pod's readiness check matches. */
+  async readiness(id: number, expected: RegExp): Promise<void> {
+    const url = `http://${hostOf(id)}:${this.#ports.HttpPort}/readyz`;
+    const ask = async (): Promise<string> => (await fetch(url)).text();
+    await this.until(`the readiness of pod ${id} matches ${expected}`, async () =>
+      expected.test(await ask().catch(String)),
+    );
   }
 
   /** Waits until these pods have made enough checks to act, several times over. */
@@ -220,6 +233,34 @@ describe('pods', { concurrency: 3 }, () => {
     renameSync(aside, pods.volume(1));
     pods.start(1);
     assert.equal((await pods.settled()).clusterId, clusterId);
+  });
+
+  test('of a new cluster are not ready until authentication is enabled', async () => {
+    await using pods = await Pods.create();
+    let hasPassword = false;
+    pods.users = {
+      requiresUsers: () => true,
+      async onLeading(server) {
+        await using owner = await connectAsOwner(server, TIMEOUT_MS);
+        if (!hasPassword || (await owner.access.list()).isOn) return;
+        await owner.access.setUser('admin', { roles: ['admin'], password: 'admin secret' });
+        await owner.access.enable();
+      },
+    };
+    await pods.scale(1);
+    await pods.readiness(0, /create the users/);
+    hasPassword = true;
+    await pods.readiness(0, READY);
+  });
+
+  test('of an existing cluster are ready before its leader has the declared users', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(1);
+    await pods.settled();
+    pods.users = { requiresUsers: () => true };
+    await pods.terminate(0);
+    await pods.scale(2);
+    for (const id of [0, 1]) await pods.readiness(id, READY);
   });
 
   test('bootstrap when the pods that could not be scheduled are scaled away', async () => {

@@ -11,6 +11,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
 import type { Address, ClusterKeys } from '../../net/tcp-sockets.ts';
+import { generationOf } from '../../raft/types.ts';
 import type { MemberChange } from '../../replica/members/changes.ts';
 import { Identity } from '../../replica/members/identity.ts';
 import { nodeVfs } from '../../wal/node-vfs.ts';
@@ -49,6 +50,8 @@ export interface PodSetup extends Pick<ServerSetup, 'serverId' | 'logger' | 'onF
   readonly statefulSet: StatefulSet;
   /** Called at each check while the server is the leader. A rejection is logged. */
   readonly onLeading?: (server: RunningServer) => Promise<void>;
+  /** Whether `onLeading` is going to enable authentication. A new cluster is not ready until it has. */
+  readonly requiresUsers?: () => boolean;
   readonly checkEveryMs?: number;
 }
 
@@ -65,6 +68,8 @@ export class Pod {
   /** Settles when the server has finished starting or stopping. */
   #transition = Promise.resolve();
   #checksForRestart = 0;
+  /** True while this pod may be a founder of a cluster that has not enabled authentication yet. */
+  #awaitsUsers: boolean;
   #isStopped = false;
 
   /** Starts the server in the background. Failures of the server are reported to `onFatal`. */
@@ -75,6 +80,7 @@ export class Pod {
     this.#own = alone.servers[0] as ServerConfig;
     this.#directory = serverDirectory(alone, serverId);
     this.#isPod = (id, host) => config.isPod(id, host);
+    this.#awaitsUsers = !this.#hasJoined;
     this.#run().catch(setup.onFatal);
   }
 
@@ -222,7 +228,8 @@ export class Pod {
     await this.#save(ids);
     if (this.#isStopped) return;
     this.#configured = ids;
-    this.#transition = startServer({ config: config.with(ids), serverId, logger, onFatal, rebuild }).then(
+    const setup = { config: config.with(ids), serverId, logger, onFatal, rebuild };
+    this.#transition = startServer({ ...setup, whyNotReady: this.#whyNotReady }).then(
       (server) => void (this.#server = server),
       (error: unknown) => {
         // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
@@ -232,6 +239,18 @@ export class Pod {
     );
     await this.#transition;
   }
+
+  /**
+   * Keeps clients away from a new cluster while it accepts anonymous ones. Only founders wait: in an existing
+   * cluster, the leader may not have the declared users until a rolling update has passed this pod.
+   */
+  readonly #whyNotReady = (isAuthenticationOn: boolean): string => {
+    this.#awaitsUsers &&=
+      !isAuthenticationOn &&
+      this.#setup.requiresUsers?.() === true &&
+      generationOf(this.#volumeAt(this.#directory)?.member ?? 0) === 0;
+    return this.#awaitsUsers ? 'waiting for the leader to create the users: if this lasts, see its log' : '';
+  };
 
   #close(): Promise<void> {
     const server = this.#server;
