@@ -19,7 +19,7 @@ const joined = (id: number, generation = 0): Volume => ({
 });
 
 function stepsOf(volume: Volume, ...others: ClusterView[]): string {
-  const { mustAdd, mustRebuild } = planRecovery(volume, others);
+  const { mustAdd, mustRebuild } = planRecovery(volume, others, isPod);
   return [mustAdd && 'add', mustRebuild && 'rebuild'].filter(Boolean).join();
 }
 
@@ -50,6 +50,12 @@ test('a pod changes nothing while the others have no leader, or belong to anothe
     assert.equal(stepsOf(volume, cluster([0, 1, 2], { members, clusterId: '' })), '');
   }
   assert.equal(stepsOf(joined(3), cluster([0, 1, 2], { members, clusterId: 'c2' })), '');
+});
+
+test('a pod does not replace a server with its id that runs elsewhere', () => {
+  const places = [{ id: 3, at: at('replica.example'), copy: true } as const];
+  const view = cluster([0, 1, 2], { learners: [3], members: [0, 1, 2, memberId(3, 1)], places });
+  assert.throws(() => stepsOf(empty(3), view), /server 3 already runs at replica\.example/);
 });
 
 test('a pod trusts the most recent status', () => {

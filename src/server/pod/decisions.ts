@@ -1,4 +1,5 @@
 /** The membership decisions of a pod, as functions of the status that servers report. */
+import { KvraftError } from '../../base/errors.ts';
 import { generationOf, serverOf, type MemberId } from '../../raft/types.ts';
 import type { MemberChange } from '../../replica/members/changes.ts';
 import type { ServerStatus } from '../status.ts';
@@ -34,9 +35,10 @@ export interface Recovery {
 
 /**
  * Decides how a pod that hears no leader becomes a member. Does nothing unless the other servers have a
- * leader, because only then do they have all acknowledged writes without this pod.
+ * leader, because only then do they have all acknowledged writes without this pod. Throws
+ * `INVALID_CONFIG` if the pod would replace a server that is not a pod.
  */
-export function planRecovery(volume: Volume, others: readonly ClusterView[]): Recovery {
+export function planRecovery(volume: Volume, others: readonly ClusterView[], isPod: IsPod): Recovery {
   const [cluster] = others
     .filter(({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null)
     .toSorted((a, b) => b.commitIndex - a.commitIndex);
@@ -44,6 +46,9 @@ export function planRecovery(volume: Volume, others: readonly ClusterView[]): Re
   if (cluster === undefined || (volume.clusterId !== '' && volume.clusterId !== cluster.clusterId))
     return { mustAdd: false, mustRebuild: false };
   const id = serverOf(volume.member);
+  const host = hostOf(cluster, id);
+  if (host !== '' && !isPod(id, host))
+    throw new KvraftError('INVALID_CONFIG', `server ${id} already runs at ${host}: remove it, or scale down`);
   const isMember = cluster.voters.includes(id) || cluster.learners.includes(id);
   const hasAddress = cluster.arePlacesReplicated === true && cluster.places?.some((place) => place.id === id);
   const incarnations = cluster.members.filter((member) => serverOf(member) === id);
@@ -58,12 +63,13 @@ export function planRecovery(volume: Volume, others: readonly ClusterView[]): Re
 export const isSurplus = (ordinal: number, replicas: number): boolean => replicas > 0 && ordinal >= replicas;
 
 /** The ids of the members that are pods. */
-export function podMembers({ voters, learners, places = [] }: ClusterView, isPod: IsPod): number[] {
-  const hostOf = (id: number): string => {
-    const place = places.find((each) => each.id === id);
-    return (place?.at ?? place?.to)?.host ?? '';
-  };
-  return inOrder([...voters, ...learners]).filter((id) => isPod(id, hostOf(id)));
+export const podMembers = (cluster: ClusterView, isPod: IsPod): number[] =>
+  inOrder([...cluster.voters, ...cluster.learners]).filter((id) => isPod(id, hostOf(cluster, id)));
+
+/** The host of a server, or an empty string if the cluster has no address for it. */
+function hostOf({ places = [] }: ClusterView, id: number): string {
+  const place = places.find((each) => each.id === id);
+  return (place?.at ?? place?.to)?.host ?? '';
 }
 
 /** The changes that remove the surplus pods from the cluster, including those that were added but never joined. */

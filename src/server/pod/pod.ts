@@ -168,7 +168,7 @@ export class Pod {
     const others = await this.#statusesOf(ids);
     const volume = this.#volumeAt(this.#directory);
     if (volume === null) return;
-    const { mustAdd, mustRebuild } = planRecovery(volume, others);
+    const { mustAdd, mustRebuild } = planRecovery(volume, others, this.#isPod);
     if (mustAdd)
       await this.#change({ kind: 'add', server: serverId, place: endpointsOf(this.#own), copy: false }, ids);
     // A server refuses a leader that was added while it was away, until it is configured with it.
