@@ -64,7 +64,8 @@ export class PodConfig {
     const { file } = this.#options;
     const text = this.#textWith(ids);
     if (readIfPresent(file) === text) return;
-    writeFileSync(`${file}.new`, text);
+    // If a power failure emptied the file, the server could not start without the Kubernetes API.
+    writeFileSync(`${file}.new`, text, { flush: true });
     renameSync(`${file}.new`, file);
   }
 
