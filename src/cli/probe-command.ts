@@ -1,5 +1,6 @@
+import { lookup } from 'node:dns';
 import { get, type IncomingMessage } from 'node:http';
-import { connect } from 'node:net';
+import { connect, type LookupFunction } from 'node:net';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
@@ -17,6 +18,7 @@ const PATIENCE_MS = 3_000;
 interface ProbeOptions {
   readonly config: string;
   readonly live: boolean;
+  readonly local: boolean;
 }
 
 /** A health check for process supervisors. It reads the port and the TLS settings from the server's configuration. */
@@ -30,10 +32,11 @@ export function registerProbe(program: Command): void {
     .argument('[id]', 'ID of the server (default: the server that runs on this machine)', parseServerId)
     .addOption(configOption())
     .option('--live', 'check only that the process responds, even without a quorum', false)
+    .option('--local', 'connect on this machine, without looking up the host name of the server', false)
     .action(probe);
 }
 
-async function probe(given: number | undefined, { config: file, live }: ProbeOptions): Promise<void> {
+async function probe(given: number | undefined, { config: file, live, local }: ProbeOptions): Promise<void> {
   const { servers, tls } = readConfig(file, { environment: process.env });
   const id = given ?? ownId('server', servers);
   const server = servers.find((each) => each.id === id);
@@ -42,10 +45,13 @@ async function probe(given: number | undefined, { config: file, live }: ProbeOpt
     throw new KvraftError('INVALID_CONFIG', `${file}: there is no server ${id} with an HttpPort`);
   const secure = await openTls(tls && clientFiles(tls));
   const address = { host: server.hostname, port };
+  // The host name is still needed to verify the certificate.
+  const lookUpLocally: LookupFunction = (_host, how, done) => lookup(server.bind ?? '127.0.0.1', how, done);
+  const target = { ...address, ...(local && { lookup: lookUpLocally }) };
   const options = {
     ...address,
     path: live ? '/livez' : '/readyz',
-    createConnection: () => secure?.connect(address) ?? connect(address),
+    createConnection: () => secure?.connect(target) ?? connect(target),
     signal: AbortSignal.timeout(PATIENCE_MS),
   };
   const fault = (reason: string): KvraftError =>

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -13,7 +13,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 test('probe distinguishes a ready server, a live server and a stopped server', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(directory, { recursive: true }));
-  const files = await (await Authority.create(directory)).issue('server', { hosts: ['127.0.0.1'] });
+  const files = await (await Authority.create(directory)).issue('server', { hosts: ['127.0.0.1', 'kvraft.invalid'] });
   const ports = await freePorts(2);
   await using cluster = await ProcessCluster.create(2, { tls: { ...files, clientCertAuth: true } }, (id) => ({
     HttpPort: ports[id],
@@ -22,6 +22,17 @@ test('probe distinguishes a ready server, a live server and a stopped server', a
   const probe = (...args: string[]) => kvraft('probe', '--config', cluster.configFile, ...args);
   cluster.startAll();
   await until('a probe finds the server ready', async () => (await probe('0')).code === exitCodes.done);
+
+  const config = JSON.parse(readFileSync(cluster.configFile, 'utf8')) as { servers: object[] };
+  const renamed = join(directory, 'config.json');
+  for (const [Hostname, code] of [
+    ['kvraft.invalid', exitCodes.done],
+    ['uncertified.invalid', exitCodes.usage],
+  ] as const) {
+    writeFileSync(renamed, JSON.stringify({ tls: { ...files, clientCertAuth: true }, servers: [{ ...config.servers[0], Hostname }] }));
+    const local = await kvraft('probe', '0', '--local', '--live', '--config', renamed);
+    assert.equal(local.code, code, `--local needs no DNS, but verifies ${Hostname}: ${local.stderr}`);
+  }
 
   await cluster.kill('SIGKILL', 1);
   const unready = await until('the quorum is lost', async () => {

@@ -78,14 +78,15 @@ spec:
             - { name: {{ $protocol }}, containerPort: {{ int $port }} }
             {{- end }}
             - { name: log, containerPort: {{ int .Values.ports.peer }} }
-          # `kvraft probe` reads the configuration, so these probes also work with TLS.
+          # `kvraft probe` reads the configuration, so these probes also work with TLS. With --local, an
+          # outage of the cluster's DNS does not fail them.
           readinessProbe:
-            exec: { command: [kvraft, probe] }
+            exec: { command: [kvraft, probe, --local] }
             periodSeconds: 10
             timeoutSeconds: 5
           # A server exits on fatal errors. This probe is lenient: it should catch a hung server, not a busy one.
           livenessProbe:
-            exec: { command: [kvraft, probe, --live] }
+            exec: { command: [kvraft, probe, --local, --live] }
             initialDelaySeconds: 60
             periodSeconds: 30
             timeoutSeconds: 10
