@@ -203,7 +203,7 @@ export class Kubelet {
       pod.process.stdout?.resume();
       pod.process.stderr?.on('data', (chunk) => (pod.log += String(chunk)));
       await once(pod.process, 'close');
-      // A backup exits if it starts before the cluster. A server has no reason to exit.
+      // A backup exits if it starts before its user exists. A server has no reason to exit.
       if (!pod.isDeleted && pod.container.readinessProbe !== undefined)
         throw new Error(`${pod.metadata.name} has exited`);
       await sleep(RETRY_MS);

@@ -15,7 +15,7 @@ import { BackupWriter } from '../../wire/backup/writer.ts';
 import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
 import { connectTo } from '../client/one-shot-session.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
-import type { ClientSession } from '../client/session.ts';
+import type { ClientAction, ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { reportNotice } from '../errors.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
@@ -75,11 +75,12 @@ export function registerBackup(program: Command, session: ClientSession): void {
     .action((file: string, options: BackupOptions, command: Command) => {
       checkOptions(file, options);
       if (options.verify) return verify(file, options);
-      return session.run(command, async (client, signal) => {
+      const action: ClientAction = async (client, signal) => {
         const run = { session, client, command, signal, options };
         if (options.every === undefined) await takeOnce(file, run);
         else await serve(file, options.every, run);
-      });
+      };
+      return session.run(command, action, { waitsForCluster: options.every !== undefined });
     });
 }
 

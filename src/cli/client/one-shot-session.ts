@@ -1,10 +1,11 @@
 import { fstatSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../base/errors.ts';
 import { parseAddress } from '../../client/address.ts';
 import type { Client, ConnectOptions, ServerAddress } from '../../client/index.ts';
 import { reportError, reportNotice } from '../errors.ts';
-import { exitCodes } from '../exit-codes.ts';
+import { exitCodeOf, exitCodes } from '../exit-codes.ts';
 import { addClusterOptions, durationOption } from '../options.ts';
 import { explainRefusal } from '../refusals.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
@@ -20,6 +21,7 @@ interface ConnectionOptions extends ServerOptions {
 
 /** After this time without a response, tell the user what the command is waiting for. */
 const SILENT_MS_MAX = 1_000;
+const RECONNECT_MS = 1_000;
 const isFile = fstatSync(process.stdout.fd).isFile();
 
 /** Adds the options that locate the cluster and set the timeout. */
@@ -85,19 +87,33 @@ export async function connectBy(
   return connectWithin(connectTimeout);
 }
 
+/** Like `connectBy`, but without a time limit. It still fails if the cluster refuses the client. */
+async function connectWhenReachable(command: Command, signal: AbortSignal): Promise<Client> {
+  for (;;) {
+    try {
+      return await connectBy(command, signal);
+    } catch (error) {
+      if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
+      reportNotice(command, `waiting for the cluster: ${messageOf(error)}`);
+      await sleep(RECONNECT_MS);
+    }
+  }
+}
+
 /** Runs the action with a new client and closes the client afterwards. */
 async function withClient(
   command: Command,
   interrupted: AbortSignal,
   action: ClientAction,
-  { isLoginOptional = false }: RunOptions,
+  { isLoginOptional = false, waitsForCluster = false }: RunOptions,
 ): Promise<number> {
   // Use a separate signal for connecting. Aborting it later would close the client before the action could clean up.
   const connecting = new AbortController();
   const giveUp = (): void => connecting.abort();
   interrupted.addEventListener('abort', giveUp, { once: true });
   let rejection: unknown = null;
-  const client = await connectBy(command, connecting.signal).catch((error: unknown) => {
+  const connect = waitsForCluster ? connectWhenReachable : connectBy;
+  const client = await connect(command, connecting.signal).catch((error: unknown) => {
     if (!isLoginOptional || !isUnauthenticated(error)) throw error;
     rejection = error;
     return connectBy(command, connecting.signal, undefined, true);

@@ -18,6 +18,8 @@ export interface ClientSession {
 export interface RunOptions {
   /** If the cluster rejects the credentials, continue without them. That works only where authentication is disabled. */
   readonly isLoginOptional?: boolean;
+  /** Keep connecting while the cluster is unreachable, for commands that run as a service. */
+  readonly waitsForCluster?: boolean;
 }
 
 export type ClientAction = (client: Client, signal: AbortSignal) => Promise<number | void>;
