@@ -79,7 +79,11 @@ async function runPod({ name, ordinal, domain, namespace }: PodName, options: Po
     if (options.users === undefined) return new Pod(setup);
     const { DeclaredUsers } = await import('./declared-users.ts');
     const users = new DeclaredUsers(options.users, incarnation.logger);
-    return new Pod({ ...setup, onLeading: (server) => users.update(server), requiresUsers: () => users.isRequired });
+    return new Pod({
+      ...setup,
+      onLeading: (server) => users.update(server),
+      requiresUsers: () => users.isRequired,
+    });
   });
 }
 

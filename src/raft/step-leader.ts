@@ -14,6 +14,8 @@ export function stepLeader(raft: Raft, message: Message): void {
     handleAppendEntriesResponse(raft, progress, message);
   } else if (message.type === 'HeartbeatResponse') {
     progress.recentActive = true;
+    // No append would end this probe in an idle cluster, and membership changes wait for it to end.
+    if (progress.state === 'probe' && progress.matchIndex === raft.log.lastIndex) progress.becomeReplicate();
     heard(raft, progress);
     if (raft.readOnly.acknowledge(message.from, message.readRound)) confirmReads(raft);
   }

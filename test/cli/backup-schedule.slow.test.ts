@@ -23,6 +23,7 @@ test('scheduled backups wait for a cluster that starts later, and can be stopped
 
   await hasWaited(backups);
   cluster.startAll();
-  const hasBackup = async (): Promise<boolean> => readdirSync(directory).some((name) => name.endsWith('.kvb'));
+  const hasBackup = async (): Promise<boolean> =>
+    readdirSync(directory).some((name) => name.endsWith('.kvb'));
   await until('a backup is written', hasBackup, 90_000);
 });

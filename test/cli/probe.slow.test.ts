@@ -13,7 +13,9 @@ import { ProcessCluster, until } from '../support/processes.ts';
 test('probe distinguishes a ready server, a live server and a stopped server', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(directory, { recursive: true }));
-  const files = await (await Authority.create(directory)).issue('server', { hosts: ['127.0.0.1', 'kvraft.invalid'] });
+  const files = await (
+    await Authority.create(directory)
+  ).issue('server', { hosts: ['127.0.0.1', 'kvraft.invalid'] });
   const ports = await freePorts(2);
   await using cluster = await ProcessCluster.create(2, { tls: { ...files, clientCertAuth: true } }, (id) => ({
     HttpPort: ports[id],
@@ -29,7 +31,13 @@ test('probe distinguishes a ready server, a live server and a stopped server', a
     ['kvraft.invalid', exitCodes.done],
     ['uncertified.invalid', exitCodes.usage],
   ] as const) {
-    writeFileSync(renamed, JSON.stringify({ tls: { ...files, clientCertAuth: true }, servers: [{ ...config.servers[0], Hostname }] }));
+    writeFileSync(
+      renamed,
+      JSON.stringify({
+        tls: { ...files, clientCertAuth: true },
+        servers: [{ ...config.servers[0], Hostname }],
+      }),
+    );
     const local = await kvraft('probe', '0', '--local', '--live', '--config', renamed);
     assert.equal(local.code, code, `--local needs no DNS, but verifies ${Hostname}: ${local.stderr}`);
   }

@@ -61,7 +61,10 @@ class Pods {
       const log = (_: object, message: string): void => void this.#log.push(`${serverId}: ${message}`);
       const logger = { ...silentLogger, info: log, warn: log, error: log };
       const setup = { serverId, config, statefulSet, logger, keys: { tls: null, secret: null } };
-      this.#pods.set(serverId, new Pod({ ...setup, ...this.users, checkEveryMs: 200, onFatal: assert.ifError }));
+      this.#pods.set(
+        serverId,
+        new Pod({ ...setup, ...this.users, checkEveryMs: 200, onFatal: assert.ifError }),
+      );
     }
   }
 

@@ -148,6 +148,19 @@ test('an unreachable follower is probed again', () => {
   assert.equal(progressOf(solo, 2)?.nextIndex, 2);
 });
 
+test('a follower that lacks no entries leaves the probe state when it responds again', () => {
+  for (const [proposals, state] of [
+    [0, 'replicate'],
+    [1, 'probe'],
+  ] as const) {
+    const solo = leaderOf();
+    if (proposals > 0) propose(solo, 'x');
+    solo.node.call((raw) => raw.reportUnreachable(2));
+    solo.step(heartbeatResponse(2, 1, 1));
+    assert.equal(progressOf(solo, 2)?.state, state);
+  }
+});
+
 test('§5.3 after a rejection, the leader retries from an earlier index', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1], term: 1 });
   lead(solo);
