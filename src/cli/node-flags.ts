@@ -1,3 +1,7 @@
+export const OLD_SPACE_MIB = 256;
+export const OLD_SPACE_FLAG = `--initial-old-space-size=${OLD_SPACE_MIB}`;
+export const SEMI_SPACE_FLAG = '--semi-space-growth-factor=16';
+
 /**
  * The Node.js flags for servers. `bin/kvraft.js` uses the same flags.
  *
@@ -6,7 +10,7 @@
  * five useless collections per second. These flags raise the limit, and the server collects garbage when idle
  * instead. The young generation grows to full size under the first load and shrinks when idle.
  */
-export const NODE_FLAGS = ['--initial-old-space-size=256', '--semi-space-growth-factor=16'];
+export const NODE_FLAGS = [OLD_SPACE_FLAG, SEMI_SPACE_FLAG];
 
 /**
  * Settings for glibc's allocator. Large blocks, such as chunks of the state and the log, are returned to the

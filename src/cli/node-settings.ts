@@ -12,7 +12,7 @@ export type OwnProcess = Pick<NodeJS.Process, 'argv' | 'execArgv' | 'execPath' |
 /**
  * Re-executes a server with the recommended Node.js flags and environment if it was started without them, for
  * example through npm's link. Both take effect only at startup, and execve keeps the process ID. If execve is
- * unavailable, the server runs without them.
+ * unavailable, `raiseHeapLimits` makes up for the flags.
  */
 export function reexecServer(own: OwnProcess = process): void {
   const { execve, execPath, execArgv, argv } = own;

@@ -3,6 +3,7 @@ import { beginCollection } from '../base/begin-collection.ts';
 import { memoryUsage } from '../base/memory-usage.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
+import { raiseHeapLimits } from './heap-limits.ts';
 import { collectWhenIdle } from './idle-collector.ts';
 import { createLogger } from './logger.ts';
 import { die, stopOnSignals, type Running } from './process-lifecycle.ts';
@@ -24,6 +25,7 @@ export async function serve(
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });
   runs(server);
+  raiseHeapLimits();
   collectGarbage(server);
 }
 
