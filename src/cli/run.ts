@@ -51,8 +51,7 @@ export async function run(
   let asJson = false;
   try {
     await loadCommands(program, words[0] ?? '');
-    for (const command of program.commands)
-      command.showHelpAfterError(`(run "kvraft ${command.name()} --help" for usage)`);
+    addUsageHints(program, 'kvraft');
     asJson = asksForJson(program, words);
     refuseInvalidBytes(words);
     cleanArguments(program);
@@ -60,5 +59,14 @@ export async function run(
   } catch (error) {
     // Exit immediately, because a partly started server could keep the process alive.
     process.exit(reportError(error, asJson));
+  }
+}
+
+/** Makes the usage errors of every command, at any depth, refer to the help of that command. */
+function addUsageHints(parent: Command, parentLine: string): void {
+  for (const command of parent.commands) {
+    const line = `${parentLine} ${command.name()}`;
+    command.showHelpAfterError(`(run "${line} --help" for usage)`);
+    addUsageHints(command, line);
   }
 }

@@ -125,3 +125,11 @@ test('completion offers the current names, and an alias if no name matches', asy
   assert.deepEqual(await complete('explain --l'), ['--limit']);
   assert.deepEqual(await complete('member add --r'), ['--rpc-port', '--redis-port', '--read-replica']);
 });
+
+test('a usage error refers to the help of the command that failed', async () => {
+  for (const line of ['get', 'quota set']) {
+    const { code, stderr } = await kvraft(...line.split(' '));
+    assert.equal(code, 2);
+    assert.ok(stderr.includes(`(run "kvraft ${line} --help" for usage)`), stderr);
+  }
+});
