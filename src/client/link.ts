@@ -239,8 +239,10 @@ export class Link {
       }
       return null;
     });
-    if (fault !== null) this.#fail('PROTOCOL', `does not speak the kvraft protocol: ${fault.message}`, false);
-    else this.#closeIfRetired();
+    if (fault === null) return this.#closeIfRetired();
+    // Before the handshake, the cause is a wrong port, and the decoding error would only mislead.
+    const detail = this.#welcome === null ? 'use the ClientPort or RpcPort of a kvraft server' : fault.message;
+    this.#fail('PROTOCOL', `does not speak the kvraft protocol: ${detail}`, false);
   }
 
   #onAnswer(payload: Buffer): void {

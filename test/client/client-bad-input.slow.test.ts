@@ -102,9 +102,16 @@ test('the client handles bad input and unusual servers', async (t) => {
       'WRONG_CLUSTER not-applied',
     );
     assert.equal(await codeOf(connect({ servers: 'nowhere' })), 'INVALID_ARGUMENT not-applied');
-    const http = await listen((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
-    assert.equal(await codeOf(connect({ servers: http.address })), 'PROTOCOL not-applied');
-    http.server.close();
+    for (const reply of ['HTTP/1.1 400 Bad Request\r\n\r\n', '-ERR unknown command\r\n', 'SSH-2.0-server\r\n']) {
+      const foreign = await listen((socket) => socket.end(reply));
+      await assert
+        .rejects(connect({ servers: foreign.address }), {
+          code: 'PROTOCOL',
+          outcome: 'not-applied',
+          message: /ClientPort or RpcPort/,
+        })
+        .finally(() => foreign.server.close());
+    }
     assert(performance.now() - started < 9_000, 'none of these waited for the default timeout');
     // The client stays with the first cluster that it finds.
     await using both = await connect({ servers: [address, addressOf(other, 0)] });
