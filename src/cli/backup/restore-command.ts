@@ -122,7 +122,7 @@ async function restoreWhole(restoring: Restoring): Promise<string> {
     const { version, firstBlock } = await restoreAll(client, await openBackup(path), { signal, onProgress });
     await warnOfLostProtection(restoring, true);
     const went = firstBlock === 0 ? '' : ', resuming an interrupted restore';
-    return `restored ${counted(total, 'key')} as they were ${ageOf(backup)} ago${went}; new versions are above ${version}`;
+    return `restored ${counted(total, 'key')} as of ${ageOf(backup)} ago${went}; new versions are above ${version}`;
   } catch (error) {
     throw explained(error);
   }
@@ -173,7 +173,7 @@ async function restoreSome(
   }
   const kept = existing === 'replace' ? found.same : found.same + found.changed;
   const above = raised === null ? '' : `; new versions are above ${raised}`;
-  return `restored ${counted(written, 'key')} as they were ${ageOf(backup)} ago, and left ${counted(kept, 'key')} unchanged${above}`;
+  return `restored ${counted(written, 'key')} as of ${ageOf(backup)} ago, and left ${counted(kept, 'key')} unchanged${above}`;
 }
 
 function partialRestoreError(error: unknown, written: number, total: number): unknown {
