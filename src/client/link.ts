@@ -241,7 +241,8 @@ export class Link {
     });
     if (fault === null) return this.#closeIfRetired();
     // Before the handshake, the cause is a wrong port, and the decoding error would only mislead.
-    const detail = this.#welcome === null ? 'use the ClientPort or RpcPort of a kvraft server' : fault.message;
+    const detail =
+      this.#welcome === null ? 'use the ClientPort or RpcPort of a kvraft server' : fault.message;
     this.#fail('PROTOCOL', `does not speak the kvraft protocol: ${detail}`, false);
   }
 

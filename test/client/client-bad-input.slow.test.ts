@@ -102,7 +102,11 @@ test('the client handles bad input and unusual servers', async (t) => {
       'WRONG_CLUSTER not-applied',
     );
     assert.equal(await codeOf(connect({ servers: 'nowhere' })), 'INVALID_ARGUMENT not-applied');
-    for (const reply of ['HTTP/1.1 400 Bad Request\r\n\r\n', '-ERR unknown command\r\n', 'SSH-2.0-server\r\n']) {
+    for (const reply of [
+      'HTTP/1.1 400 Bad Request\r\n\r\n',
+      '-ERR unknown command\r\n',
+      'SSH-2.0-server\r\n',
+    ]) {
       const foreign = await listen((socket) => socket.end(reply));
       await assert
         .rejects(connect({ servers: foreign.address }), {

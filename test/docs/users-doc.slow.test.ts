@@ -19,7 +19,11 @@ test('the documented commands enable authentication and recover administrator ac
   const [create = '', watch, switchOn = '', restart, recover = '', ...more] = commands();
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
-    ['kvraft auth watch', 'kvraft server 0 --admin-token admin.token', ''],
+    [
+      'KVRAFT_USER=ada KVRAFT_PASSWORD="$ADA_PASSWORD" kvraft auth watch',
+      'kvraft server 0 --admin-token admin.token',
+      '',
+    ],
   );
   await using cluster = await ProcessCluster.create(1);
   const { folder } = cluster;
