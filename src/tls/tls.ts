@@ -72,8 +72,10 @@ export class Tls {
    * also does so for plaintext connections.
    */
   createServer(options: TlsServerOpts, handshakes: Handshakes, onSocket: (socket: Socket) => void): Server {
-    const secure = createServer({ ...options, ...this.#serverOptions(handshakes) }, onSocket);
+    const secure = createServer({ ...options, ...this.#serverOptions(handshakes) });
     this.#guard(secure, handshakes);
+    // After the guard's listener, which releases the slot of the handshake for the connection to take.
+    secure.on('secureConnection', onSocket);
     return this.mode === 'require' ? secure : createMixedServer(options, handshakes, secure, onSocket);
   }
 
