@@ -55,7 +55,13 @@ test('a joining server gets every cluster-wide setting but uses its own files', 
   assert.deepEqual(joined, {
     ...config,
     path: resolve('/new/data'),
-    tls: { cert: resolve('b.pem'), key: resolve('b.key'), ca: resolve('ca.pem'), clientCertAuth: true },
+    tls: {
+      cert: resolve('b.pem'),
+      key: resolve('b.key'),
+      ca: resolve('ca.pem'),
+      clientCertAuth: true,
+      mode: 'require',
+    },
     audit: config.audit && { ...config.audit, file: resolve('/new/logs/audit.log') },
     variables: Object.keys(environment),
   });
