@@ -49,7 +49,6 @@ test('a connection without a valid hello is closed silently and counted', option
   const garbage = [
     Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'),
     Buffer.from('set key 0 5\r\nvalue\r\n'),
-    Buffer.from('1603010200010001fc0303', 'hex'),
     random,
     EMPTY_FRAME,
     packFrame({ hello: 'world' }),
@@ -63,6 +62,15 @@ test('a connection without a valid hello is closed silently and counted', option
   }
   assert.equal(server.transport.counters.strangers, garbage.length);
   assert.deepEqual(server.warnings, []);
+  await assertServes(t, server);
+});
+
+test('a TLS handshake on a plaintext port is refused with a warning that names the cause', options, async (t) => {
+  const server = await startAlone(t);
+  const caller = await RawPeer.dial(t, server.address);
+  caller.socket.write(Buffer.from('1603010200010001fc0303', 'hex'));
+  await until(() => caller.closed);
+  assert.match(JSON.stringify(server.warnings), /the peer uses TLS, but this server does not/);
   await assertServes(t, server);
 });
 
