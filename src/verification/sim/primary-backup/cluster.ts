@@ -48,7 +48,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     this.network = new SimNetwork(scheduler, fork(), peerWireFormat(), world.network);
     this.network.onDelivery = (from, to, message, checksum) =>
       transcript.addLater(checksum, () => describePeerMessage(from, to, message));
-    const serverIds = Array.from({ length: world.servers }, (_, i) => i + 1);
+    const serverIds = Array.from({ length: world.servers }, (_, id) => id);
     const viewServerIds = Array.from({ length: world.viewServers }, (_, i) => VIEW_SERVER_IDS_FROM + i);
     const options = (serverId: number): ConstructorParameters<typeof PrimaryBackupMachine>[0] => ({
       serverId,
