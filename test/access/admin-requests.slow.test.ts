@@ -112,7 +112,8 @@ test('HTTP and etcd validate, plan and audit member changes in the same way', as
   const add = (url: string) => send('root', `${etcd}/v3/cluster/member/add`, { peerURLs: [url] });
   assert.match((await overHttp({ change: 'add', id: 1, host: 'a b' })).text, /valid host name/);
   assert.match((await add('http://127.0.0.2:99999')).text, /valid host name and ports/);
-  assert.match((await add(`http://127.0.0.2:${cluster.address(0).ClientPort}`)).text, /is specified twice/);
+  const samePorts = { change: 'add', id: 1, host: '127.0.0.2', clientPort: 7000, logPort: 7000 };
+  assert.match((await overHttp(samePorts)).text, /is specified twice/);
   assert.deepEqual(await expected(), []);
 
   const ports = await freePorts(2);
