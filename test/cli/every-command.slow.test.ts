@@ -87,6 +87,7 @@ const values = {
   ...{ volume, port0, port1, otherEtcd: other.etcd, otherRedis: other.redis, token: 'unknown' },
   config: plain.configWith(),
   clusterConfig: configFile({ path: join(volume, 'cluster'), servers: ownServers }),
+  podTemplate: configFile({ path: join(volume, 'pod'), founding: 'all', servers: ownServers }),
   monitorConfig: configFile({
     ...{ path: join(volume, 'monitor'), engine: 'primary-backup', servers: ownServers },
     monitors: [{ Id: 0, Hostname: '127.0.0.1', Port: ports[2] }],

@@ -112,6 +112,12 @@ export const invocations: readonly Invocation[] = [
   local('dev', '', { env: { KVRAFT_PATH: '{volume}/dev' }, until: /Ctrl-C/ }),
   local('cluster', '--config {clusterConfig}', { until: /Ctrl-C/ }),
   local('monitor', '--config {monitorConfig}', { until: /"listening"/ }),
+  // Without a service account, it starts and waits for one. The Kubernetes tests run it to the end.
+  local(
+    'pod',
+    'kvraft-0.servers.default.svc --template {podTemplate} --service-account {volume} --config {volume}/pod.json',
+    { env: { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: '{port0}' }, until: /cannot list the pods/ },
+  ),
   local('check', '-', { input: HISTORY }),
   local('tester', '--config {config} --only basic/delete'),
   local('lab', '', { until: /Ctrl-C/ }),
