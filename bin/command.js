@@ -3,9 +3,9 @@
 // and `kvraft.js` names `sh`, which Windows lacks.
 import { createRequire } from 'node:module';
 
-// The server has a bundle of its own. See scripts/bundle.mjs.
+// Servers have a bundle of their own. See scripts/bundle.mjs.
 const { main } =
-  process.argv[2] === 'server'
+  ['server', 'pod'].includes(process.argv[2])
     ? createRequire(import.meta.url)('../dist/bundle/server.cjs')
     : await import('../dist/bundle/main.js');
 
