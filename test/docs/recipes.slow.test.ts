@@ -194,6 +194,8 @@ for (const system of ['Redis', 'etcd', 'Consul'])
       const script = join(cluster.folder, 'report.sh');
       writeFileSync(script, '#!/bin/sh\necho a report\n');
       chmodSync(script, 0o755);
+      const consulExport = [{ key: 'imported', flags: 0, value: btoa('from Consul') }];
+      writeFileSync(join(cluster.folder, 'backup.json'), JSON.stringify(consulExport, null, '\t'));
       const commands = [...section(system).matchAll(/`(kvraft [^`]+)` *\|$/gm)].map(([, each = '']) => each);
       assert.ok(commands.length > 10);
       for (const command of commands) {
