@@ -4,9 +4,8 @@
 import { createRequire } from 'node:module';
 
 // Servers have a bundle of their own. See scripts/bundle.mjs.
-const { main } =
-  ['server', 'pod'].includes(process.argv[2])
-    ? createRequire(import.meta.url)('../dist/bundle/server.cjs')
-    : await import('../dist/bundle/main.js');
+const { main } = ['server', 'pod'].includes(process.argv[2])
+  ? createRequire(import.meta.url)('../dist/bundle/server.cjs')
+  : await import('../dist/bundle/main.js');
 
 await main(process.argv);

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
 import type { Client } from './client.ts';
 import { FakeCluster } from './fake-cluster.test-support.ts';
 import { openClient } from './open-client.ts';
-import { refusalOf } from '../wire/op-failures.ts';
 
 interface Bench {
   readonly cluster: FakeCluster;
@@ -91,8 +89,4 @@ test('an operation that needs a newer cluster version fails alone, with upgrade 
   await assert.rejects(calls[1], refusal);
   cluster.machine.upgrade(2, 0);
   assert.equal((await done(db.getset('a', '2'))).previous?.string(), '1');
-  // A release 1 server reports only that the operation is unknown.
-  const none = new KvraftError('INVALID_ARGUMENT', 'an operation that is none');
-  assert.equal(refusalOf([{ op: 'getset', key: 'a', value: Buffer.from('2') }], none).code, refusal.code);
-  assert.equal(refusalOf([{ op: 'touch', key: 'a', ttlMs: 1 }], none), none);
 });

@@ -138,7 +138,7 @@ export class Link {
   /** If the server no longer accepts the client's login, logs in again and makes the error retryable. */
   #refused(request: RpcRequest, error: KvraftError): LinkReply<never> {
     if (isTooNew(request, error, this.welcome)) {
-      const message = `${this.#name} runs a version of kvraft that is too old for this request: upgrade the servers`;
+      const message = `${this.#name} runs a version of kvraft that is too old for this request: upgrade all servers, and then run kvraft upgrade --finish`;
       return { kind: 'error', error: new KvraftError('UNSUPPORTED_VERSION', message, { cause: error }) };
     }
     if (error.code !== 'UNAUTHENTICATED' || this.#login === null) return { kind: 'error', error };

@@ -14,7 +14,6 @@ import {
   type WriteSource,
 } from './write-call.ts';
 import { WriteQueue } from './write-queue.ts';
-import { refusalOf } from '../wire/op-failures.ts';
 
 /** The number of keep-alives that an idle session sends per TTL. */
 const KEEP_ALIVES = 3;
@@ -221,7 +220,7 @@ export class Session implements WriteSource {
 
   /** Handles a permanent error. One call may be the cause, so each is retried alone to avoid failing the others. */
   #refused(batch: WriteBatch, error: KvraftError): void {
-    if (batch.mayBeApplied || batch.calls.length === 1) return this.#fail(batch, refusalOf(batch.ops, error));
+    if (batch.mayBeApplied || batch.calls.length === 1) return this.#fail(batch, error);
     for (const call of batch.calls) call.isAlone = true;
     this.#putBack(batch);
   }

@@ -65,14 +65,18 @@ test('a connection without a valid hello is closed silently and counted', option
   await assertServes(t, server);
 });
 
-test('a TLS handshake on a plaintext port is refused with a warning that names the cause', options, async (t) => {
-  const server = await startAlone(t);
-  const caller = await RawPeer.dial(t, server.address);
-  caller.socket.write(Buffer.from('1603010200010001fc0303', 'hex'));
-  await until(() => caller.closed);
-  assert.match(JSON.stringify(server.warnings), /the peer uses TLS, but this server does not/);
-  await assertServes(t, server);
-});
+test(
+  'a TLS handshake on a plaintext port is refused with a warning that names the cause',
+  options,
+  async (t) => {
+    const server = await startAlone(t);
+    const caller = await RawPeer.dial(t, server.address);
+    caller.socket.write(Buffer.from('1603010200010001fc0303', 'hex'));
+    await until(() => caller.closed);
+    assert.match(JSON.stringify(server.warnings), /the peer uses TLS, but this server does not/);
+    await assertServes(t, server);
+  },
+);
 
 test('a partial hello is dropped after the handshake timeout', options, async (t) => {
   const clock = new ManualClock();

@@ -1,6 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
-import { tooNew } from '../kv/operations.ts';
 import type { Op } from '../kv/ops.ts';
 import type { OpResult } from '../kv/replies.ts';
 
@@ -25,10 +24,6 @@ export function batchFailureOf(ops: readonly Op[], results: readonly OpResult[])
   if (!results.some(({ status }) => status === 'not-applied')) return null;
   return new KvraftError('INTERNAL', 'the batch was not applied, and the server gave no reason');
 }
-
-/** Explains a server's refusal of the operations. A release 1 server does not report that they are too new for it. */
-export const refusalOf = (ops: readonly Op[], error: KvraftError): KvraftError =>
-  (error.code === 'INVALID_ARGUMENT' ? tooNew(ops, 1) : null) ?? error;
 
 /** Keys are bytes, one per character. */
 const textOf = (key: string): string => Buffer.from(key, 'latin1').toString('utf8');

@@ -116,7 +116,10 @@ export const invocations: readonly Invocation[] = [
   local(
     'pod',
     'kvraft-0.servers.default.svc --template {podTemplate} --service-account {volume} --config {volume}/pod.json',
-    { env: { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: '{port0}' }, until: /cannot list the pods/ },
+    {
+      env: { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: '{port0}' },
+      until: /cannot list the pods/,
+    },
   ),
   local('check', '-', { input: HISTORY }),
   local('tester', '--config {config} --only basic/delete'),
