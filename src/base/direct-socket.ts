@@ -3,7 +3,7 @@
  * handle, for which Node.js has no documented API. Without one (TLS, Windows, other runtimes), they fall back to the stream.
  */
 import { writeSync, writevSync } from 'node:fs';
-import { Socket, type OnReadOpts, type SocketConstructorOpts } from 'node:net';
+import { Socket, type OnReadOpts, type Server, type SocketConstructorOpts } from 'node:net';
 
 interface Handle {
   /** -1 on Windows, and after the socket has closed. */
@@ -24,18 +24,17 @@ const SMALL_CHUNK_BYTES_MAX = SLAB_BYTES / 4;
 
 const NO_SLAB = new ArrayBuffer(0);
 
-function handleOf(socket: Socket): Handle | null {
-  if (!IS_NODE || 'encrypted' in socket) return null;
-  return (Reflect.get(socket, '_handle') as Handle | null | undefined) ?? null;
-}
+/** The undocumented handle of a socket or a listening server. */
+export const handleOf = (owner: Socket | Server): Handle | null =>
+  (Reflect.get(owner, '_handle') as Handle | null | undefined) ?? null;
 
 /**
  * Returns the socket to use instead of one that was just accepted. It emits `data` without buffering, so the caller
  * must add its listener at once and cannot use `read` or `unshift`. While it is paused, it does not notice a close.
  */
 export function withDirectReads(accepted: Socket): Socket {
+  if (descriptorOf(accepted) < 0 || accepted.bytesRead > 0) return accepted;
   const handle = handleOf(accepted);
-  if (handle === null || descriptorOf(accepted) < 0 || accepted.bytesRead > 0) return accepted;
   let slab = NO_SLAB;
   let used = 0;
   const allocate = (bytes: number): Buffer => {
@@ -69,7 +68,8 @@ export function withDirectReads(accepted: Socket): Socket {
 }
 
 /** The descriptor for `writeDirectly`, or -1. */
-export const descriptorOf = (socket: Socket): number => handleOf(socket)?.fd ?? -1;
+export const descriptorOf = (socket: Socket): number =>
+  IS_NODE && !('encrypted' in socket) ? (handleOf(socket)?.fd ?? -1) : -1;
 
 /**
  * Writes as much as the kernel accepts without blocking, and returns the number of bytes. The caller passes the

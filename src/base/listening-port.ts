@@ -1,4 +1,5 @@
 import { createServer, type AddressInfo, type Server, type ServerOpts } from 'node:net';
+import { handleOf } from './direct-socket.ts';
 
 export interface PortOptions {
   /** 0 selects any free port. */
@@ -31,14 +32,8 @@ function listen(server: Server, options: PortOptions, done: Done, copy?: Server)
   server.listen({ ...address, ...(backlog !== undefined && { backlog }) }, listens);
 }
 
-/**
- * Returns the server's file descriptor, for which Node has no documented API. On Linux, only versions without
- * `reusePort` need it.
- */
-function descriptorOf(server: Server): number {
-  const handle = Reflect.get(server, '_handle') as { readonly fd?: number } | null | undefined;
-  return handle?.fd ?? -1;
-}
+/** On Linux, only versions of Node.js without `reusePort` need the server's file descriptor. */
+const descriptorOf = (server: Server): number => handleOf(server)?.fd ?? -1;
 
 /**
  * A server's listening port. For `localhost`, it listens on both loopback addresses, because some programs
