@@ -3,7 +3,7 @@ import { handshakeMsMax, type Handshakes } from './handshakes.ts';
 import { startsTls } from './tls-mode.ts';
 
 /**
- * Creates a server for both TLS and plaintext, which it tells apart by the first bytes of a connection. That
+ * Creates a server for both TLS and plaintext, which it distinguishes by the first bytes of a connection. That
  * works because the client speaks first in all of our protocols. A TLS connection goes to `secure`, which does
  * not listen itself, and stays there even if its handshake fails.
  */
