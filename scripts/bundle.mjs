@@ -3,6 +3,7 @@
 import { rmSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { build } from 'rolldown';
+import { spreadPlugin } from './spread-plugin.mjs';
 
 const dist = join(import.meta.dirname, '..', 'dist');
 const dir = join(dist, 'bundle');
@@ -16,7 +17,11 @@ const ENTRY_POINTS = [
   'listeners/threads/port-copier.js',
 ];
 
-const options = { platform: 'node', external: (id) => !id.startsWith('.') && !isAbsolute(id) };
+const options = {
+  platform: 'node',
+  external: (id) => !id.startsWith('.') && !isAbsolute(id),
+  plugins: [spreadPlugin],
+};
 
 rmSync(dir, { recursive: true, force: true });
 
