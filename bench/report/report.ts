@@ -17,16 +17,20 @@ export interface Report {
   readonly results: readonly RowResult[];
 }
 
-function auditText({ results }: Report): string {
+function auditTexts({ results }: Report): string[] {
   const checked = results
     .flatMap(({ audits }) => Object.values(audits))
     .reduce((sum, audit) => sum + audit.checked, 0);
   const lost = results
     .flatMap(({ audits }) => Object.values(audits))
     .flatMap(({ violations }) => violations).length;
-  return lost === 0
-    ? `${checked.toLocaleString('en-US')} keys were read back afterwards; every acknowledged write was there.`
-    : `${lost} keys lack acknowledged writes.`;
+  if (lost > 0) return [`${lost} keys lack acknowledged writes.`];
+  // Rows with their own servers check their writes themselves, and fail if one is missing.
+  return checked === 0
+    ? []
+    : [
+        `${checked.toLocaleString('en-US')} keys were read back afterwards; every acknowledged write was there.`,
+      ];
 }
 
 /** Variants of a system, which have its version. */
@@ -55,7 +59,7 @@ export function textReport(report: Report): string {
   return [
     ...figures,
     ...goalsTexts(report, plainText),
-    auditText(report),
+    ...auditTexts(report),
     ...failuresOf(report.results),
   ].join('\n\n');
 }
@@ -85,6 +89,6 @@ export function jsonReport(report: Report): string {
 export const headTexts = (report: Report): string[] => [
   machineText(report.machine),
   versionsText(report),
-  auditText(report),
+  ...auditTexts(report),
   ...failuresOf(report.results),
 ];
