@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { bytesOf } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Address } from '../net/tcp-sockets.ts';
 import { durationText, type SlowRequest, type Step, type StepName } from '../replica/traces/slow-request.ts';
@@ -66,9 +67,6 @@ async function ask(options: ServerOptions): Promise<readonly ServerResponse<Slow
     console.error(`server ${server} ${why}: its requests are not included`);
   return responses;
 }
-
-/** Decodes a latin1 string, which holds one byte per character. */
-const bytesOf = (key: string): Buffer => Buffer.from(key, 'latin1');
 
 const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({
   ...request,

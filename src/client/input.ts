@@ -1,4 +1,5 @@
 /** Validates arguments and converts them to wire format. All functions throw `INVALID_ARGUMENT`. */
+import { decodeUtf8 } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
 import { countOp, type Fence, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { Bytes, BatchOperation } from './options.ts';
@@ -117,7 +118,7 @@ const isSignal = (value: unknown): boolean =>
 
 /** Decodes the result of `bytesText` as UTF-8. */
 export const textOf = (key: string): string =>
-  ascii.test(key) ? key : Buffer.from(key, 'latin1').toString('utf8');
+  ascii.test(key) ? key : decodeUtf8(key);
 
 export const bytesOf = (key: string): Uint8Array => Uint8Array.from(Buffer.from(key, 'latin1'));
 

@@ -3,6 +3,7 @@
  * every change to a key, and kept in memory between `load` and `save`.
  */
 import { crc32 } from 'node:zlib';
+import { bytesOf } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import type { SavedState, StateKey, StateStorage } from '../store/store.ts';
@@ -251,9 +252,9 @@ export class Quotas {
   get counters(): readonly number[] {
     return [...this.#quotas.values()].flatMap(
       ({ prefix, limits, keys, bytes, cursor, dueMs, countsFrom }) => [
-        textSum(prefix),
+        crc32(bytesOf(prefix)),
         ...[limits.keys, limits.bytes, limits.requests].map((limit) => (limit === undefined ? 0 : limit + 1)),
-        ...[keys, bytes, cursor === null ? 0 : textSum(cursor) + 1, dueMs],
+        ...[keys, bytes, cursor === null ? 0 : crc32(bytesOf(cursor)) + 1, dueMs],
         ...(countsFrom === undefined ? [] : [countsFrom]),
       ],
     );
@@ -310,8 +311,6 @@ const sizeOf = (key: string, record: Uint8Array | undefined): number =>
   record === undefined ? 0 : key.length + contentBytes(record);
 
 const keyOf = (prefix: string): StateKey => namespaces.quota + prefix;
-
-const textSum = (text: string): number => crc32(Buffer.from(text, 'latin1'));
 
 function parse(bytes: Uint8Array): Quota {
   try {

@@ -1,5 +1,6 @@
 /** The storage key of the header, which holds the counters and hash sums of the whole state. */
 import { crc32 } from 'node:zlib';
+import { bytesOf } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
@@ -181,12 +182,10 @@ export const loadChanges = (
 /** Returns the header fields that the state hash covers, in hashing order. */
 export const hashedCounters = (header: StateHeader): number[] => [
   ...counters.map((name) => header[name]),
-  textSum(header.purgeCursor),
+  crc32(bytesOf(header.purgeCursor)),
   ...(header.release === 1 ? [] : hashedSinceRelease2(header)),
 ];
 
 const hashedSinceRelease2 = ({ release, migration, historyFrom }: StateHeader): number[] => [
-  ...[release, migration.dueMs, textSum(migration.cursor), historyFrom],
+  ...[release, migration.dueMs, crc32(bytesOf(migration.cursor)), historyFrom],
 ];
-
-const textSum = (text: string): number => crc32(Buffer.from(text, 'latin1'));

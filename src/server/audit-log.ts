@@ -1,4 +1,5 @@
 import { open, stat, type FileHandle } from 'node:fs/promises';
+import { decodeUtf8 } from '../base/byte-strings.ts';
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
@@ -56,7 +57,7 @@ export class AuditLog implements Audit {
   record(entry: AuditEntry): void {
     const { atMs, target, ...rest } = entry;
     // Invalid UTF-8 in the target becomes the replacement character.
-    const logged = { time: isoTime(atMs), ...rest, target: Buffer.from(target, 'latin1').toString() };
+    const logged = { time: isoTime(atMs), ...rest, target: decodeUtf8(target) };
     const line = `${JSON.stringify(logged)}\n`;
     if (this.#waitingChars + line.length > WAITING_CHARS_MAX || this.#isFlood(entry)) {
       this.#lost++;

@@ -1,3 +1,4 @@
+import { decodeUtf8 } from '../base/byte-strings.ts';
 import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
 import { isDecomposed } from '../base/input/text.ts';
@@ -20,7 +21,7 @@ export function checkDoubts({ doubts, audit }: ClusterConfig, directory: string,
     );
   // Keys can have this form too, so it is never an error.
   const prefixes = [...(audit?.reads ?? []), ...(audit?.writes ?? [])].map((bytes) =>
-    Buffer.from(bytes, 'latin1').toString(),
+    decodeUtf8(bytes),
   );
   for (const prefix of prefixes.filter(isDecomposed))
     logger.warn(

@@ -1,4 +1,5 @@
 import { performance } from 'node:perf_hooks';
+import { decodeUtf8 } from '../base/byte-strings.ts';
 import type { ExceptionLog } from '../base/guard.ts';
 import { memoryUsage } from '../base/memory-usage.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
@@ -163,7 +164,7 @@ function addQuotas(to: PrometheusText, { machine }: MeasuredParts, principal: Pr
     .filter(
       ({ prefix }) => principal !== null && (principal.enforcedPermissions?.mayReadSome(prefix) ?? true),
     )
-    .map((quota) => ({ ...quota, of: nameOf(quota.prefix) }));
+    .map((quota) => ({ ...quota, of: decodeUtf8(quota.prefix) }));
   const limits = (what: 'keys' | 'bytes'): [string, number][] =>
     quotas.flatMap(({ of, limits }) => (limits[what] === undefined ? [] : [[of, limits[what]]]));
   const used = (what: 'keys' | 'bytes'): [string, number][] => quotas.map(({ of, used }) => [of, used[what]]);
@@ -172,9 +173,6 @@ function addQuotas(to: PrometheusText, { machine }: MeasuredParts, principal: Pr
   to.gauges('kvraft_quota_bytes', 'Bytes counted against a quota.', 'prefix', used('bytes'));
   to.gauges('kvraft_quota_bytes_max', 'Byte limit of a quota.', 'prefix', limits('bytes'));
 }
-
-/** Prefixes are bytes, one per character. */
-const nameOf = (prefix: string): string => Buffer.from(prefix, 'latin1').toString('utf8');
 
 function addCertificate(to: PrometheusText, { tls }: MeasuredParts): void {
   const expiresAtMs = tls?.expiresAtMs ?? null;

@@ -1,3 +1,4 @@
+import { decodeUtf8 } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import type { Op } from '../kv/ops.ts';
@@ -25,11 +26,8 @@ export function batchFailureOf(ops: readonly Op[], results: readonly OpResult[])
   return new KvraftError('INTERNAL', 'the batch was not applied, and the server gave no reason');
 }
 
-/** Keys are bytes, one per character. */
-const textOf = (key: string): string => Buffer.from(key, 'latin1').toString('utf8');
-
 function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftError {
-  const key = 'key' in op ? `key ${JSON.stringify(textOf(op.key))}` : op.op;
+  const key = 'key' in op ? `key ${JSON.stringify(decodeUtf8(op.key))}` : op.op;
   const details = {
     ...(version === 0 ? {} : { version }),
     ...(index === undefined ? {} : { index }),

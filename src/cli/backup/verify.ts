@@ -1,4 +1,5 @@
 import { createReadStream } from 'node:fs';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { SETTINGS_KEY, type AccessSettings } from '../../kv/access/access.ts';
 import { isSavedAccess } from '../../kv/access/saved-access.ts';
 import { namespaces } from '../../kv/namespaces.ts';
@@ -35,7 +36,7 @@ export async function verifyBackup(file: string): Promise<VerifiedBackup> {
   let step = await blocks.next();
   for (; step.done !== true; step = await blocks.next()) {
     for (const [key, value] of step.value.entries) {
-      if (key.startsWith(namespaces.user)) userNames.push(Buffer.from(key.slice(1), 'latin1').toString());
+      if (key.startsWith(namespaces.user)) userNames.push(decodeUtf8(key.slice(1)));
       else if (key === SETTINGS_KEY && isSavedAccess(key, value))
         requiresLogin = (JSON.parse(Buffer.from(value).toString()) as AccessSettings).on;
     }

@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { open, unlink, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Grants } from '../../kv/access/access-change.ts';
 import type { User } from '../../kv/access/access.ts';
 import type { BackupEntry } from '../../kv/backup-block.ts';
@@ -111,7 +112,7 @@ function savedKey([key, record]: BackupEntry, logTimeMs: number): SavedKey {
 }
 
 function addSetting({ users, roles, quotas }: SavedSettings, [key, bytes]: BackupEntry): void {
-  const name = (): string => Buffer.from(key.slice(1), 'latin1').toString();
+  const name = (): string => decodeUtf8(key.slice(1));
   const value = (): unknown => JSON.parse(Buffer.from(bytes).toString());
   if (key.startsWith(namespaces.user)) users.set(name(), value() as User);
   else if (key.startsWith(namespaces.role)) roles.set(name(), value() as Grants);

@@ -1,3 +1,4 @@
+import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
@@ -332,7 +333,7 @@ export function* accessEntries(storage: SavedState): IterableIterator<[StateKey,
 const keyOf = (namespace: StateKey, name: string): StateKey =>
   namespace + Buffer.from(name, 'utf8').toString('latin1');
 
-const nameOf = (key: StateKey): string => Buffer.from(key.slice(1), 'latin1').toString('utf8');
+const nameOf = (key: StateKey): string => decodeUtf8(key.slice(1));
 
 function parse(bytes: Uint8Array): unknown {
   try {

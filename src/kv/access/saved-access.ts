@@ -1,3 +1,4 @@
+import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
 import type { StateKey } from '../../store/store.ts';
 import { isUint } from '../fields.ts';
@@ -48,6 +49,6 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array): boolean {
     return false;
   }
   if (key === SETTINGS_KEY) return isSettings(value);
-  if (!isAccessName(Buffer.from(key.slice(1), 'latin1').toString('utf8'))) return false;
+  if (!isAccessName(decodeUtf8(key.slice(1)))) return false;
   return key.startsWith(namespaces.role) ? isGrants(value) : key.startsWith(namespaces.user) && isUser(value);
 }

@@ -3,8 +3,8 @@
  * Keys and values are byte strings, and enumerations are indexes into a list.
  */
 import { Packr } from 'msgpackr/pack';
+import { textOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
-import { bufferOf } from '../../base/buffer-of.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../fields.ts';
 import type { Op } from '../ops.ts';
 import type { OpResult } from '../replies.ts';
@@ -116,8 +116,6 @@ function parseRange(start: unknown, end: unknown): KeyRange | null {
   if (!isBound(start) || (end !== null && !isBound(end))) return null;
   return { start: textOf(start), end: end === null ? null : textOf(end) };
 }
-
-const textOf = (bytes: Uint8Array): string => bufferOf(bytes).toString('latin1');
 
 function parseComparison(fields: readonly unknown[]): Comparison | null {
   const [start, end, target, relation, operand] = fields;

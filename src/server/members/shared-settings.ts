@@ -1,3 +1,4 @@
+import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
 import { REDIS_MASTER_NAME, type ClusterConfig } from '../config.ts';
@@ -58,7 +59,7 @@ const settings: Settings = {
 
 const auditInput = ({ fileAsNamed, reads, writes }: AuditConfig): AuditInput => {
   const texts = (prefixes: readonly string[]): string[] =>
-    prefixes.map((prefix) => Buffer.from(prefix, 'latin1').toString());
+    prefixes.map((prefix) => decodeUtf8(prefix));
   return { file: fileAsNamed, reads: texts(reads), writes: texts(writes) };
 };
 

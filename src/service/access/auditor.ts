@@ -1,3 +1,4 @@
+import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { AccessChange, KeyRange } from '../../kv/access/access-change.ts';
 import { rowOf } from '../../kv/operations.ts';
@@ -71,7 +72,7 @@ export class Auditor {
   /** `token` is the id of the token that was presented instead of a name and password, or null if it is malformed. */
   recordFailedLogin({ peer, protocol }: Sender, name: string, token?: string | null): void {
     const details = token === undefined ? undefined : { token };
-    this.#add({ user: '', peer, protocol }, 'login', asBytes(name), false, details);
+    this.#add({ user: '', peer, protocol }, 'login', encodeUtf8(name), false, details);
   }
 
   #recordOps(sender: Sender, ops: readonly Op[], allowed: boolean): void {
@@ -101,7 +102,7 @@ export class Auditor {
         const isAudited =
           (isWrite && this.#audit.concerns('write', key)) ||
           ((!isWrite || part.previous === true) && this.#audit.concerns('read', key));
-        const end = key === null ? range.end && asText(range.end) : undefined;
+        const end = key === null ? range.end && decodeUtf8(range.end) : undefined;
         if (isAudited) this.#add(sender, op.op, range.start, allowed, { ...part, end });
       }
     } else if (op.op === 'redis' && op.request !== null) {
@@ -175,7 +176,7 @@ function targetOf(change: AccessChange): string {
   if ('prefix' in change) return change.prefix;
   const name =
     'user' in change ? change.user : 'role' in change ? change.role : 'token' in change ? change.token : '';
-  return asBytes(name);
+  return encodeUtf8(name);
 }
 
 /** What a change grants. Lists its fields one by one, so that the hash of a password or token cannot reach the log. */
@@ -188,11 +189,11 @@ function detailsOf(change: AccessChange): object | undefined {
     case 'set-role': {
       const { read, write, manage, ranges } = change.grants;
       return {
-        ...{ read: read.map(asText), write: write.map(asText), manage: manage.map(asText) },
+        ...{ read: read.map(decodeUtf8), write: write.map(decodeUtf8), manage: manage.map(decodeUtf8) },
         ranges: ranges?.map(({ right, start, end }) => ({
           right,
-          start: asText(start),
-          end: end && asText(end),
+          start: decodeUtf8(start),
+          end: end && decodeUtf8(end),
         })),
       };
     }
@@ -204,7 +205,3 @@ function detailsOf(change: AccessChange): object | undefined {
       return undefined;
   }
 }
-
-const asBytes = (name: string): string => Buffer.from(name).toString('latin1');
-
-const asText = (key: string): string => Buffer.from(key, 'latin1').toString();

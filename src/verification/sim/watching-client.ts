@@ -1,3 +1,4 @@
+import { textOf } from '../../base/byte-strings.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { ClientCore } from '../../client/core.ts';
 import type { Link } from '../../client/link.ts';
@@ -198,8 +199,6 @@ function readRange(
   };
   ask({ type: 'range', stale: false, keysOnly: false, ...query }, null);
 }
-
-const textOf = (value: Uint8Array): string => Buffer.from(value).toString('latin1');
 
 const recordOf = ({ version, value }: RpcRecord): SeenRecord => ({ version, value: textOf(value) });
 

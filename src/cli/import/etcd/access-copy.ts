@@ -2,9 +2,9 @@
  * Copies users and roles through the etcd protocol. The two stores reserve different role names for full access, `root`
  * in etcd and `admin` in kvraft, so an ordinary role of that name is renamed when it crosses over.
  */
+import { textOf } from '../../../base/byte-strings.ts';
 import { ADMIN } from '../../../kv/access/access.ts';
 import { permissionsOf, type Permission } from '../../../protocols/etcd/answers/permissions.ts';
-import { textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
 import { counted } from '../../counted.ts';
 import { KeyNames } from '../key-names.ts';
 import type { SavedSettings } from '../saved-state.ts';

@@ -1,9 +1,9 @@
 /** `kvraft export etcd`: the steps of an export, and what it reports. */
 import { randomBytes } from 'node:crypto';
+import { bytesOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { revisionOf } from '../../../protocols/etcd/etcd-backend.ts';
-import { bytesOf } from '../../../protocols/etcd/kv/key-ranges.ts';
 import { LOAD_PREFIX } from '../../../base/own-keys.ts';
 import { createProgress, noProgress } from '../../client/progress.ts';
 import { counted } from '../../counted.ts';

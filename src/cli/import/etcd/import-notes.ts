@@ -1,6 +1,6 @@
+import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { messageOf } from '../../../base/errors.ts';
-import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
 import { IMPORT_LEASE, LOAD_PREFIX } from '../../../base/own-keys.ts';
 import { refusalOf, unlessRefused, type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';

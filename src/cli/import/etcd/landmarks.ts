@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { bytesOf, textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
+import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { unlessRefused, type EtcdClient } from './etcd-client.ts';
 
 /** A key, as a latin1 string, and the revision at which etcd created it. */

@@ -1,4 +1,4 @@
-import { textOf } from '../../../protocols/etcd/kv/key-ranges.ts';
+import { textOf } from '../../../base/byte-strings.ts';
 import { isHidden } from '../../../base/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { pagesOf, type Kv } from './etcd-keys.ts';

@@ -1,3 +1,4 @@
+import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { rangeOf } from '../../../kv/access/permissions.ts';
 import { prefixEnd } from '../../../kv/range.ts';
@@ -5,7 +6,6 @@ import { oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
-import { bytesOf, textOf } from '../kv/key-ranges.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import {

@@ -1,9 +1,9 @@
+import { textOf } from '../../../base/byte-strings.ts';
 import type { KvraftError } from '../../../base/errors.ts';
 import { rangeOf } from '../../../kv/access/permissions.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
-import { textOf } from '../kv/key-ranges.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { LeaderKey } from '../wire/messages/coordination.ts';
 import type { Candidacy, Kv, CandidateKey } from './candidacy.ts';

@@ -1,6 +1,6 @@
+import { textOf } from '../../../base/byte-strings.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
-import { textOf } from '../kv/key-ranges.ts';
 import { DeleteRangeRequest } from '../wire/messages/kv.ts';
 import { filled, within } from './calling.ts';
 import type { Candidacy } from './candidacy.ts';

@@ -1,4 +1,4 @@
-import { bufferOf } from '../../../base/buffer-of.ts';
+import { textOf } from '../../../base/byte-strings.ts';
 import { RELEASE } from '../../../base/releases.ts';
 import { keyBytesCeilingAt, keyTooLong } from '../../../kv/key-sizes.ts';
 import { oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
@@ -8,11 +8,6 @@ interface Bounds {
   readonly key: Uint8Array;
   readonly range_end: Uint8Array;
 }
-
-/** Converts a key to kvraft's form, one character per byte. */
-export const textOf = (bytes: Uint8Array): string => bufferOf(bytes).toString('latin1');
-
-export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 /**
  * The range of a request: one key, the keys up to `range_end`, or all keys from `key` on if `range_end` is a zero byte. A range

@@ -2,6 +2,7 @@
  * The parts of a transaction that the responding server reads outside the state machine: a transaction without writes, ranges at
  * earlier revisions, and results that were too large for the log. A version's state never changes, so they can take their time.
  */
+import { textOf } from '../../../base/byte-strings.ts';
 import {
   oneKey,
   type KeyRange,
@@ -15,7 +16,7 @@ import { versionOf } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../wire/messages/kv.ts';
-import { rangeOf, textOf } from './key-ranges.ts';
+import { rangeOf } from './key-ranges.ts';
 import type { Found, RangeReader, Reading } from './range-reader.ts';
 import { selectionOf } from './transactions.ts';
 

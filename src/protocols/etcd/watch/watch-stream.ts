@@ -1,3 +1,4 @@
+import { bytesOf } from '../../../base/byte-strings.ts';
 import type { Timer } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { ChangeEvent } from '../../../kv/change-event.ts';
@@ -8,7 +9,7 @@ import type { Receiver, Stream } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { etcdErrorOf, refusal } from '../etcd-error.ts';
 import { visibleChanges } from '../kv/hidden-keys.ts';
-import { bytesOf, rangeOf } from '../kv/key-ranges.ts';
+import { rangeOf } from '../kv/key-ranges.ts';
 import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
