@@ -117,8 +117,7 @@ const isSignal = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value;
 
 /** Decodes the result of `bytesText` as UTF-8. */
-export const textOf = (key: string): string =>
-  ascii.test(key) ? key : decodeUtf8(key);
+export const textOf = (key: string): string => (ascii.test(key) ? key : decodeUtf8(key));
 
 export const bytesOf = (key: string): Uint8Array => Uint8Array.from(Buffer.from(key, 'latin1'));
 

@@ -16,7 +16,8 @@ export class FramedSocket {
   readonly #socket: Socket;
   readonly #decoder: FrameDecoder;
   readonly #events: FramedSocketEvents;
-  #descriptor = -1;
+  /** Null until the socket has connected. */
+  #descriptor: number | null = null;
   #seal: FrameSeal | null = null;
   #error: Error | null = null;
 
@@ -67,9 +68,9 @@ export class FramedSocket {
    * which can be at once, and never if the write fails.
    */
   write(buffers: readonly Buffer[], done?: () => void): void {
-    // An outgoing socket has no descriptor until it connects.
-    if (this.#descriptor < 0 && !this.#socket.connecting) this.#descriptor = descriptorOf(this.#socket);
-    const rest = remainder(buffers, writeDirectly(this.#socket, this.#descriptor, buffers));
+    if (!this.#socket.connecting) this.#descriptor ??= descriptorOf(this.#socket);
+    const written = writeDirectly(this.#socket, this.#descriptor ?? -1, buffers);
+    const rest = written === 0 ? buffers : remainder(buffers, written);
     if (rest.length === 0) return done?.();
     const last = rest.length - 1;
     this.#socket.cork();

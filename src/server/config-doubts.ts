@@ -20,9 +20,7 @@ export function checkDoubts({ doubts, audit }: ClusterConfig, directory: string,
       `${doubt}. This server starts because it has data in ${directory}, but a new one would not`,
     );
   // Keys can have this form too, so it is never an error.
-  const prefixes = [...(audit?.reads ?? []), ...(audit?.writes ?? [])].map((bytes) =>
-    decodeUtf8(bytes),
-  );
+  const prefixes = [...(audit?.reads ?? []), ...(audit?.writes ?? [])].map((bytes) => decodeUtf8(bytes));
   for (const prefix of prefixes.filter(isDecomposed))
     logger.warn(
       {},

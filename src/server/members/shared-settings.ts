@@ -58,8 +58,7 @@ const settings: Settings = {
 };
 
 const auditInput = ({ fileAsNamed, reads, writes }: AuditConfig): AuditInput => {
-  const texts = (prefixes: readonly string[]): string[] =>
-    prefixes.map((prefix) => decodeUtf8(prefix));
+  const texts = (prefixes: readonly string[]): string[] => prefixes.map((prefix) => decodeUtf8(prefix));
   return { file: fileAsNamed, reads: texts(reads), writes: texts(writes) };
 };
 
