@@ -86,7 +86,7 @@ const scenarios: Readonly<Record<string, readonly Step[]>> = {
     run('del w'),
     run('get w --rev={revision}'),
     run('watch w --rev={revision}', { endsAt: /DELETE\nw\n\n/ }),
-    run('watch w --rev={revision} --prev-kv', { endsAt: /DELETE\nw\n2\nw\n/ }),
+    run('watch w --rev={revision} --prev-kv', { endsAt: /DELETE\nw\n2\nw\n\n/ }),
     run('watch --prefix w --rev={revision} -w json', { endsAt: /"type":1/ }),
     run('put w 3'),
     run('get w -w json', { keeps: { later: /"mod_revision":(\d+)/ } }),
@@ -219,6 +219,8 @@ const common = ({ code, stdout, stderr }: Ran): string =>
     .replace(/"3\.5\.\d+"/g, '"3.5.<n>"')
     .replace(/server-0|default/g, '<name>')
     .replace(/127\.0\.0\.1:\d+/g, '<address>')
+    // A hash can have any number of digits.
+    .replace(/^<address>, \d+$/gm, '<address>, <hash>')
     .replace(/^(?:[0-9a-f]{13,16}|\d+), started/gm, '<id>, started')
     .replace(/\/[0-9a-f]+$/gm, '/<id>')
     .replace(/\b[0-9a-f]{13,16}\b|\b\d{9,}\b|0x[0-9a-f]+/g, '<id>')

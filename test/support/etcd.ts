@@ -133,7 +133,7 @@ export interface Ran {
 
 export interface RunOptions {
   readonly input?: string;
-  /** Interrupts a long-running command once its output matches. */
+  /** Interrupts a long-running command once its output matches. The pattern must include the last line. */
   readonly endsAt?: RegExp;
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -159,7 +159,8 @@ export async function etcdctl(
     if (endsAt?.test(stdout) === true) child.kill('SIGINT');
   });
   child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
-  child.stdin.end(input);
+  // Even an empty write fails if the command has exited already.
+  child.stdin.on('error', () => undefined).end(input);
   const timeout = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
   const [code] = (await once(child, 'close')) as [number | null];
   clearTimeout(timeout);
