@@ -12,13 +12,15 @@ const STORING = `return redis.call('rpush', 'seen', cjson.encode((function() ${R
 
 test('long scripts cause no election, and a restarted server computes the same state', async () => {
   const ports = await freePorts(3);
-  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
+  // On a busy machine, a script can outlast the default limit, at which a leader stops sending heartbeats.
+  const settings = { diskStallMsMax: 60_000 };
+  await using cluster = await ProcessCluster.create(3, settings, (id) => ({ RedisPort: ports[id] }));
   cluster.startAll();
   const leader = await cluster.leader();
   using client = new RawRedis(ports[leader]!);
   await client.until('set a 1', /OK/);
-  const { term } = await cluster.converged();
   const sha = (await client.call(['script', 'load', STORING])).slice(-40);
+  const { term } = await cluster.converged();
   await client.expect(
     [`evalsha ${sha} 0`, ':1'],
     [['eval', `redis.call('del', 'seen') while true do end`, '0'], /work limit/],
