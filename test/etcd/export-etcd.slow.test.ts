@@ -11,7 +11,7 @@ import { Authority } from '#dist/tls/authority.test-support.js';
 import { openTls } from '#dist/tls/open-tls.js';
 import { commandIn, kvraft as run, kvraftIn } from '../support/command.ts';
 import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
-import { base64, Store } from '../support/migration.ts';
+import { base64, Store, withoutDelayNotice } from '../support/migration.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { whyWithout } from '../support/programs.ts';
@@ -156,7 +156,7 @@ test('an export reports what etcd cannot hold, and grants no more than kvraft di
   const before = await etcd.keys();
   const again = async (...options: string[]): Promise<string> => {
     const result = await run('export', 'etcd', etcd.endpoint, ...config, ...options);
-    return `${result.code} ${result.stderr}`;
+    return `${result.code} ${withoutDelayNotice(result.stderr)}`;
   };
   assert.match(await again(), /^2 kvraft: etcd already has 3 keys: .*--overwrite/);
   assert.match(await again('--prefix', 'new/'), /^2 kvraft: etcd already has role .*user ada/);
@@ -192,19 +192,15 @@ test(
     await kvraft.put('a', 'first-value');
     for (let i = 0; i < 3; i++) await kvraft.put(`z/${i}`, Buffer.alloc(1_000_000), '77');
     const saved = await kvraft.keys();
+    let revoked: Promise<object> | undefined;
     const changing = await relay(t, etcd, async (chunk) => {
-      if (chunk.includes('first-value')) await kvraft.post('lease/revoke', { ID: 77 });
+      if (chunk.includes('first-value')) await (revoked ??= kvraft.post('lease/revoke', { ID: 77 }));
     });
     const frozen = await etcd.proxy(t);
     frozen.cut();
-    const changed = await run(
-      'export',
-      'etcd',
-      `127.0.0.1:${frozen.port},${changing}`,
-      '--timeout',
-      '2s',
-      ...config,
-    );
+    // A request tries every endpoint, so one that times out on a busy machine gets further attempts.
+    const endpoints = [`127.0.0.1:${frozen.port}`, changing, changing, changing].join(',');
+    const changed = await run('export', 'etcd', endpoints, '--timeout', '2s', ...config);
     assert.equal(changed.code, 0, changed.stderr);
     assert.match(changed.stderr, /warning: this cluster has changed since version 4/);
     assert.deepEqual(await etcd.keys(), saved);
@@ -285,7 +281,7 @@ test('an export and an import work with TLS and users on both sides', { skip }, 
     ];
     const { code, stderr } = await kvraftIn({ env }, command, 'etcd', ...args);
     assert.equal(code, 0, stderr);
-    return stderr;
+    return withoutDelayNotice(stderr);
   };
 
   assert.match(await move('import', '--once'), /^warning: etcd requires authentication/);

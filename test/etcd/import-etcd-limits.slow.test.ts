@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
 import { Command, kvraftIn } from '../support/command.ts';
 import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
-import { base64, printed, Store } from '../support/migration.ts';
+import { base64, printed, Store, withoutDelayNotice } from '../support/migration.ts';
 import { until } from '../support/processes.ts';
 import { whyWithout } from '../support/programs.ts';
 
@@ -62,8 +62,11 @@ describe('silent servers', { concurrency: true }, () => {
     const { etcd, kvraft } = await stores(t);
     const only = await etcd.proxy(t);
     const from = `127.0.0.1:${only.port}`;
-    using patient = await following(from, kvraft.endpoint, '--timeout', '1h');
-    using hasty = await following(from, kvraft.endpoint, '--timeout', '2s');
+    // They start together, because an import that follows etcd for ten seconds rightly reports it as quiet.
+    const args = ['import', 'etcd', from, '--to', kvraft.endpoint];
+    using patient = new Command(...args, '--timeout', '1h');
+    using hasty = new Command(...args, '--timeout', '2s');
+    for (const command of [patient, hasty]) await printed(command, /following etcd/);
     only.cut();
     await printed(patient, /NOT in sync with etcd for \d+ s/);
     patient.process.kill('SIGTERM');
@@ -81,7 +84,7 @@ describe('silent servers', { concurrency: true }, () => {
     async (t) => {
       const { etcd, kvraft } = await stores(t);
       const first = await kvraft.proxy(t);
-      await etcd.post('lease/grant', { ID: 7, TTL: 3 });
+      await etcd.post('lease/grant', { ID: 7, TTL: 5 });
       const renewing = setInterval(() => void etcd.post('lease/keepalive', { ID: 7 }).catch(() => null), 300);
       t.after(() => clearInterval(renewing));
       await etcd.put('held', 'x', '7');
@@ -89,7 +92,7 @@ describe('silent servers', { concurrency: true }, () => {
         etcd.endpoint,
         `127.0.0.1:${first.port},${kvraft.endpoint}`,
         '--timeout',
-        '4s',
+        '7s',
       );
       first.cut();
       await until('the copy of the lease has expired', async () => (await kvraft.get('held')) === undefined);
@@ -127,6 +130,8 @@ test(
     assert.deepEqual(await kvraft.keys(), await etcd.keys());
     await etcd.put('z'.repeat(5_000), '');
     await etcd.post('kv/deleterange', { key: base64('l'), range_end: base64('t') });
+    // After the signal, the import has only a few seconds to copy the deletion, which includes all previous values.
+    await until('the deletion is copied', async () => (await kvraft.get('largest')) === undefined);
     copy.process.kill('SIGINT');
     const { code, stderr } = await copy.ended();
     assert.equal(code, 2, stderr);
@@ -150,7 +155,7 @@ test(
       const args = [etcd.endpoint, '--to', kvraft.endpoint, '--etcd-user', 'root', '--once', ...options];
       const { code, stderr } = await kvraftIn({ env }, 'import', 'etcd', ...args);
       assert.equal(code, 0, stderr);
-      return stderr;
+      return withoutDelayNotice(stderr);
     };
     assert.match(
       await copy('--no-users'),

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, kvraft as run } from '../support/command.ts';
 import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
+import { withoutDelayNotice } from '../support/migration.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
@@ -19,7 +21,17 @@ async function copyOnce(
   ...options: string[]
 ): Promise<string> {
   const args = ['--once', '--no-users', '--config', cluster.configFile, ...options];
-  return (await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr;
+  return withoutDelayNotice((await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr);
+}
+
+/** Grants a lease in etcd, and renews it there until the test ends. Returns its id. */
+async function renewedLease(t: TestContext, { port }: EtcdProcess, ttlS: number): Promise<string> {
+  const { stdout } = await etcdctl(port, ['lease', 'grant', String(ttlS)]);
+  const lease = /lease (\w+) granted/.exec(stdout)?.[1] ?? '';
+  const args = ['--endpoints', `127.0.0.1:${port}`, 'lease', 'keep-alive', lease];
+  const keeper = spawn(programFile('etcdctl'), args, { stdio: 'ignore' });
+  t.after(() => keeper.kill());
+  return lease;
 }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -48,7 +60,7 @@ const comes = (port: number, key: string, value: string): Promise<unknown> =>
     async () => (await post(port, 'range', { key: base64(key) })).kvs?.[0]?.value === base64(value),
   );
 
-test('an import copies etcd and follows its changes until the clients have migrated', { skip }, async () => {
+test('an import copies etcd and follows its changes until the clients have migrated', { skip }, async (t) => {
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(1);
   const at = async (port: number, line: string): Promise<string> =>
@@ -56,7 +68,7 @@ test('an import copies etcd and follows its changes until the clients have migra
   const here = kvraft.ports[0] ?? 0;
 
   for (let i = 0; i < 20; i++) await at(etcd.port, `put key/${i} ${i}`);
-  const lease = /lease (\w+) granted/.exec(await at(etcd.port, 'lease grant 10'))?.[1] ?? '';
+  const lease = await renewedLease(t, etcd, 10);
   await at(etcd.port, `put held x --lease=${lease}`);
   await at(etcd.port, 'role add reader');
   await at(etcd.port, 'role grant-permission reader read key/ key0');
@@ -73,6 +85,7 @@ test('an import copies etcd and follows its changes until the clients have migra
     Promise.resolve(/following etcd/.test(output) || copy.exitCode !== null),
   );
   assert.match(output, /copied 21 keys and 1 lease\n.*1 user .*1 role/s);
+  const pastTtl = sleep(12_000);
 
   assert.equal(await at(here, 'get key/ --prefix'), await at(etcd.port, 'get key/ --prefix'));
   assert.equal(await at(here, 'user get ada'), await at(etcd.port, 'user get ada'));
@@ -88,11 +101,8 @@ test('an import copies etcd and follows its changes until the clients have migra
   assert.equal(await at(here, 'get key/2 --print-value-only'), 'changed\n');
 
   // The copied lease lives as long as its client renews it in etcd.
-  for (let i = 0; i < 6; i++) {
-    await at(etcd.port, `lease keep-alive ${lease} --once`);
-    await new Promise((resolve) => setTimeout(resolve, 2_000));
-  }
-  assert.equal(await at(here, 'get held'), await at(etcd.port, 'get held'));
+  await pastTtl;
+  assert.equal(await at(here, 'get held'), 'held\nx\n');
   await at(etcd.port, `lease revoke ${lease}`);
   await until('the lease is also revoked in kvraft', async () => (await at(here, 'get held')) === '');
 
@@ -121,7 +131,7 @@ test(
         ...options,
         ...config,
       );
-      return `${code} ${stderr}`;
+      return `${code} ${withoutDelayNotice(stderr)}`;
     };
     const keys = async (): Promise<string> =>
       (await etcdctl(here, ['get', 'a', 'z', '--keys-only'])).stdout.trim().split(/\n+/).join(' ');
@@ -274,16 +284,7 @@ test('an import continues on another server when its server is killed', { skip }
 test('an import renews leases on another server when its server is killed', { skip }, async (t) => {
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(3);
-  const lease =
-    /lease (\w+) granted/.exec((await etcdctl(etcd.port, ['lease', 'grant', '6'])).stdout)?.[1] ?? '';
-  const keeper = spawn(programFile('etcdctl'), [
-    '--endpoints',
-    `127.0.0.1:${etcd.port}`,
-    'lease',
-    'keep-alive',
-    lease,
-  ]);
-  t.after(() => keeper.kill());
+  const lease = await renewedLease(t, etcd, 6);
   using copy = new Command('import', 'etcd', `127.0.0.1:${etcd.port}`, '--config', kvraft.cluster.configFile);
   await until('the import is following etcd', () => Promise.resolve(copy.stderr.includes('following etcd')));
   const here = kvraft.ports[2] ?? 0;
