@@ -14,7 +14,8 @@ test('the audit log records the configured client and operator actions on every 
   cluster.startAll();
   await cluster.leader();
   const { ClientPort } = cluster.address(0);
-  await using db = await connect({ servers: `127.0.0.1:${ClientPort}` });
+  // All clients use one server, because each server writes its entries in the background.
+  await using db = await connect({ servers: `127.0.0.1:${ClientPort}`, learnServers: false });
   await db.put('secrets/a', 'never logged');
   await db.put('other', 'x');
   await db.get('secrets/a');

@@ -315,7 +315,7 @@ test('the leases per cluster are limited', async () => {
   const { text } = await (etcds[0] as EtcdConnection).call('LeaseLeases', {});
   const existing = text.split('"ID"').length - 1;
   await server.root.apply(times(max - existing, () => ({ op: 'lease-grant', ttlMs: 3_600_000 })));
-  await assertRefused(typed(db.lease({ timeout: 1_000 })), 'OVERLOADED', max);
+  await assertRefused(typed(db.lease()), 'OVERLOADED', max);
   for (const path of ['/v1/leases', '/v1/locks/more'])
     await assertRefused(web.send('POST', path, { ttl: '1h' }), 'OVERLOADED', max);
   await assertEtcdRefuses('LeaseGrant', { TTL: 60 }, null, ETCD_EXHAUSTED);

@@ -16,6 +16,9 @@ const hasPylibmc = has(python, '-c', 'import pylibmc; assert pylibmc.support_sas
 const hasPhp = has('php', '-r', 'exit(class_exists("Memcached") && Memcached::HAVE_SASL ? 0 : 1);');
 const hasTools = has('memccat', '--version');
 
+/** The default of memjs is half a second. */
+const MEMJS_TIMEOUT_S = 30;
+
 /** Starts a memcached listener that requires authentication. */
 async function serve(t: TestContext): Promise<{ readonly store: GuardedStore; readonly address: string }> {
   const store = new GuardedStore(nodeClock);
@@ -42,7 +45,7 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
 test('memjs authenticates with a user name and password, and fails with a wrong password', async (t) => {
   const { store, address } = await serve(t);
   const connect = (password: string): MemjsClient =>
-    MemjsClient.create(address, { username: 'app', password, retries: 1, logger: { log: () => undefined } });
+    MemjsClient.create(address, { username: 'app', password, timeout: MEMJS_TIMEOUT_S, retries: 1, logger: { log: () => undefined } });
   const client = connect('pässword');
   assert.equal(await client.set('app/1', 'one', {}), true);
   assert.equal((await client.get('app/1')).value?.toString(), 'one');
@@ -89,7 +92,7 @@ test(
     const { address } = await serve(t);
     const cat = (...more: readonly string[]): Promise<string> =>
       run('memccat', `--servers=${address}`, '--binary', ...more, 'app/1');
-    const memjs = MemjsClient.create(address, { username: 'ada', password: 'secret' });
+    const memjs = MemjsClient.create(address, { username: 'ada', password: 'secret', timeout: MEMJS_TIMEOUT_S });
     await memjs.set('app/1', 'one', {});
     memjs.close();
     assert.equal(await cat('--username=app', '--password=pässword'), 'one');

@@ -11,8 +11,9 @@ const pathsIn = (folder: string): string[] => [
   ...readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
 ];
 
+/** A running server can rename a temporary file after it was listed. */
 const openToOthers = (paths: readonly string[]): string[] =>
-  paths.filter((path) => (statSync(path).mode & 0o077) !== 0);
+  paths.filter((path) => ((statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o077) !== 0);
 
 test('other OS users cannot read the data directory or an export', async () => {
   await using cluster = await ProcessCluster.create(1);

@@ -70,10 +70,11 @@ test('a cluster serves every protocol over TLS, and keeps serving after its lead
   const tested = await kvraft('tester', ...config, '--only', 'basic/delete,order/half-closed');
   assert.match(tested.stdout, /2 passed/, tested.stdout + tested.stderr);
 
-  const status = await kvraft('status', ...config, '--json');
-  const rows = (JSON.parse(status.stdout) as { servers: { role: string; pid: number }[] }).servers;
-  const leader = rows.find(({ role }) => role === 'leader');
-  assert.ok(leader !== undefined, status.stdout);
+  const leader = await until('the status shows a leader', async () => {
+    const { stdout } = await kvraft('status', ...config, '--json');
+    const rows = (JSON.parse(stdout) as { servers: { role: string; pid: number }[] }).servers;
+    return rows.find(({ role }) => role === 'leader');
+  });
   process.kill(leader.pid, 'SIGKILL');
   await db.put('key', 'after the leader');
   launcher.process.kill('SIGTERM');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,7 +16,6 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const ada = { user: 'ada', password: 'a secret: with ünïque letters' };
 const bob = { user: 'bob', password: 'word' };
-const CALL_MS_MAX = 1_000;
 
 const addressesOf = ({ servers }: ProcessCluster): string[] =>
   servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
@@ -258,15 +257,17 @@ test('an expired or removed token is rejected, even on an open connection', asyn
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
   await admin.access.enable();
   const removed = await admin.access.createToken(bob.user);
-  const short = await admin.access.createToken(bob.user, { ttl: 2_000 });
   await using db = await connect({ servers, token: removed.token });
+  await db.put('app/1', 'x');
+  // Use this token at once, and only for a read, which does not wait for the disk.
+  const short = await admin.access.createToken(bob.user, { ttl: 3_000 });
   await using brief = await connect({ servers, token: short.token });
-  await Promise.all([db.put('app/1', 'x'), brief.put('app/2', 'x')]);
+  assert.equal((await brief.get('app/1'))?.string(), 'x');
   await admin.access.removeToken(removed.id);
   const refusal = await failureOf(db.put('app/1', 'y'));
   assert.deepEqual([refusal.code, refusal.outcome], ['UNAUTHENTICATED', 'not-applied']);
   await until('the short-lived token has expired', () =>
-    brief.get('app/2').then(
+    brief.get('app/1').then(
       () => false,
       ({ code }: KvraftError) => code === 'UNAUTHENTICATED',
     ),
@@ -282,26 +283,34 @@ test('clients with credentials are unaffected by enabling authentication, and ca
   const clients = await Promise.all(
     [bob, { credentials: () => ({ ...bob, password }) }].map((shown) => connect({ servers, ...shown })),
   );
+  // A client hides these by logging in again, but its calls are delayed. An election can cause other retries.
+  const interruptions: string[] = [];
+  const note = ({ code, message }: KvraftError): void => {
+    if (code === 'UNAUTHENTICATED' || message.includes('closed the connection')) interruptions.push(message);
+  };
+  for (const db of clients) db.on('retry', note).on('disconnect', note);
   let isOver = false;
-  let slowestMs = 0;
+  const counts = clients.map(() => 0);
   const load = clients.map(async (db, i) => {
-    for (let count = 0; ; count++) {
-      if (isOver) return count;
-      const beganMs = performance.now();
+    for (let count = 1; !isOver; count++) {
       await Promise.all([
         db.append(`app/${i}`, '.'),
         db.get('config/x'),
         db.keys({ prefix: 'app/' }).version,
       ]);
-      slowestMs = Math.max(slowestMs, performance.now() - beganMs);
+      counts[i] = count;
     }
   });
-  await sleep(300);
+  const progress = (): Promise<unknown> => {
+    const goal = Math.max(...counts) + 10;
+    return Promise.race([until('both clients make progress', async () => Math.min(...counts) >= goal), ...load]);
+  };
+  await progress();
   await admin.access.enable();
-  await sleep(300);
-  assert.ok(slowestMs < CALL_MS_MAX, `a call took ${slowestMs} ms`);
+  await progress();
   isOver = true;
-  const counts = await Promise.all(load);
+  await Promise.all(load);
+  assert.deepEqual(interruptions, []);
   for (const [i, db] of clients.entries())
     assert.equal((await db.get(`app/${i}`))?.string().length, counts[i]);
 
@@ -331,10 +340,8 @@ test('--admin-token recovers access when all administrator passwords are lost', 
   writeFileSync(file, 'of others', { mode: 0o644 });
   await cluster.kill('SIGTERM', server);
   cluster.startWith(server, '--admin-token', file);
-  const token = await until('the token file is written', async () => {
-    const text = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
-    return text.startsWith('kvraft_') && text;
-  });
+  await until('the token file is written', async () => cluster.logs.get(server)?.includes('wrote an admin token'));
+  const token = readFileSync(file, 'utf8').trim();
   if (process.platform !== 'win32') assert.equal(statSync(file).mode & 0o777, 0o600);
   await using admin = await connect({ servers, token });
   await admin.access.setUser('lost', { password: 'found' });

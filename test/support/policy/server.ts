@@ -76,7 +76,9 @@ export class PolicyServer {
   static async start(settings: object = {}, audited: readonly string[] = []): Promise<PolicyServer> {
     const [HttpPort = 0, EtcdPort = 0, MemcachedPort = 0, RedisPort = 0] = await freePorts(4);
     const auditLog = { file: 'audit.log', reads: audited, writes: audited };
-    const cluster = await ProcessCluster.create(1, { auditLog, ...settings }, () => ({
+    // A leader with a slow disk would step down, and the term is part of many replies.
+    const diskStallMsMax = 600_000;
+    const cluster = await ProcessCluster.create(1, { auditLog, diskStallMsMax, ...settings }, () => ({
       HttpPort,
       EtcdPort,
       MemcachedPort,
