@@ -31,14 +31,19 @@ async function listen(serve: (socket: Socket) => void): Promise<{ server: Server
 }
 
 test('the client handles bad input and unusual servers', async (t) => {
-  const [rpcPort = 0] = await freePorts(1);
+  const [rpcPort = 0, closedPort = 0] = await freePorts(2);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ RpcPort: rpcPort }));
   await using other = await ProcessCluster.create(1);
   cluster.startAll();
   other.startAll();
   await Promise.all([cluster.leader(), other.leader()]);
   const address = addressOf(cluster, 0);
-  const db: Client = await connect({ servers: address });
+  const db: Client = await connect({ servers: address, timeout: 60_000 });
+
+  // This attempt lasts until its timeout, so it runs alongside the other tests.
+  const full = await listen((socket) => socket.end('ERR_INTERNAL\r\n'));
+  const atLimit = connect({ servers: full.address, connectTimeout: 3_000 }).finally(() => full.server.close());
+  atLimit.catch(() => undefined);
 
   await t.test('the client works on both ClientPort and RpcPort, alongside the text protocol', async () => {
     await using viaRpc = await connect({ servers: `127.0.0.1:${rpcPort}` });
@@ -93,7 +98,7 @@ test('the client handles bad input and unusual servers', async (t) => {
   await t.test('unreachable, foreign, malformed and non-kvraft addresses give different errors', async () => {
     const started = performance.now();
     assert.equal(
-      await codeOf(connect({ servers: '127.0.0.1:1', connectTimeout: 300 })),
+      await codeOf(connect({ servers: `127.0.0.1:${closedPort}`, connectTimeout: 300 })),
       'UNREACHABLE not-applied',
     );
     const { clusterId } = db;
@@ -145,13 +150,6 @@ test('the client handles bad input and unusual servers', async (t) => {
     lifetime.abort();
     assert.equal(await codeOf(next), 'CLOSED not-applied');
     assert.equal(await codeOf(mortal.get('a')), 'CLOSED not-applied');
-  });
-
-  await t.test('connecting to a server at its connection limit fails with the reason', async () => {
-    const full = await listen((socket) => socket.end('ERR_INTERNAL\r\n'));
-    const outcome = connect({ servers: full.address, connectTimeout: 300 });
-    await assert.rejects(outcome, /UNREACHABLE|has reached its connection limit/);
-    full.server.close();
   });
 
   await t.test('aborted, disposed and unfinished ranges release their snapshots', async () => {
@@ -215,6 +213,10 @@ test('the client handles bad input and unusual servers', async (t) => {
     assert(connections > 5, `${connections} connections`);
     proxy.server.close();
   });
+
+  await t.test('connecting to a server at its connection limit fails with the reason', () =>
+    assert.rejects(atLimit, { code: 'UNREACHABLE', message: /has reached its connection limit/ }),
+  );
 
   await t.test('the server is still healthy afterwards', async () => {
     await db.close();

@@ -4,8 +4,13 @@
 import assert from 'node:assert/strict';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
+import type { Clock, Timer } from '#dist/base/clock.js';
 import { packFrame } from '#dist/base/frame.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { randomPrng } from '#dist/base/random-prng.js';
 import { connect, KvraftError } from '#dist/client/index.js';
+import { openClient } from '#dist/client/open-client.js';
+import { tcpDial } from '#dist/client/tcp-dial.js';
 import { full } from '../support/full.ts';
 import { ProcessCluster } from '../support/processes.ts';
 import { RawSocket } from '../support/raw-socket.ts';
@@ -14,7 +19,8 @@ import { RawSocket } from '../support/raw-socket.ts';
 const CUT_MAX = 180;
 const CUT_EVERY = full ? 1 : 9;
 const AT_ONCE = 20;
-const TIMEOUT_MS = 1_000;
+const TIMEOUT_MS = 500;
+const HANG_MS = 30_000;
 const TOKEN = 'once;';
 
 type Direction = 'to-server' | 'to-client';
@@ -22,10 +28,13 @@ type Direction = 'to-server' | 'to-client';
 /** Forwards `bytes` bytes in one direction, then cuts the connection and refuses new ones. */
 async function cuttingProxy(port: number, direction: Direction, bytes: number) {
   let isFirst = true;
+  let onCut = (): void => undefined;
+  const cut = new Promise<void>((resolve) => (onCut = resolve));
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
     if (!isFirst) return void socket.destroy();
     isFirst = false;
+    socket.once('close', onCut).setTimeout(HANG_MS, onCut);
     void RawSocket.connect(port).then(({ socket: upstream }) => {
       relay(socket, upstream, direction === 'to-server' ? bytes : Infinity);
       relay(upstream, socket, direction === 'to-client' ? bytes : Infinity);
@@ -34,6 +43,8 @@ async function cuttingProxy(port: number, direction: Direction, bytes: number) {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    /** Resolves when the connection has closed or hangs. */
+    cut,
     close: () => server.close(),
   };
 }
@@ -52,11 +63,33 @@ function relay(from: Socket, to: Socket, bytesMax: number): void {
   from.on('close', () => to.destroy());
 }
 
-/** Connects and appends once. Returns `done` or the error's outcome. */
-async function appendOnce(address: string, key: string): Promise<string> {
+/** A clock whose timers do not begin to run before `start` resolves. */
+const clockFrom = (start: Promise<void>): Clock => ({
+  ...nodeClock,
+  setTimer(delayMs, callback) {
+    let timer: Timer | undefined;
+    let isCancelled = false;
+    void start.then(() => {
+      if (!isCancelled) timer = nodeClock.setTimer(delayMs, callback);
+    });
+    return {
+      cancel() {
+        isCancelled = true;
+        timer?.cancel();
+      },
+    };
+  },
+});
+
+/**
+ * Connects and appends once. Returns `done` or the error's outcome. The client cannot time out before the cut, so a
+ * slow server does not change how far the exchange gets.
+ */
+async function appendOnce(address: string, cut: Promise<void>, key: string): Promise<string> {
   try {
     const times = { timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS };
-    await using db = await connect({ servers: address, learnServers: false, ...times });
+    const environment = { clock: clockFrom(cut), prng: randomPrng(), dial: tcpDial(null) };
+    await using db = await openClient({ servers: address, learnServers: false, ...times }, environment);
     await db.append(key, TOKEN);
     return 'done';
   } catch (error) {
@@ -86,7 +119,7 @@ test('the client reports a correct outcome wherever its connection is permanentl
       cuts.slice(at, at + AT_ONCE).map(async ({ direction, bytes }) => {
         const proxy = await cuttingProxy(ClientPort, direction, bytes);
         const key = `${direction}-${bytes}`;
-        ends.set(key, await appendOnce(proxy.address, key));
+        ends.set(key, await appendOnce(proxy.address, proxy.cut, key));
         proxy.close();
       }),
     );

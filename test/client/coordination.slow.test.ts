@@ -3,15 +3,17 @@ import { test } from 'node:test';
 import { connect, KvraftError, type Client } from '#dist/client/index.js';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-const TTL_MS = 3_000;
+/** Longer than any failover. */
+const TTL_MS = 30_000;
 const TIMEOUT_MS = 60_000;
-/** On a busy machine, a client that gets no CPU for this long correctly loses its lease. */
-const LEASE_MS = 2_500;
+/** On a busy machine, a client correctly loses its lease if a renewal takes 60% of this. */
+const LEASE_MS = 4_000;
 
 const open = (cluster: ProcessCluster): Promise<Client> =>
   connect({
     servers: cluster.servers.map(({ Hostname, ClientPort }) => ({ host: Hostname, port: ClientPort })),
     timeout: TIMEOUT_MS,
+    connectTimeout: TIMEOUT_MS,
   });
 
 const aborted = (signal: AbortSignal): Promise<unknown> =>
@@ -127,7 +129,7 @@ test('locks, elections and leases work on a real cluster across leader failures'
     await one.batch([{ op: 'put', key: 'there', value: 'x', lease }]);
     const watch = two.watch({ prefix: 'here' });
     await watch.started;
-    await new Promise((resolve) => setTimeout(resolve, 1.5 * LEASE_MS));
+    await new Promise((resolve) => setTimeout(resolve, 1.1 * LEASE_MS));
     assert.notEqual(await two.get('here'), null, 'the key outlives the lease’s TTL');
     await lease.revoke();
     assert.deepEqual(await two.getMany(['here', 'there']), [null, null]);

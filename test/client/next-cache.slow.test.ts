@@ -34,7 +34,7 @@ test(
 
     const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
     const typed = [...['--strict', '--skipLibCheck', '--noEmit', '--module', 'nodenext'], 'types.mts'];
-    const compiled = await new Program(tsc, ['--ignoreConfig', ...typed], { cwd }).ended();
+    const compiled = await new Program(tsc, ['--ignoreConfig', ...typed], { cwd }).ended(BUILD_MS_MAX);
     assert.equal(compiled.code, 0, compiled.stdout);
 
     await using cluster = await ProcessCluster.create(3);
@@ -91,6 +91,8 @@ test(
       await until('the page is regenerated', async () => (await numberOf(0, path)) > last);
       await isNewer();
 
+      // The server that was killed before is needed for the next majority.
+      await cluster.up();
       const leader = await cluster.leader();
       const killed = cluster.kill('SIGKILL', leader);
       assert.equal(await shown(path), last);
