@@ -45,7 +45,13 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
 test('memjs authenticates with a user name and password, and fails with a wrong password', async (t) => {
   const { store, address } = await serve(t);
   const connect = (password: string): MemjsClient =>
-    MemjsClient.create(address, { username: 'app', password, timeout: MEMJS_TIMEOUT_S, retries: 1, logger: { log: () => undefined } });
+    MemjsClient.create(address, {
+      username: 'app',
+      password,
+      timeout: MEMJS_TIMEOUT_S,
+      retries: 1,
+      logger: { log: () => undefined },
+    });
   const client = connect('pässword');
   assert.equal(await client.set('app/1', 'one', {}), true);
   assert.equal((await client.get('app/1')).value?.toString(), 'one');
@@ -92,7 +98,11 @@ test(
     const { address } = await serve(t);
     const cat = (...more: readonly string[]): Promise<string> =>
       run('memccat', `--servers=${address}`, '--binary', ...more, 'app/1');
-    const memjs = MemjsClient.create(address, { username: 'ada', password: 'secret', timeout: MEMJS_TIMEOUT_S });
+    const memjs = MemjsClient.create(address, {
+      username: 'ada',
+      password: 'secret',
+      timeout: MEMJS_TIMEOUT_S,
+    });
     await memjs.set('app/1', 'one', {});
     memjs.close();
     assert.equal(await cat('--username=app', '--password=pässword'), 'one');

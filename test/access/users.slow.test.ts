@@ -303,7 +303,10 @@ test('clients with credentials are unaffected by enabling authentication, and ca
   });
   const progress = (): Promise<unknown> => {
     const goal = Math.max(...counts) + 10;
-    return Promise.race([until('both clients make progress', async () => Math.min(...counts) >= goal), ...load]);
+    return Promise.race([
+      until('both clients make progress', async () => Math.min(...counts) >= goal),
+      ...load,
+    ]);
   };
   await progress();
   await admin.access.enable();
@@ -340,7 +343,9 @@ test('--admin-token recovers access when all administrator passwords are lost', 
   writeFileSync(file, 'of others', { mode: 0o644 });
   await cluster.kill('SIGTERM', server);
   cluster.startWith(server, '--admin-token', file);
-  await until('the token file is written', async () => cluster.logs.get(server)?.includes('wrote an admin token'));
+  await until('the token file is written', async () =>
+    cluster.logs.get(server)?.includes('wrote an admin token'),
+  );
   const token = readFileSync(file, 'utf8').trim();
   if (process.platform !== 'win32') assert.equal(statSync(file).mode & 0o777, 0o600);
   await using admin = await connect({ servers, token });

@@ -42,7 +42,9 @@ test('the client handles bad input and unusual servers', async (t) => {
 
   // This attempt lasts until its timeout, so it runs alongside the other tests.
   const full = await listen((socket) => socket.end('ERR_INTERNAL\r\n'));
-  const atLimit = connect({ servers: full.address, connectTimeout: 3_000 }).finally(() => full.server.close());
+  const atLimit = connect({ servers: full.address, connectTimeout: 3_000 }).finally(() =>
+    full.server.close(),
+  );
   atLimit.catch(() => undefined);
 
   await t.test('the client works on both ClientPort and RpcPort, alongside the text protocol', async () => {

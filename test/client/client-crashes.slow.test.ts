@@ -16,7 +16,9 @@ const serversOf = (cluster: ProcessCluster): { host: string; port: number }[] =>
 
 const connectAll = (cluster: ProcessCluster, count: number): Promise<Client[]> =>
   Promise.all(
-    Array.from({ length: count }, () => connect({ servers: serversOf(cluster), timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS })),
+    Array.from({ length: count }, () =>
+      connect({ servers: serversOf(cluster), timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS }),
+    ),
   );
 
 const progress = async (appenders: Appenders, tokens: number): Promise<void> => {

@@ -11,6 +11,9 @@ import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
 
+/** The log lines with which a server correctly warns about a busy machine. */
+const SLOW_MACHINE = /^.*(a log write is taking too long|bootstrapping a new cluster without).*$/gm;
+
 /** Runs a shell command against the servers, and returns its output. */
 type Client = (command: string) => Promise<string>;
 
@@ -67,7 +70,7 @@ test('the shell commands of the README work in the order in which they are print
   await run(directory, 'git', ['clone', '--quiet', '--shared', root, clone]);
   await withFreePorts(join(clone, 'config.json'), join(clone, 'config.json'));
   await whileServing(clone, start, async (client, output) => {
-    assert.doesNotMatch(output, /warn/i);
+    assert.doesNotMatch(output.replaceAll(SLOW_MACHINE, ''), /warn/i);
     for (const line of [/^ {2}curl /m, /^ {2}etcdctl /m, /^ {2}redis-cli /m]) assert.match(output, line);
     await put(client);
     const [, url = ''] = /The web console is at (\S+)/.exec(output) ?? [];

@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { blocks, createProject } from '../support/pages.ts';
 import { root } from '../support/root.ts';
 import { freePorts } from '../support/ports.ts';
+import { withElapsedTtl } from '../support/printed-session.ts';
 import { ProcessCluster } from '../support/processes.ts';
 import { TextClient } from '../support/text-client.ts';
 
@@ -117,11 +118,12 @@ test('the documented text protocol session gets the documented replies', async (
   const client = await TextClient.connect(cluster.address(0).ClientPort);
   try {
     const lines = session.trimEnd().split('\n').slice(1);
+    const startMs = performance.now();
     while (lines.length > 0) {
       const request = lines.shift() ?? '';
       const value = /^(set|cas) /.test(request) ? `${lines.shift()}\r\n` : '';
       const reply = await client.send(`${request}\r\n${value}`);
-      assert.equal(reply.line, lines.shift(), request);
+      assert.equal(reply.line, withElapsedTtl(lines.shift() ?? '', reply.line, startMs), request);
       if (reply.value !== null) assert.equal(reply.value.toString(), lines.shift(), request);
     }
   } finally {

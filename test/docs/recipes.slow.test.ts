@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, afterEach, before, describe, test } from 'node:test';
+import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
 import { kvraftIn, Program } from '../support/command.ts';
 import { createProject } from '../support/pages.ts';
@@ -34,6 +34,9 @@ describe('the recipes', () => {
     await cluster[Symbol.asyncDispose]();
     rmSync(project, { recursive: true, force: true });
   });
+
+  // Killing the leader while another server is still restarting would cause an outage instead of a failover.
+  beforeEach(() => cluster.up());
 
   /** The started programs, which run until they are killed. */
   const running: Program[] = [];
@@ -111,9 +114,10 @@ describe('the recipes', () => {
   });
 
   test('the rate limiter counts over all web servers, and lets requests through in an outage', async () => {
-    const ports = await freePorts(2);
-    start('Rate limiter', ports[0]);
-    start('Rate limiter', ports[1]);
+    const [unchanged = 0, ...ports] = await freePorts(3);
+    start('Rate limiter', unchanged);
+    // These must count every request, however long it takes.
+    for (const port of ports) start('Rate limiter', port, (text) => text.replace('2_000', '60_000'));
     const statuses = async (count: number): Promise<number[]> =>
       Promise.all(
         Array.from({ length: count }, async (_, at) => (await ask(ports[at % 2] ?? 0, '/')).status),
@@ -123,8 +127,12 @@ describe('the recipes', () => {
     const answers = [...before, ...(await statuses(60))];
     assert.equal(answers.filter((status) => status === 200).length, 100);
     assert.equal(answers.filter((status) => status === 429).length, 20);
+    await until(
+      'the third web server rejects requests',
+      async () => (await ask(unchanged, '/')).status === 429,
+    );
     await cluster.kill('SIGKILL', ...cluster.ids);
-    assert.deepEqual(await statuses(1), [200]);
+    assert.equal((await ask(unchanged, '/')).status, 200);
     cluster.startAll();
     await cluster.leader();
   });

@@ -29,11 +29,19 @@ test('the documented sessions get the documented replies in every dialect', asyn
   }));
   for (const { Id, ClientPort } of printed) ports.set(ClientPort, cluster.address(Id).ClientPort);
   cluster.startAll();
-  const leader = await cluster.leader();
-  await until('all servers know the leader', async () => {
-    const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-    return rows.every((row) => row?.leaderId === leader);
-  });
+  await cluster.leader();
+  const { id: leader } = await until(
+    'all servers follow one leader and have applied its entries',
+    async () => {
+      const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+      const leading = rows.find((row) => row?.role === 'leader');
+      if (!leading || leading.clusterId === '') return null;
+      return (
+        rows.every((row) => row?.leaderId === leading.id && row.lastApplied === leading.commitIndex) &&
+        leading
+      );
+    },
+  );
   // Server 0 is the leader in the documentation, so swap it with the actual leader.
   const here = (id: number): number => (id === 0 ? leader : id === leader ? 0 : id);
   const portHere = (port: number): number => ports.get(port - (port % 100) + here(port % 100)) ?? 0;

@@ -42,12 +42,25 @@ export function exchangesOf(document: string, language = 'session'): PrintedExch
   );
 }
 
+/**
+ * The reply to `getm` has the remaining TTL in seconds. Returns the documented line with the TTL of the actual one, if
+ * the time since `startMs` (from `performance.now`) explains the difference.
+ */
+export function withElapsedTtl(documented: string, actual: string, startMs: number): string {
+  const pattern = /(?<=^VALUE \d+ )[1-9]\d*(?= \d+$)/;
+  const left = pattern.exec(actual)?.[0] ?? '';
+  const elapsedS = Number(pattern.exec(documented)?.[0]) - Number(left);
+  const isExplained = elapsedS >= 0 && elapsedS * 1_000 <= performance.now() - startMs;
+  return isExplained ? documented.replace(pattern, left) : documented;
+}
+
 /** Runs one connection: sends each client line and checks each server line. */
 export async function play(
   { lines }: PrintedExchange,
   socket: Socket,
   translate: (text: string) => string = (text) => text,
 ): Promise<void> {
+  const startMs = performance.now();
   let received = '';
   socket.on('data', (chunk: Buffer) => (received += chunk.toString('latin1')));
   await once(socket, 'connect');
@@ -57,10 +70,10 @@ export async function play(
       socket.write(`${text}\r\n`);
       continue;
     }
-    const line = `${translate(text)}\r\n`;
-    while (received.length < line.length) await once(socket, 'data');
-    assert.equal(received.slice(0, line.length), line);
-    received = received.slice(line.length);
+    while (!received.includes('\r\n')) await once(socket, 'data');
+    const [line = ''] = received.split('\r\n');
+    assert.equal(line, withElapsedTtl(translate(text), line, startMs));
+    received = received.slice(line.length + 2);
   }
   socket.end();
   await once(socket, 'end');
