@@ -54,7 +54,10 @@ describe('a damaged data directory', () => {
     const value = Buffer.alloc(64 * 1024, 'v');
     for (let i = 0; i < 100; i++) assert.match(await client.set(`key-${i % 50}`, value), /^OK/);
     client.close();
-    keys = (await cluster.status(0))?.keys ?? 0;
+    ({ keys } = await until('the log is compacted', async () => {
+      const status = await cluster.status(0);
+      return status !== null && status.logBytes <= MIB && status;
+    }));
     assert.equal(keys, 50);
     assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
     folder = join(cluster.folder, 'data', 'server-0');
@@ -191,12 +194,13 @@ test('a deleted state is rebuilt from a log that was never compacted', async () 
   await cluster.leader();
   const client = await cluster.client(0);
   for (let i = 0; i < 20; i++) assert.match(await client.set(`key-${i}`, 'v'), /^OK/);
-  const { stateHash } = await cluster.converged();
+  const { stateHash, lastApplied } = await cluster.converged();
   client.close();
   assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
   rmSync(join(cluster.folder, 'data', 'server-0', 'state'), { recursive: true });
   cluster.startAll();
-  await cluster.leader();
+  // A new leader applies the log only once it has committed an entry of its own term.
+  await until('the log is replayed', async () => ((await cluster.status(0))?.lastApplied ?? 0) >= lastApplied);
   const status = await cluster.converged();
   assert.equal(status.keys, 20);
   assert.equal(status.stateHash, stateHash);

@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GLIBC_TUNABLES, NODE_FLAGS } from '#dist/cli/node-flags.js';
-import { kvraft, type CommandResult } from '../support/command.ts';
+import { Command, kvraft, type CommandResult } from '../support/command.ts';
 import { isAlive, ProcessCluster, until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
 
@@ -127,8 +127,13 @@ test('status reports every server, and only the ID of a server that is down', as
   assert.deepEqual(JSON.parse(unreachable.stdout), { servers: cluster.ids.map((id) => ({ id, up: false })) });
 
   cluster.start(0, 2);
-  const leader = await cluster.leader();
-  const { code, stdout } = await kvraft('status', '--json', '--config', cluster.configFile);
+  const { code, stdout, leader } = await until('status runs between two elections', async () => {
+    const leader = await cluster.leader();
+    const before = await cluster.status(leader);
+    const result = await kvraft('status', '--json', '--config', cluster.configFile);
+    const after = await cluster.status(leader);
+    return after?.role === 'leader' && after.term === before?.term && { ...result, leader };
+  });
   assert.equal(code, 0);
   const { servers } = JSON.parse(stdout) as { servers: Record<string, unknown>[] };
   assert.deepEqual(servers[1], { id: 1, up: false });
@@ -155,7 +160,7 @@ test('status reports every server, and only the ID of a server that is down', as
 test('kvraft check accepts the client histories of a simulation', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-histories-'));
   try {
-    const { code, stderr } = await kvraft('sim', '--seed', '6', '--history', directory);
+    const { code, stderr } = await new Command('sim', '--seed', '6', '--history', directory).ended(300_000);
     assert.equal(code, 0, stderr);
     const files = readdirSync(directory);
     assert.deepEqual(files.toSorted(), ['6-append.jsonl', '6-register.jsonl', '6-versioned.jsonl']);

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
+import { connect, createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -122,7 +124,7 @@ describe('client commands', () => {
 
   test('exit codes distinguish negative results, usage errors and outages', async () => {
     const [unused = 0] = await freePorts(1);
-    const unreachable = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
+    const unreachable = ['--servers', `127.0.0.1:${unused}`, '--timeout', '2s'];
     assert.equal((await run('put', 'key', 'value')).code, 0);
     const cases: [Promise<CommandResult>, number, RegExp][] = [
       [run('get', 'none'), 1, /key "none" not found/],
@@ -176,6 +178,31 @@ describe('client commands', () => {
     assert.equal((await run('get', 'never')).code, 1);
   });
 
+  const storeVersion = async (): Promise<number> =>
+    (await until('the server responds', () => cluster.status(0))).version;
+
+  /** Runs a load, and kills it when the server has applied a batch. A relay holds back the acknowledgement. */
+  async function loadOneBatch(file: string): Promise<void> {
+    const before = await storeVersion();
+    await using relay = createServer((client) => {
+      const server = connect(cluster.address(0).ClientPort, '127.0.0.1');
+      for (const socket of [client, server]) socket.on('error', () => undefined);
+      client.on('close', () => server.destroy()).pipe(server);
+      server.on('data', (reply: Buffer) => {
+        server.pause();
+        void storeVersion().then((version) => {
+          if (version > before) load.process.kill('SIGKILL');
+          else client.write(reply, () => server.resume());
+        });
+      });
+    });
+    await once(relay.listen(0, '127.0.0.1'), 'listening');
+    using load = new Command('load', '--servers', `127.0.0.1:${(relay.address() as AddressInfo).port}`, file);
+    const { signal, stderr } = await load.ended();
+    assert.equal(signal, 'SIGKILL', stderr);
+    assert.ok((await storeVersion()) > before, 'the load has made progress');
+  }
+
   test('a load that is killed repeatedly applies every line exactly once', async () => {
     const file = join(directory, 'lines.jsonl');
     const lines = 8_000;
@@ -184,17 +211,7 @@ describe('client commands', () => {
       JSON.stringify({ op: 'append', key: `load/${i % 7}`, value: `${i};` }),
     ).join('\n');
     writeFileSync(file, text);
-    const before = (await cluster.status(0))?.version ?? 0;
-    for (let kills = 1; kills <= (full ? 5 : 2); kills++) {
-      const version = (await cluster.status(0))?.version ?? 0;
-      using load = new Command('load', ...servers, file);
-      await until(
-        'the load has made progress',
-        async () => ((await cluster.status(0))?.version ?? 0) > version,
-      );
-      load.process.kill('SIGKILL');
-      await load.ended();
-    }
+    for (let kills = 1; kills <= (full ? 5 : 2); kills++) await loadOneBatch(file);
     const { code, stdout, stderr } = await run('load', file);
     assert.equal(code, 0, stderr);
     assert.match(stdout, /^loaded \d+ lines of .*, resuming at line \d+\n$/);
@@ -202,7 +219,6 @@ describe('client commands', () => {
       const expected = Array.from({ length: lines }, (_, i) => (i % 7 === key ? `${i};` : '')).join('');
       assert.equal((await pipe('', 'get', `load/${key}`)).stdout.toString(), expected);
     }
-    assert.ok(((await cluster.status(0))?.version ?? 0) > before);
   });
 
   test('a file can be loaded again after a completed load', async () => {

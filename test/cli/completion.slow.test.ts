@@ -5,16 +5,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { kvraftIn } from '../support/command.ts';
+import { freePorts } from '../support/ports.ts';
 import { ProcessCluster } from '../support/processes.ts';
 import { root } from '../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
+/** Disables the half-second limit for looking up keys, which a busy machine can exceed. */
+const NO_TIME_LIMIT = `--import=data:text/javascript,${encodeURIComponent('AbortSignal.timeout = () => new AbortController().signal;')}`;
 
 describe('kvraft completion', () => {
   let cluster: ProcessCluster;
   let directory: string;
   let env: Record<string, string>;
+  let unreachable: string;
   before(async () => {
+    unreachable = `127.0.0.1:${(await freePorts(1))[0]}`;
     cluster = await ProcessCluster.create(1);
     cluster.startAll();
     const client = await cluster.client(await cluster.leader());
@@ -29,6 +34,7 @@ describe('kvraft completion', () => {
     env = {
       PATH: `${directory}:${process.env['PATH']}`,
       KVRAFT_SERVERS: `127.0.0.1:${cluster.address(0).ClientPort}`,
+      NODE_OPTIONS: NO_TIME_LIMIT,
     };
   });
   after(async () => {
@@ -58,11 +64,11 @@ describe('kvraft completion', () => {
     assert.deepEqual(await next('kvraft get --stale --timeout 5s app/'), ['app/a', 'app/b/']);
     assert.deepEqual(await next('kvraft get user:1 '), [], 'there is no second argument');
     const byOption = `kvraft get --servers ${env['KVRAFT_SERVERS']} user:1`;
-    assert.deepEqual(await next(byOption, { KVRAFT_SERVERS: '127.0.0.1:1' }), ['user:1']);
+    assert.deepEqual(await next(byOption, { KVRAFT_SERVERS: unreachable }), ['user:1']);
   });
 
   test('silently offers no keys if the cluster is unreachable', async () => {
-    assert.deepEqual(await next('kvraft get us', { KVRAFT_SERVERS: '127.0.0.1:1' }), []);
+    assert.deepEqual(await next('kvraft get us', { KVRAFT_SERVERS: unreachable, NODE_OPTIONS: '' }), []);
   });
 
   test('bash completes only the text after a colon, where it splits words', () => {

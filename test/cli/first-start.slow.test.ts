@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import type { ServerStatus } from '#dist/server/status.js';
 import { commandIn, kvraftIn, Program } from '../support/command.ts';
 import { run } from '../support/installed.ts';
 import { freePorts } from '../support/ports.ts';
@@ -163,6 +164,12 @@ test('a development server can grow into a cluster and keep its data', async () 
   using cluster = commandIn({ cwd }, 'cluster', '--default-ports');
   await pasteOthers(await greeted(cluster), 2);
   assert.equal((await kvraftIn({ cwd }, 'get', 'greeting')).stdout, 'hello');
+  // The greeting waits until the new servers know the leader, which is before they are promoted.
+  await until('all servers vote', async () => {
+    const { stdout } = await kvraftIn({ cwd }, 'status', '--json');
+    const [row] = (JSON.parse(stdout) as { servers: Partial<ServerStatus>[] }).servers;
+    return row?.voters?.length === 3;
+  });
   await stop(cluster);
   for (const other of others) other.close();
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { constants } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { ENDING_SIGNALS } from '#dist/cli/signals.js';
@@ -41,9 +42,10 @@ describe('kvraft lock', () => {
   test('terminates its command before exiting, on any signal and on repeated signals', async () => {
     await Promise.all(
       ENDING_SIGNALS.map(async (signal) => {
-        using command = lock(signal, ...job);
+        // The job repeats the signal when it is terminated. After its exit, a second signal may end the lock command.
+        const repeat = `kill -${constants.signals[signal]} $PPID; trap - TERM; kill $$`;
+        using command = lock(signal, 'sh', '-c', `sleep 60 & trap '${repeat}' TERM; echo $$; wait`);
         const pid = await pidOf(command);
-        command.process.kill(signal);
         command.process.kill(signal);
         assert.equal((await command.ended()).code, 128 + 15, signal);
         assert.equal(isAlive(pid), false, signal);

@@ -47,8 +47,11 @@ for (const { release, commit } of releasedVersions) {
       assert.notEqual(await db.get('moved'), null);
 
       const registration = await db.register('service', 'up', { ttl: 1_000 });
+      // On a busy machine, the lease can also be lost before the server is killed.
+      const lost = once(registration, 'lost');
       const first = await until('the service is registered', () => db.get('service'));
-      await Promise.all([once(registration, 'lost'), cluster.kill('SIGKILL', 0)]);
+      await Promise.all([lost, cluster.kill('SIGKILL', 0)]);
+      await until('the registration is lost', async () => !registration.isRegistered);
       cluster.start(0);
       await until(
         'it is registered again',
