@@ -200,7 +200,10 @@ test('a deleted state is rebuilt from a log that was never compacted', async () 
   rmSync(join(cluster.folder, 'data', 'server-0', 'state'), { recursive: true });
   cluster.startAll();
   // A new leader applies the log only once it has committed an entry of its own term.
-  await until('the log is replayed', async () => ((await cluster.status(0))?.lastApplied ?? 0) >= lastApplied);
+  await until(
+    'the log is replayed',
+    async () => ((await cluster.status(0))?.lastApplied ?? 0) >= lastApplied,
+  );
   const status = await cluster.converged();
   assert.equal(status.keys, 20);
   assert.equal(status.stateHash, stateHash);

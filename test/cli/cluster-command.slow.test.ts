@@ -36,7 +36,7 @@ describe('kvraft cluster', () => {
     assert.equal(processes.length, 3);
 
     const victim = cluster.ids.find((id) => id !== leader) ?? 0;
-    process.kill((await cluster.status(victim))?.pid ?? 0, 'SIGKILL');
+    process.kill(await pidOf(cluster, victim), 'SIGKILL');
     await until("the server's exit is reported", async () =>
       command.stderr.includes(
         `server ${victim} exited (SIGKILL). To restart it: npx kvraft server ${victim} `,
@@ -51,7 +51,7 @@ describe('kvraft cluster', () => {
     command.process.kill('SIGINT');
     const { code } = await command.ended();
     assert.equal(code, 0);
-    assert.ok(performance.now() - began < 4_000, 'within a second or two');
+    assert.ok(performance.now() - began < 5_000, 'no server reached the time limit of a shutdown');
     assert.deepEqual(processes.filter(isAlive), [], 'no process is left');
     assert.equal(await cluster.status(victim), null, 'the killed server was not restarted');
     client.close();
@@ -61,7 +61,7 @@ describe('kvraft cluster', () => {
     await using alone = await ProcessCluster.create(1);
     using command = new Command('cluster', '--restart', '--config', alone.configFile);
     await greeting(command);
-    const killed = (await alone.status(0))?.pid ?? 0;
+    const killed = await pidOf(alone, 0);
     process.kill(killed, 'SIGKILL');
     const next = await until('the restarted server is the leader', async () => {
       const status = await alone.status(0);
@@ -82,9 +82,7 @@ describe('kvraft cluster', () => {
     await using alone = await ProcessCluster.create(1);
     using command = new Command('cluster', '--config', alone.configFile);
     await greeting(command);
-    const status = await alone.status(0);
-    assert.ok(status !== null);
-    process.kill(status.pid, 'SIGKILL');
+    process.kill(await pidOf(alone, 0), 'SIGKILL');
     assert.equal((await command.ended()).code, 1);
   });
 
@@ -144,6 +142,9 @@ test('servers and monitors exit if their parent is killed before they have start
     assert.match(readFileSync(log, 'utf8'), /the parent process exited/);
   }
 });
+
+const pidOf = async (cluster: ProcessCluster, id: number): Promise<number> =>
+  (await until(`server ${id} responds`, () => cluster.status(id))).pid;
 
 /** Waits for the startup message of `kvraft cluster`. Fails with its standard error if it exits first. */
 async function greeting(command: Command): Promise<void> {

@@ -13,7 +13,8 @@ const questions = [
   ['cas', 'there', '99999', 'value'],
   ['put', 'there', 'value', '--if-absent'],
   ['put', 'there', 'value', '--if-version', '99999'],
-  ['lock', 'there', '--wait', '1s', '--', 'true'],
+  // The wait includes three writes, and must outlast the second after which a missing leader is reported.
+  ['lock', 'there', '--wait', '3s', '--', 'true'],
 ];
 
 test('every command uses different exit codes for a negative result and an outage', async () => {
@@ -36,7 +37,7 @@ test('every command uses different exit codes for a negative result and an outag
     [...questions, ['get', 'there'], ['range'], ['export']].map(async (words) => {
       const { code, stderr } = await run(words, '--timeout', '3s');
       assert.equal(code, 4, `${words.join(' ')}: ${stderr}`);
-      assert.match(stderr, /^kvraft: waiting for a leader/, 'the command reports what it is waiting for');
+      assert.match(stderr, /^kvraft: waiting for a leader/m, 'the command reports what it is waiting for');
     }),
   );
 });

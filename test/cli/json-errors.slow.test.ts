@@ -32,7 +32,8 @@ test('with --json, every kind of error is printed as JSON', async () => {
   for (const [args, code, expected] of cases) {
     const result = await kvraft(...args, '--json');
     assert.equal(result.code, code, result.stderr);
-    const [line = {}, ...more] = linesOf(result);
+    // A slow connection adds a notice.
+    const [line = {}, ...more] = linesOf(result).filter((each) => !('notice' in each));
     assert.deepEqual(more, []);
     const error = line['error'] as Record<string, unknown>;
     assert.deepEqual({ ...error, ...expected }, error, args.join(' '));

@@ -81,7 +81,9 @@ describe('the tester detects servers with an injected bug', { concurrency: 2 }, 
     test(fault, async () => {
       await using cluster = await ProcessCluster.create(3);
       const junit = join(cluster.folder, 'junit.xml');
-      const result = await testStarting(cluster, `${BROKEN} ${fault}`, '--only', check, '--junit', junit);
+      // A wrong reply ends the check at once, but only if it arrives within this time.
+      const options = ['--silence', '20', '--only', check, '--junit', junit];
+      const result = await testStarting(cluster, `${BROKEN} ${fault}`, ...options);
       assert.equal(result.code, 1, result.stdout + result.stderr);
       const [found] = reportOf(result).results;
       assert.equal(found?.name, check, found?.message);

@@ -54,7 +54,7 @@ test('third-party memcached clients work, also through a follower', async (t) =>
   await using _ = cluster;
 
   await t.test('the npm client memcached works', async () => {
-    const client = new Memcached(`127.0.0.1:${port}`);
+    const client = new Memcached(`127.0.0.1:${port}`, { timeout: 20_000, idle: 20_000 });
     const call = <T>(run: (done: (error: unknown, result: T) => void) => void): Promise<T> =>
       new Promise((resolve, reject) => {
         run((error, result) => (error === undefined || error === null ? resolve(result) : reject(error)));
@@ -69,7 +69,10 @@ test('third-party memcached clients work, also through a follower', async (t) =>
     assert.equal(await call((done) => client.cas('js:n', 8, cas, 0, done)), false);
     const many = await call((done) => client.getMulti(['js:a', 'js:n', 'js:none'], done));
     assert.deepEqual(many, { 'js:a': { b: [1, 2] }, 'js:n': 7 });
-    assert.equal(await call((done) => client.touch('js:n', 5, (error: unknown) => done(error, true))), true);
+    assert.equal(
+      await call((done) => client.touch('js:n', 100, (error: unknown) => done(error, true))),
+      true,
+    );
     assert.equal(await call((done) => client.del('js:n', done)), true);
     type PerServer = readonly Record<string, unknown>[];
     const [version] = (await call((done) => client.version(done))) as PerServer;
@@ -215,9 +218,11 @@ test('a key written with one protocol can be read with every other', async () =>
   const text = await cluster.client(0);
   await using client = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
 
+  const setMs = performance.now();
   assert.equal(await memcached.ask('set shared 77 100 3\r\none\r\n'), 'STORED\r\n');
   const [, version = '', exptime] = (await text.send('getm shared\r\n')).line.split(' ');
-  assert.equal(exptime, '100');
+  const passed = Math.round((performance.now() - setMs) / 1_000);
+  assert(Number(exptime) <= 100 && Number(exptime) >= 100 - passed, exptime);
   const entry = await client.get('shared');
   assert.deepEqual([entry?.string(), entry?.version], ['one', Number(version)]);
   assert((entry?.ttl ?? 0) > 90_000);

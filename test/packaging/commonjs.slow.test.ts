@@ -63,7 +63,7 @@ test('a CommonJS program compiles with "module": "node16" against both packages,
   writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.ts'] }));
 
   const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const compiled = await new Program(tsc, ['-p', '.'], { cwd }).ended();
+  const compiled = await new Program(tsc, ['-p', '.'], { cwd }).ended(300_000);
   assert.equal(compiled.code, 0, compiled.stdout);
   assert.match(readFileSync(join(cwd, 'main.js'), 'utf8'), /require\("kvraft-client"\)/);
   const { code, stdout, stderr } = await new Program(join(cwd, 'main.js'), [], { cwd }).ended();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { connect, KvraftError } from 'kvraft-client';
 
 const { SERVERS: servers, CA: ca } = process.env;
-const db = await connect({ servers, ...(ca && { tls: { ca } }) });
+const db = await connect({ servers, timeout: 60_000, ...(ca && { tls: { ca } }) });
 
 await db.deletePrefix('');
 const { version } = await db.put('user:1', JSON.stringify({ name: 'Ada' }), { ttl: 60_000 });

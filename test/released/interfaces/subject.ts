@@ -22,8 +22,9 @@ export class Subject implements AsyncDisposable {
 
   static async start(build: string): Promise<Subject> {
     const ports = await freePorts(2 * LISTENERS.length);
-    // A long election timeout keeps the leader stable on a busy machine.
-    const cluster = await ProcessCluster.create(2, { electionTimeoutMs: 1_000, auditLog }, () => ({
+    // Long timeouts keep the leader stable on a busy machine.
+    const settings = { electionTimeoutMs: 2_500, diskStallMsMax: 30_000, auditLog };
+    const cluster = await ProcessCluster.create(2, settings, () => ({
       listen: LISTENERS.map((name) => `${name}:${ports.pop()}`),
     }));
     cluster.builds.set(0, build).set(1, build);
