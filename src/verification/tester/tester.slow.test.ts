@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import type { Clock } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { textDialects, type TextDialectName } from '../../protocols/text/wire/text-dialects.ts';
@@ -7,31 +8,32 @@ import type { Check } from './check.ts';
 import { faults, type Fault, type FaultSpec } from './faults.test-support.ts';
 import { ModelCluster } from './model-cluster.test-support.ts';
 import { allChecks, chooseChecks, runChecks, type CheckResult } from './run.ts';
-import { System } from './system.ts';
+import { System, type SystemOptions } from './system.ts';
 
 const seed = 1;
 
-const systemOf = (cluster: ModelCluster, patienceMs = 20_000): System =>
+const systemOf = (cluster: ModelCluster, options: Partial<SystemOptions> = {}): System =>
   new System({
     servers: cluster.servers,
     dialect: cluster.dialect,
     control: cluster,
     clock: nodeClock,
     prng: createPrng(seed),
-    patienceMs,
+    patienceMs: 20_000,
     silenceMs: 150,
     scale: 1,
     keyPrefix: 'k',
+    ...options,
   });
 
 function runOn(
   cluster: ModelCluster,
   names: readonly string[],
-  patienceMs?: number,
+  options?: Partial<SystemOptions>,
 ): Promise<readonly CheckResult[]> {
   const checks = allChecks.filter(({ name }) => names.length === 0 || names.includes(name));
   assert.ok(names.length === 0 || checks.length === names.length, `all of ${names.join(', ')} exist`);
-  return runChecks(systemOf(cluster, patienceMs), checks);
+  return runChecks(systemOf(cluster, options), checks);
 }
 
 describe('a correct cluster passes', { concurrency: true }, () => {
@@ -58,12 +60,28 @@ describe('the tester detects a server that', { concurrency: true }, () => {
     test(fault, async () => {
       await using cluster = await ModelCluster.create(3, textDialects[spec.dialect ?? 'kvraft'], fault);
       for (const name of spec.foundBy) {
-        const [result] = await runOn(cluster, [name], 2_500);
+        // A wrong reply must arrive before it is taken for silence, although all these tests share one thread.
+        const [result] = await runOn(cluster, [name], { patienceMs: 2_500, silenceMs: 2_500 });
         assert.equal(result?.verdict, 'failed', `${name} passed`);
         assert.notEqual(result?.message, '');
       }
     });
   }
+});
+
+test('a required reply that is slower than the silence period does not fail a check', async () => {
+  await using cluster = await ModelCluster.create(1, textDialects.kvraft);
+  // Every silence period ends before any input is read.
+  const setTimer: Clock['setTimer'] = (delayMs, fire) => {
+    if (delayMs > 0) return nodeClock.setTimer(delayMs, fire);
+    queueMicrotask(fire);
+    return { cancel: () => undefined };
+  };
+  const [result] = await runOn(cluster, ['input/wrong-length'], {
+    silenceMs: 0,
+    clock: { ...nodeClock, setTimer },
+  });
+  assert.equal(result?.verdict, 'passed', result?.message);
 });
 
 test('the running check fails when the last server exits', async () => {

@@ -10,11 +10,12 @@ const answering = (system: System): Promise<Server> | Server =>
 
 const crlf = (line: string): string => `${line}\r\n`;
 
-/** Collects replies until the server falls silent or closes the connection. */
-async function drain(system: System, connection: Connection): Promise<string[]> {
+/** Collects replies until the server falls silent or closes the connection. A required reply may take longer. */
+async function drain(system: System, connection: Connection, mustReply: boolean): Promise<string[]> {
+  const { patienceMs, silenceMs } = system.options;
   const said: string[] = [];
   for (;;) {
-    const answer = await connection.answer(system.options.silenceMs);
+    const answer = await connection.answer(mustReply && said.length === 0 ? patienceMs : silenceMs);
     if (answer.kind === 'silence' || answer.kind === 'closed') return said;
     said.push(showReply(answer));
   }
@@ -31,12 +32,13 @@ async function survives(
   server: Server,
   input: Buffer | string,
   name: string,
+  { mustReply = false } = {},
 ): Promise<string[]> {
   const key = system.key();
   const connection = await system.connect(server);
   await connection.send(input);
   connection.end();
-  const said = await drain(system, connection);
+  const said = await drain(system, connection, mustReply);
   system.drop(connection);
   const next = await system.connect(server);
   void next.send(setRequest(key, 'sound'));
@@ -160,7 +162,8 @@ export const inputChecks: readonly Check[] = [
         const key = system.key();
         const length = inside.length + difference;
         const name = `a value declared as ${length} bytes but sent as ${inside.length}`;
-        const said = await survives(system, server, `set ${key} 0 ${length}\r\n${inside}\r\n`, name);
+        const input = `set ${key} 0 ${length}\r\n${inside}\r\n`;
+        const said = await survives(system, server, input, name, { mustReply: difference < 0 });
         if (difference < 0) {
           expectThat(
             said.length > 0 && said[0] === showReply({ kind: 'error', error: 'malformed' }),
