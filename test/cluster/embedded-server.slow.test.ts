@@ -6,30 +6,18 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { KvraftError } from '../base/errors.ts';
-import { silentLogger } from '../base/logger.ts';
-import { connect, type Client } from '../client/index.ts';
-import type { ConfigInput } from '../server/config-input.ts';
-import { parseConfig } from '../server/config.ts';
-import { startServer } from '../server/start-server.ts';
-import type { ServerStatus } from '../server/status.ts';
-import { createServer } from './create-server.ts';
-import type { EmbeddedServer } from './embedded-server.ts';
+import { KvraftError } from '#dist/base/errors.js';
+import { silentLogger } from '#dist/base/logger.js';
+import { connect, type Client } from '#dist/client/index.js';
+import type { ConfigInput } from '#dist/server/config-input.js';
+import { parseConfig } from '#dist/server/config.js';
+import { startServer } from '#dist/server/start-server.js';
+import type { ServerStatus } from '#dist/server/status.js';
+import { createServer } from '#dist/embedded/create-server.js';
+import type { EmbeddedServer } from '#dist/embedded/embedded-server.js';
+import { freePorts } from '../support/ports.ts';
 
 const full = process.env['KVRAFT_TEST_FULL'] === '1';
-
-async function freePorts(count: number): Promise<number[]> {
-  const listeners = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const listener = createListener();
-      await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
-      return listener;
-    }),
-  );
-  const ports = listeners.map((listener) => (listener.address() as { port: number }).port);
-  await Promise.all(listeners.map((listener) => new Promise((resolve) => listener.close(resolve))));
-  return ports;
-}
 
 async function makeConfig(size: number): Promise<ConfigInput> {
   const ports = await freePorts(2 * size);
@@ -244,11 +232,11 @@ describe('an embedded server', () => {
   test('reports why it cannot start', async () => {
     const config = await makeConfig(1);
     const dir = join(dataDir, 'refused');
-    const [port = 0] = await freePorts(1);
+    const [port = 0, logPort = 0] = await freePorts(2);
     const listener = createListener();
     await new Promise<void>((resolve) => listener.listen(port, resolve));
     const taken = {
-      servers: [{ Id: 0, ClientPort: port, LogPort: config.servers[0] === undefined ? 0 : port + 1 }],
+      servers: [{ Id: 0, ClientPort: port, LogPort: logPort }],
     };
     const cyclic: { servers: unknown[] } = { servers: [] };
     cyclic.servers.push(cyclic);
