@@ -88,13 +88,14 @@ test('deferred callbacks yield to new connections for as long as their last run 
   nodeClock.defer(() => takes(20));
   await turn();
   let hasRun = false;
-  let rounds = 0;
+  const deferredMs = nodeClock.monotonicMs();
   nodeClock.defer(() => (hasRun = true));
-  for (; !hasRun; rounds++) {
+  while (!hasRun) {
     acceptedConnection();
     await turn();
   }
-  assert.ok(rounds > 10, `it waited for ${rounds} connections`);
+  const waitedMs = nodeClock.monotonicMs() - deferredMs;
+  assert.ok(waitedMs >= 20, `it waited for ${waitedMs} ms`);
 
   nodeClock.defer(() => (hasRun = false));
   await turn();

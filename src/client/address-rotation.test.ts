@@ -8,6 +8,7 @@ import { encodeRefusal, encodeWelcome } from '../protocols/rpc/wire/rpc-handshak
 import { AddressRotation } from './address-rotation.ts';
 import { openClient } from './open-client.ts';
 import { tcpDial } from './tcp-dial.ts';
+import { timings } from './timings.ts';
 
 /** The addresses that one host name resolves to. */
 const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
@@ -50,23 +51,27 @@ for (const [what, greet] of [
   ['rejects the client', (socket: Socket) => void socket.write(refusal)],
 ] as const) {
   test(`the client tries a host's other addresses if the first server ${what}`, async (t) => {
-    const port = await listen(t, '127.0.0.3', 0, (socket) => void socket.write(welcome));
-    await listen(t, '127.0.0.1', port, greet);
+    // Choose the port on the address that other tests use too.
+    const port = await listen(t, '127.0.0.1', 0, greet);
+    await listen(t, '127.0.0.3', port, (socket) => void socket.write(welcome));
     const dial = tcpDial(null, (_name, _options, done) => process.nextTick(done, null, answer));
-    const startMs = nodeClock.monotonicMs();
+    // Count ticks, as the client does, so that a pause of this process counts as one.
+    let ticks = 0;
+    const ticker = setInterval(() => ticks++, timings.tickMs);
+    t.after(() => clearInterval(ticker));
     const client = await openClient(
       { servers: `kv:${port}` },
       { clock: nodeClock, prng: createPrng(1), dial },
     );
-    const tookMs = nodeClock.monotonicMs() - startMs;
+    const tookMs = ticks * timings.tickMs;
     await client.close();
     assert(tookMs < 4_000, `connected after ${tookMs} ms`);
   });
 }
 
 test('connect fails immediately if every address of a host rejects the client', async (t) => {
-  const port = await listen(t, '127.0.0.3', 0, (socket) => void socket.write(refusal));
-  for (const host of hosts.slice(0, 2)) await listen(t, host, port, (socket) => void socket.write(refusal));
+  const port = await listen(t, '127.0.0.1', 0, (socket) => void socket.write(refusal));
+  for (const host of hosts.slice(1)) await listen(t, host, port, (socket) => void socket.write(refusal));
   const dial = tcpDial(null, (_name, _options, done) => process.nextTick(done, null, answer));
   const connecting = openClient({ servers: `kv:${port}` }, { clock: nodeClock, prng: createPrng(1), dial });
   await assert.rejects(connecting, { code: 'WRONG_CLUSTER' });

@@ -19,13 +19,15 @@ test('a client emits and logs connection and leader events', async () => {
   db.on('leader', (id) => leaders.push(id));
 
   const server = connected.at(-1)?.id ?? -1;
+  const earlier = connected.length;
   const events = Promise.all([once(db, 'disconnect'), once(db, 'connect')]);
   cluster.crash(server);
   await db.put('key', 'value');
   const [[error], [next]] = (await events) as [[KvraftError], [ConnectedServer]];
   assert.equal(error.code, 'UNREACHABLE');
   assert.notEqual(next.id, server);
-  assert.deepEqual(connected.at(-1), next);
+  // The client may have moved on to the new leader since.
+  assert.deepEqual(connected[earlier], next);
   cluster.restart(server);
 
   const leader = await cluster.leader();

@@ -58,9 +58,21 @@ test('leases and locks lost during an outage can still be released afterwards', 
   assert.deepEqual(await db.getMany(['attached key', 'leader']), [null, null]);
 });
 
+/** A release has only the client's short timeout, which a slow machine can exceed even while the cluster is up. */
+async function retried(release: () => Promise<void>): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await release();
+    } catch (error) {
+      if ((error as KvraftError).code !== 'TIMEOUT' || attempt === 25) throw error;
+    }
+  }
+}
+
 test('a failed release is reported and can be retried', async () => {
   const db = await cluster.client({ timeout: 200 });
-  const lease = await db.lease();
+  const patient = { timeout: 10_000 };
+  const lease = await db.lease(patient);
   const leadership = await db.election('leader').campaign('me');
   const release = [() => lease.revoke(), () => leadership.resign()];
   const locked = db.lock('lock', {}, () => {
@@ -73,10 +85,10 @@ test('a failed release is reported and can be retried', async () => {
   });
   for (const each of release) await assert.rejects(each(), { code: 'TIMEOUT' });
   cluster.restart(0);
-  await db.put('up', 'again', { timeout: 10_000 });
-  for (const each of release) await each();
-  assert.equal(await db.get('leader'), null);
-  const late = await db.lease();
+  await db.put('up', 'again', patient);
+  for (const each of release) await retried(each);
+  assert.equal(await db.get('leader', patient), null);
+  const late = await db.lease(patient);
   await db.close();
   await assert.rejects(late.revoke(), { code: 'CLOSED' });
 });

@@ -87,10 +87,13 @@ test('a refused connection is reported with its address', options, async (t) => 
 
 test('a timeout has an unknown outcome once the request was sent', options, async (t) => {
   const mute = await listenRaw(t, () => undefined);
-  const slow = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin: () => undefined });
+  const limit = new AbortController();
+  const slow = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin: () => limit.abort() });
   const within = (address: TestServer['address'], timeoutMs: number): Promise<unknown> =>
     askAdmin({ ...address, timeoutMs }, 1);
   await failsWith(within(mute.address, 50), 'TIMEOUT', 'not-applied', /timed out waiting for a response/);
+  // The time runs out once the request has arrived.
+  t.mock.method(AbortSignal, 'timeout', () => limit.signal);
   await failsWith(within(slow.address, 500), 'TIMEOUT', 'unknown', /timed out waiting for a response/);
 });
 

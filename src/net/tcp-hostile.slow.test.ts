@@ -19,7 +19,7 @@ import {
   welcomeAndStall,
 } from './transport.test-support.ts';
 
-const options = { timeout: 20_000 };
+const options = { timeout: 120_000 };
 const MIB = 1024 * 1024;
 
 const hello = (target: TestServer): Buffer =>

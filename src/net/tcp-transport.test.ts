@@ -9,6 +9,7 @@ import { anyMessage } from './peer-messages.test-support.ts';
 import {
   append,
   heartbeat,
+  holdLookups,
   identityOf,
   listenRaw,
   ManualClock,
@@ -216,15 +217,20 @@ test('two addresses of the same process settle on one connection', options, asyn
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const b = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
-  a.transport.setPeers(new Map([[1, [b.address, { ...b.address, host: 'localhost' }]]]));
+  // A real lookup runs on another thread, and could finish at any time.
+  const lookups = holdLookups(t);
+  const advance = async (ms: number): Promise<void> => {
+    clock.advance(ms);
+    for (let turn = 0; turn < 50; turn++) {
+      for (const answer of lookups.splice(0)) answer(b.address.host);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  a.transport.setPeers(new Map([[1, [b.address, { ...b.address, host: 'alias.test' }]]]));
   await until(() => establishedCount(a) >= 2 && a.transport.connected(1));
-  for (let second = 0; second < 5; second++) {
-    clock.advance(1_000);
-    for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
-  }
+  for (let second = 0; second < 5; second++) await advance(1_000);
   const made = establishedCount(a);
-  clock.advance(10_000);
-  for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
+  await advance(10_000);
   assert.equal(establishedCount(a), made);
   a.send(b.member, heartbeat(a.member, b.member, 7));
   await until(() => orderOf(b, 0, 'Heartbeat').includes(7));

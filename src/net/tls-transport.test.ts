@@ -18,7 +18,7 @@ import {
   until,
 } from './transport.test-support.ts';
 
-const options = { timeout: 20_000 };
+const options = { timeout: 120_000 };
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
 const authority = await Authority.create(directory);

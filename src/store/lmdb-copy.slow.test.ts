@@ -49,23 +49,27 @@ test('a store shrinks while it is written and read, and an open snapshot keeps i
     }
     await checkpointAt({ until }, store, ++index, writes);
   };
-  await write(12_000, 0);
-  await write(6_000, 1);
-  const before = { bytes: store.bytesOnDisk, contents: contents(store) };
-  const held = store.holdState();
-  const results: (Error | null)[] = [];
-  store.shrink((error) => results.push(error));
-  store.shrink((error) => results.push(error));
-  while (results.length === 0) await write(50, 0.6);
-  assert.ok(index > 4, 'checkpoints continue during the copy');
-  assert.deepEqual(results, [null, null]);
-  assert.ok(store.bytesOnDisk < 0.6 * before.bytes);
-  await write(50, 0.6);
-  assert.deepEqual(contents(store), [...model].sort());
-  assert.deepEqual(
-    held.read((state) => contents(state, everything)),
-    before.contents,
-  );
+  // The copy can finish while this thread is not scheduled, so repeat until checkpoints are seen to overlap it.
+  for (let round = 1, checkpoints = 0; checkpoints < 3; round++) {
+    assert.ok(round <= 5, 'checkpoints continue during the copy');
+    await write(12_000, 0);
+    await write(6_000, 1);
+    const before = { bytes: store.bytesOnDisk, contents: contents(store) };
+    const held = store.holdState();
+    const results: (Error | null)[] = [];
+    store.shrink((error) => results.push(error));
+    store.shrink((error) => results.push(error));
+    for (checkpoints = 0; results.length === 0; checkpoints++) await write(50, 0.6);
+    assert.deepEqual(results, [null, null]);
+    assert.ok(store.bytesOnDisk < 0.6 * before.bytes);
+    await write(50, 0.6);
+    assert.deepEqual(contents(store), [...model].sort());
+    assert.deepEqual(
+      held.read((state) => contents(state, everything)),
+      before.contents,
+    );
+    held.close();
+  }
   await promisify(store.close.bind(store))();
   const reopened = open('busy');
   assert.deepEqual([reopened.position, contents(reopened)], [at(index), [...model].sort()]);

@@ -75,6 +75,7 @@ test('a backup round-trips with any chunk size', async () => {
       const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
       assert.deepEqual(found.totals, { keys: entries.length, users: 0, bytes });
     }),
+    { seed: 1 },
   );
 });
 

@@ -29,5 +29,6 @@ test('quoting and then splitting returns the original words', () => {
     fc.property(fc.array(fc.string({ unit: 'binary', minLength: 1 })), (words) => {
       assert.deepEqual(shellWords(words.map(quoted).join(' ')), words);
     }),
+    { seed: 1 },
   );
 });

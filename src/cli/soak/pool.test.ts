@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { runPool } from './pool.ts';
 
-test('a seed whose worker dies or hangs is reported, and a new worker runs the remaining seeds', async () => {
+test('a seed whose worker dies or hangs is reported, and a new worker runs the remaining seeds', async (t) => {
+  // Time passes only for the seed that hangs, because starting a worker can take any time.
+  t.mock.timers.enable({ apis: ['setTimeout'] });
   const reported: number[] = [];
   const pids = new Set<string>();
   const lost = new Map<number, string>();
@@ -13,7 +15,10 @@ test('a seed whose worker dies or hangs is reported, and a new worker runs the r
     // With a single worker, the assignment of seeds to processes is deterministic.
     workers: 1,
     seedMsMax: 2_000,
-    next: () => (seed < 8 ? ++seed : null),
+    next: () => {
+      if (++seed === 5) setImmediate(() => t.mock.timers.tick(2_000));
+      return seed <= 8 ? seed : null;
+    },
     onReport: (report) => {
       reported.push(report.seed);
       for (const pid of report.failures) pids.add(pid);

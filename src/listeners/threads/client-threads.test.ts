@@ -44,6 +44,8 @@ interface Running {
   readonly started: StartedThread[];
   /** Resolves when the thread with this index sends a message. */
   readonly said: (thread: number) => Promise<void>;
+  /** The number of sockets that each running thread holds. */
+  readonly held: () => number[];
 }
 
 const common = {
@@ -58,10 +60,12 @@ async function start(
 ): Promise<Running> {
   const started: StartedThread[] = [];
   const onSaid = new Map<number, () => void>();
+  let slots: Int32Array = new Int32Array(0);
   const threads = new ClientThreads({
     ...{ ...common, count, sharing },
     startThread: (setup, threadHost) => {
       const place = started.length;
+      slots = new Int32Array(setup.slots.memory);
       const woken = (): void => {
         threadHost.woken();
         onSaid.get(place)?.();
@@ -80,7 +84,7 @@ async function start(
     threads.stop();
   });
   const said = (thread: number): Promise<void> => new Promise((resolve) => onSaid.set(thread, resolve));
-  return { listener, admission, started, said };
+  return { listener, admission, started, said, held: () => [...slots] };
 }
 
 async function client(port: number): Promise<Socket> {
@@ -99,11 +103,22 @@ async function isServed(socket: Socket): Promise<boolean> {
   return (await answer) === 'hello';
 }
 
-/** Connects enough clients for each thread to get some. */
+/** Connects many clients, and asserts that all are served. */
 async function manyServed(port: number): Promise<Socket[]> {
   const clients = await Promise.all(Array.from({ length: 200 }, () => client(port)));
   assert.deepEqual(new Set(await Promise.all(clients.map(isServed))), new Set([true]));
   return clients;
+}
+
+/** Connects clients to every thread. A thread that is not scheduled for a moment can miss a whole batch. */
+async function servedByEach({ listener, held }: Running): Promise<Socket[]> {
+  for (let batch = 0; batch < 50; batch++) {
+    while (held().some((sockets) => sockets > 0)) await turn();
+    const clients = await manyServed(listener.port);
+    if (held().every((sockets) => sockets > 0)) return clients;
+    for (const socket of clients) socket.destroy();
+  }
+  assert.fail('a thread accepts no clients');
 }
 
 test('a thread that dies closes its connections and is replaced', async (t) => {
@@ -128,11 +143,11 @@ for (const sharing of ['copy', 'reuse'] as const) {
   const skip = sharing === 'reuse' && portSharing() !== 'reuse' && 'this Node.js has no `reusePort`';
 
   test(`several threads serve a port, and continue when one dies: ${sharing}`, { skip }, async (t) => {
-    const { listener, started, said } = await start(t, 2, { sharing });
-    const before = await manyServed(listener.port);
+    const running = await start(t, 2, { sharing });
+    const { started, said } = running;
     // First end the thread that opened the port, then the one from which its replacement copied the socket.
     for (const thread of [0, 1]) {
-      const clients = thread === 0 ? before : await manyServed(listener.port);
+      const clients = await servedByEach(running);
       const listens = said(2 + thread);
       started[thread]?.end();
       await listens;

@@ -5,7 +5,7 @@ import { GuardedStore } from '../../service/access/guarded-store.test-support.ts
 import { start } from './http.test-support.ts';
 
 test('a storage quota gives 507, and a rate limit gives 429', async (t) => {
-  const store = new GuardedStore(nodeClock);
+  const store = new GuardedStore({ ...nodeClock, monotonicMs: () => 0 });
   store.change(
     { action: 'switch', on: false },
     { action: 'set-quota', prefix: 'a/', keys: 1 },
