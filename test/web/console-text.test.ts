@@ -50,6 +50,20 @@ test('any key is displayed as printable text that parses back to the same key', 
   assert.equal(keys.textOfKey('%FFa'), '\\xffa');
 });
 
+test('a backslash that starts no escape stays a backslash', () => {
+  for (const text of ['C:\\Temp\\New\\Run', '\\X41', '\\x4', 'a\\'])
+    assert.equal(keys.keyOfText(text), encodeURIComponent(text));
+  assert.equal(keys.keyOfText('\\xFf\\t'), '%FF%09');
+});
+
+test('a key in a link that was typed by hand is escaped as the server escapes it', async () => {
+  const { route } = await loadPageModule<{ readonly route: { value: { fields: object } } }>(
+    'web/console/shell/route.ts',
+    `const location = { hash: '#/keys?key=a@b=c?d%2f%41+100%&match=*%2A' }, addEventListener = () => {};`,
+  );
+  assert.deepEqual(route.value.fields, { key: encodeURIComponent('a@b=c?d/A+100%'), match: '*%2A' });
+});
+
 test('a search field takes a prefix, and a pattern with asterisks', () => {
   const { filterOfText, textOfFilter, matcherOf, partsOf } = filters;
   assert.deepEqual(filterOfText('cart:*'), { prefix: 'cart%3A', pattern: '' });

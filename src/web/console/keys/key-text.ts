@@ -47,7 +47,7 @@ const controls: Readonly<Record<string, string>> = { '\\\\': '\\', '\\t': '\t', 
 
 /** Parses a key that the user has typed. */
 export function keyOfText(text: string): string {
-  const parts = text.split(/(\\x[0-9a-f]{2}|\\[\\tnr])/i);
+  const parts = text.split(/(\\x[\da-fA-F]{2}|\\[\\tnr])/);
   const raw = parts.map((part, at) =>
     at % 2 === 0
       ? rawBytes(encoder.encode(part))

@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals';
+import { escapedOf } from '../keys/key-text.ts';
 import { leave, leaving } from './unsaved.ts';
 
 export const views = ['cluster', 'keys', 'live', 'slow', 'access', 'quotas', 'backups'] as const;
@@ -12,16 +13,22 @@ export interface Route {
   readonly fields: Fields;
 }
 
-/** A link that was typed by hand can contain characters that the console and the server always escape. */
-const escaped = (value: string): string => value.replaceAll(/[+#/:]/g, encodeURIComponent);
+/** Escapes a value as the server does. A link that was typed by hand can differ, and keys are compared as text. */
+const normalized = (value: string): string =>
+  value.replaceAll(/%([\da-f]{2})|./gi, (sign, digits?: string) =>
+    escapedOf(digits === undefined ? sign : String.fromCharCode(Number.parseInt(digits, 16))),
+  );
 
 /** Parses the route from the URL fragment, which browsers never send, so keys stay out of server logs. */
 function read(): Route {
-  const [name = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
-  const pairs = query.split('&').map((pair) => pair.split('=', 2) as [string, string?]);
+  const [name = '', query = ''] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/, 2);
+  const pairs = query.split('&').map((pair) => pair.split(/=(.*)/, 2) as [string, string?]);
   return {
     view: views.find((view) => view === name) ?? 'cluster',
-    fields: Object.fromEntries(pairs.map(([field, value = '']) => [field, escaped(value)])),
+    // In a pattern, `*` and `%2A` differ.
+    fields: Object.fromEntries(
+      pairs.map(([field, value = '']) => [field, field === 'match' ? value : normalized(value)]),
+    ),
   };
 }
 
