@@ -118,3 +118,23 @@ export class ConsoleFixture implements AsyncDisposable {
 /** Waits until the text is visible anywhere on the page. */
 export const seen = (page: Page, text: string | RegExp): Promise<void> =>
   page.getByText(text).first().waitFor({ state: 'visible' });
+
+/** Holds back the page's matching requests until `release`. `held` resolves at the first one. */
+export async function holdRequests(
+  page: Page,
+  url: RegExp,
+  method = 'GET',
+): Promise<{ held: Promise<void>; release: () => void }> {
+  let hold = (): void => undefined;
+  let release = hold;
+  const held = new Promise<void>((resolve) => (hold = resolve));
+  const released = new Promise<void>((resolve) => (release = resolve));
+  await page.route(url, async (route) => {
+    if (route.request().method() === method) {
+      hold();
+      await released;
+    }
+    await route.continue();
+  });
+  return { held, release };
+}

@@ -74,6 +74,16 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await page.keyboard.type('c');
   await submit();
   assert.equal(await redis.hget('crlf', 'field'), 'a\r\nb\nc');
+
+  // Typed text survives Escape, and the deletion of the collection by another client.
+  await button('Add element').click();
+  await dialog.getByRole('textbox', { name: 'Value' }).fill('typed');
+  await page.keyboard.press('Escape');
+  await button('Keep editing').click();
+  await redis.del('crlf');
+  await seen(page, 'This key does not exist');
+  await submit({ Field: 'new' });
+  assert.deepEqual(await redis.hgetall('crlf'), { new: 'typed' });
   await redis.del('crlf');
 
   await show('set');

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
+import { connect } from '#dist/client/index.js';
+import { ConsoleFixture, holdRequests, noBrowser, seen } from '../support/browser.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
@@ -9,22 +10,6 @@ const options = { skip: noBrowser };
 
 const press = (page: Page, name: string | RegExp): Promise<void> =>
   page.getByRole('button', { name, exact: true }).click();
-
-/** Holds back the page's matching GET requests until `release`. `held` resolves at the first one. */
-async function holdRequests(page: Page, url: RegExp): Promise<{ held: Promise<void>; release: () => void }> {
-  let hold = (): void => undefined;
-  let release = hold;
-  const held = new Promise<void>((resolve) => (hold = resolve));
-  const released = new Promise<void>((resolve) => (release = resolve));
-  await page.route(url, async (route) => {
-    if (route.request().method() === 'GET') {
-      hold();
-      await released;
-    }
-    await route.continue();
-  });
-  return { held, release };
-}
 
 test('unsaved text is discarded only after confirmation', options, async () => {
   await using fixture = await ConsoleFixture.open(1);
@@ -51,6 +36,14 @@ test('unsaved text is discarded only after confirmation', options, async () => {
     assert.equal(await value.inputValue(), 'hello, world');
     assert.match(page.url(), /key=motd/);
   }
+  // Discarding the text of a dialog leaves the editor's text protected.
+  await press(page, 'New key');
+  await page.getByRole('dialog').getByLabel('Value').fill('another text');
+  await page.keyboard.press('Escape');
+  await press(page, 'Discard');
+  await page.getByRole('dialog', { name: 'New key' }).waitFor({ state: 'detached' });
+  assert.equal(await asksBrowser(), true);
+
   await page.getByRole('searchbox').fill('ot');
   await page.getByRole('link', { name: 'other' }).click();
   await press(page, 'Discard');
@@ -64,8 +57,41 @@ test('unsaved text is discarded only after confirmation', options, async () => {
   await press(page, 'Save');
   await press(page, 'Merge');
   assert.equal(await value.inputValue(), 'theirs\nmine');
+  const write = await holdRequests(page, /\/v1\/keys\//, 'PUT');
   await press(page, 'Save');
+  await write.held;
+  assert.equal(await value.isEditable(), false, 'text that is typed now would be lost');
+  write.release();
   await seen(page, 'Saved.');
+
+  // The page loads only the start of a large value, and must not merge with that.
+  await press(page, 'Edit');
+  await value.fill('theirs\nmine again');
+  await client.put('other', 'a line\n'.repeat(50_000));
+  await press(page, 'Save');
+  await seen(page, 'The value now has 342 KiB, which is too large to merge.');
+  assert.equal(await page.getByRole('button', { name: 'Merge', exact: true }).count(), 0);
+});
+
+test('the text in a dialog survives the end of a login', options, async () => {
+  await using fixture = await ConsoleFixture.open(1);
+  const root = { user: 'root', password: 'a password' };
+  await fixture.client.access.setUser(root.user, { password: root.password, roles: ['admin'] });
+  await using admin = await connect({ servers: `127.0.0.1:${fixture.cluster.address(0).ClientPort}`, ...root });
+  const page = await fixture.page(0, '#/keys');
+  await press(page, 'New key');
+  await page.getByRole('dialog').getByLabel('Key', { exact: true }).fill('motd');
+  await page.getByRole('dialog').getByLabel('Value').fill('hello');
+  const write = await holdRequests(page, /\/v1\/keys\//, 'PUT');
+  await press(page, 'Create');
+  await admin.access.enable();
+  write.release();
+  await page.getByLabel('User').fill(root.user);
+  await page.getByLabel('Password').fill(root.password);
+  await press(page, 'Log in');
+  await press(page, 'Create');
+  await page.getByRole('heading', { name: 'motd' }).waitFor();
+  assert.equal((await admin.get('motd'))?.string(), 'hello');
 });
 
 test('buttons still work while the page reloads a changed key', options, async () => {

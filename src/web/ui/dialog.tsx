@@ -1,5 +1,5 @@
-import type { ComponentChildren } from 'preact';
-import { useId, useLayoutEffect, useRef } from 'preact/hooks';
+import { createContext, type ComponentChildren } from 'preact';
+import { useContext, useId, useLayoutEffect, useRef } from 'preact/hooks';
 
 interface DialogProps {
   readonly title: string;
@@ -12,16 +12,21 @@ interface DialogProps {
   readonly children: ComponentChildren;
 }
 
+/** True inside a hidden part of the page. Its dialogs close meanwhile, because an invisible modal blocks all input. */
+export const Hidden = createContext(false);
+
 /** A modal dialog, which is open for as long as it is rendered. */
 export function Dialog({ title, onClose, onSubmit, actions, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
+  const isHidden = useContext(Hidden);
   useLayoutEffect(() => {
+    if (isHidden) return;
     const dialog = element.current;
     dialog?.showModal();
     // Closing returns the focus to the element that opened the dialog.
     return () => dialog?.close();
-  }, []);
+  }, [isHidden]);
   return (
     <dialog
       ref={element}

@@ -5,7 +5,7 @@ import './components.css';
 export { Badge, type Tone } from './badge.tsx';
 export { Button } from './button.tsx';
 export { Choice } from './choice.tsx';
-export { Dialog } from './dialog.tsx';
+export { Dialog, Hidden } from './dialog.tsx';
 export { Field } from './field.tsx';
 export { Icon, type IconName } from './icon.tsx';
 export { Mark } from './mark.tsx';

@@ -4,7 +4,7 @@ import { ApiError, textOfError } from '../api/request.ts';
 import { writeValue } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { goTo, route } from '../shell/route.ts';
-import { leave, useUnsaved } from '../shell/unsaved.ts';
+import { useUnsaved } from '../shell/unsaved.ts';
 import { TextArea, useJsonCheck } from '../value/value-input.tsx';
 import { ownChanges } from './own-changes.ts';
 import { keyOfText, textOfKey } from './key-text.ts';
@@ -21,9 +21,9 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
   const [value, setValue] = useState('');
   const [fault, setFault] = useState<unknown>(null);
   const [isBusy, setBusy] = useState(false);
-  useUnsaved(value !== '');
+  const confirmClose = useUnsaved(value !== '');
   const json = useJsonCheck('', value);
-  const close = (): void => leave(onClose);
+  const close = (): void => confirmClose(onClose);
   const isAllowed = name === '' || can('write', keyOfText(name));
   const create = async (): Promise<void> => {
     const key = keyOfText(name);

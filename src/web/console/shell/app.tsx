@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { Toasts, Button, Dialog, Field, Mark, Notice } from '../../ui/index.ts';
+import { Toasts, Button, Dialog, Field, Hidden, Mark, Notice } from '../../ui/index.ts';
 import { AccessView } from '../access/access-view.tsx';
 import { account, watchAccount, logIn } from '../api/account.ts';
 import { watchCluster } from '../api/cluster.ts';
@@ -46,7 +46,7 @@ export function App() {
       {/* A login can expire during an edit. Keep the view mounted so that the text survives the next login. */}
       {(!needsLogin || isUnsaved.value) && (
         <main class={`view is-${view}`} style={needsLogin ? { display: 'none' } : {}}>
-          {account.value !== null && <Content />}
+          <Hidden.Provider value={needsLogin}>{account.value !== null && <Content />}</Hidden.Provider>
         </main>
       )}
       <UnsavedDialog />

@@ -9,8 +9,11 @@ export const isUnsaved = computed(() => holders.value.size > 0);
 /** The navigation that is waiting for confirmation, or null. */
 export const leaving = signal<{ readonly go: () => void; readonly stay: () => void } | null>(null);
 
-/** While `has` is true, leaving requires the user's confirmation. */
-export function useUnsaved(has: boolean): void {
+/**
+ * While `has` is true, leaving requires the user's confirmation. Returns a function like `leave` for closing only
+ * this component, which leaves the text of the others protected.
+ */
+export function useUnsaved(has: boolean): (close: () => void) => void {
   useLayoutEffect(() => {
     if (!has) return;
     const holder = Symbol('text');
@@ -19,19 +22,26 @@ export function useUnsaved(has: boolean): void {
       holders.value = new Set([...holders.peek()].filter((other) => other !== holder));
     };
   }, [has]);
+  return (close) => {
+    if (has) leaving.value = { go: close, stay: () => undefined };
+    else close();
+  };
 }
 
 /** Calls `go`. If there is unsaved text, asks first, and calls `stay` if the user declines. */
 export function leave(go: () => void, stay: () => void = () => undefined): void {
-  if (isUnsaved.peek()) leaving.value = { go, stay };
-  else go();
+  if (!isUnsaved.peek()) return go();
+  const discard = (): void => {
+    holders.value = new Set();
+    go();
+  };
+  leaving.value = { go: discard, stay };
 }
 
 /** Completes or cancels the pending navigation. */
 export function decide(isGoing: boolean): void {
   const pending = leaving.peek();
   leaving.value = null;
-  if (isGoing) holders.value = new Set();
   if (isGoing) pending?.go();
   else pending?.stay();
 }

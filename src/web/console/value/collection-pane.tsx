@@ -17,6 +17,7 @@ import { sendRedis } from '../api/redis.ts';
 import { ApiError, textOfError } from '../api/request.ts';
 import { rawOf } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
+import { useUnsaved } from '../shell/unsaved.ts';
 import { cellsOf, editableText, kinds, shownText, type Element } from './elements.ts';
 import type { OpenKey } from './open-key.ts';
 import { TextArea, useJsonCheck } from './value-input.tsx';
@@ -26,9 +27,12 @@ const PAGE_ROWS = 50;
 interface CollectionProps {
   readonly open: OpenKey;
   readonly type: CollectionType;
+  readonly entry: Entry;
+  readonly onEdit: (edit: ElementEdit) => void;
 }
 
-interface Edit {
+export interface ElementEdit {
+  readonly type: CollectionType;
   readonly action: 'Add' | 'Change' | 'Remove';
   readonly element?: Element;
   /** The version of the key before the element was read. */
@@ -36,11 +40,7 @@ interface Edit {
 }
 
 /** Shows one page of a Redis collection, and follows its changes. */
-export function CollectionPane({
-  open,
-  type,
-  entry: { version },
-}: CollectionProps & { readonly entry: Entry }) {
+export function CollectionPane({ open, type, entry: { version }, onEdit }: CollectionProps) {
   const kind = kinds[type];
   // The cursors of the pages that led to this one, and its own.
   const [cursors, setCursors] = useState<readonly string[]>([START]);
@@ -48,7 +48,6 @@ export function CollectionPane({
     null,
   );
   const [fault, setFault] = useState<unknown>(null);
-  const [edit, setEdit] = useState<Edit | null>(null);
   const cursor = cursors.at(-1) ?? START;
   useEffect(() => {
     const end = new AbortController();
@@ -63,11 +62,11 @@ export function CollectionPane({
     return () => end.abort();
   }, [open, type, cursor, version]);
   const isOff = isLeaderless.value || !can('write', open.key);
-  const button = (action: Edit['action'], element: Element) => (
+  const button = (action: ElementEdit['action'], element: Element) => (
     <Button
       kind="quiet"
       disabled={isOff}
-      onClick={() => setEdit({ action, element, version: page?.version ?? version })}
+      onClick={() => onEdit({ type, action, element, version: page?.version ?? version })}
     >
       {action}
     </Button>
@@ -95,7 +94,7 @@ export function CollectionPane({
   return (
     <section class="collection">
       <div class="value-actions">
-        <Button disabled={isOff} onClick={() => setEdit({ action: 'Add' })}>
+        <Button disabled={isOff} onClick={() => onEdit({ type, action: 'Add' })}>
           Add element
         </Button>
         <Button disabled={cursors.length === 1} onClick={() => setCursors(cursors.slice(0, -1))}>
@@ -124,18 +123,18 @@ export function CollectionPane({
         keyOf={({ index }) => index}
         empty={page === null ? 'Loading…' : 'No elements on this page.'}
       />
-      {edit !== null && <EditDialog open={open} type={type} edit={edit} onClose={() => setEdit(null)} />}
     </section>
   );
 }
 
-function EditDialog({
-  open,
-  type,
-  edit,
-  onClose,
-}: CollectionProps & { readonly edit: Edit; readonly onClose: () => void }) {
-  const { action, element, version } = edit;
+interface ElementDialogProps {
+  readonly open: OpenKey;
+  readonly edit: ElementEdit;
+  readonly onClose: () => void;
+}
+
+export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
+  const { type, action, element, version } = edit;
   const kind = kinds[type];
   const labels = kind.inputs ?? kind.columns;
   const [row, setRow] = useState(element?.row ?? labels.map(() => ''));
@@ -145,12 +144,14 @@ function EditDialog({
   const valueAt = action === 'Remove' ? -1 : labels.indexOf('Value');
   const valueOf = (items: readonly string[]): string => editableText(items[valueAt] ?? '') ?? '';
   const json = useJsonCheck(valueOf(element?.row ?? []), valueOf(row));
+  const isChanged = row.some((item, at) => item !== (element?.row[at] ?? ''));
+  const confirmClose = useUnsaved(isChanged);
   const commands = (): Commands => {
     if (element === undefined) return kind.add(name, row);
     return action === 'Remove' ? kind.remove(name, element) : (kind.change?.(name, element, row) ?? []);
   };
   const submit = async (): Promise<void> => {
-    if (action === 'Change' && row.every((item, at) => item === element?.row[at])) return onClose();
+    if (action === 'Change' && !isChanged) return onClose();
     setBusy(true);
     try {
       // An index can refer to another element after any change of the list.
@@ -176,7 +177,7 @@ function EditDialog({
     <>
       <Dialog
         title={`${action} element`}
-        onClose={onClose}
+        onClose={() => confirmClose(onClose)}
         onSubmit={() => json.confirm(() => void submit())}
         actions={
           <>

@@ -19,6 +19,8 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
     ownChanges.value++;
   };
   const submit = (): void => json.confirm(() => void save());
+  // A successful save closes the editor, which would discard anything typed in the meantime.
+  const isSaving = open.isBusy.value;
   const left =
     seen?.expiresAt == null ? 'no expiry' : `${spanText(Math.max(0, seen.expiresAt - now.value))} remaining`;
   return (
@@ -36,6 +38,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
         <TextArea
           aria-label="Value"
           autofocus
+          readOnly={isSaving}
           text={text}
           onText={(to) => (open.draft.value = { ...draft, text: to })}
         />
@@ -53,6 +56,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
           <Field
             label="Time to live"
             placeholder={left}
+            readOnly={isSaving}
             value={ttl}
             onInput={({ currentTarget }) => {
               open.draft.value = { ...draft, ttl: currentTarget.value };
@@ -66,7 +70,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
           >
             Cancel
           </Button>
-          <Button kind="primary" type="submit" isBusy={open.isBusy.value} title="Ctrl+Enter">
+          <Button kind="primary" type="submit" isBusy={isSaving} title="Ctrl+Enter">
             Save
           </Button>
         </div>

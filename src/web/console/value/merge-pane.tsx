@@ -1,9 +1,10 @@
 import { useState } from 'preact/hooks';
+import { bytesText } from '../../ui/figures.ts';
 import { Button, Choice, Notice } from '../../ui/index.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
 import { textOf } from './kinds.ts';
 import { diff, isConflict, merge, type DiffLine } from './merging.ts';
-import type { Conflict, OpenKey } from './open-key.ts';
+import type { Conflict, OpenKey, Snapshot } from './open-key.ts';
 
 const choices = [
   { value: 'both', title: 'Both' },
@@ -28,25 +29,28 @@ const Lines = ({ lines }: { readonly lines: readonly DiffLine[] }) => (
   </pre>
 );
 
+const isTruncated = ({ bytes, size }: Snapshot): boolean => bytes.length < size;
+
+function unmergeableText(theirs: Snapshot | null): string {
+  if (theirs === null) return 'The key was deleted while you were editing it.';
+  if (theirs.collection !== null) return `The key is now a Redis ${theirs.collection}.`;
+  if (isTruncated(theirs)) return `The value now has ${bytesText(theirs.size)}, which is too large to merge.`;
+  return 'The key now has a binary value.';
+}
+
 /** Shows a concurrent change and lets the user merge it with the draft. */
 export function MergePane({ open, conflict }: { readonly open: OpenKey; readonly conflict: Conflict }) {
   const { draft, theirs } = conflict;
   useUnsaved(true);
   const before = draft.seen === null ? '' : (textOf(draft.seen.bytes, true) ?? '');
+  // Merging with a truncated value would remove the rest of it.
   const after =
-    theirs === null || theirs.collection !== null
-      ? null
-      : textOf(theirs.bytes, theirs.bytes.length >= theirs.size);
-  if (theirs === null || after === null) {
+    theirs === null || theirs.collection !== null || isTruncated(theirs) ? null : textOf(theirs.bytes, true);
+  if (after === null) {
     return (
       <div class="merge">
         <Notice tone="warn">
-          <strong>Edit conflict.</strong>{' '}
-          {theirs === null
-            ? 'The key was deleted while you were editing it.'
-            : theirs.collection === null
-              ? 'The key now has a binary value.'
-              : `The key is now a Redis ${theirs.collection}.`}
+          <strong>Edit conflict.</strong> {unmergeableText(theirs)}
         </Notice>
         <div class="merge-actions">
           <Button onClick={() => open.settle(null)}>Discard my changes</Button>

@@ -10,7 +10,7 @@ import { textOfKey } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { linkTo } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
-import { CollectionPane } from './collection-pane.tsx';
+import { CollectionPane, ElementDialog, type ElementEdit } from './collection-pane.tsx';
 import { copyText } from './copy-text.ts';
 import { Editor } from './editor.tsx';
 import { kinds } from './elements.ts';
@@ -29,6 +29,8 @@ interface ValuePaneProps {
 /** Shows one key's metadata, value and actions. */
 export function ValuePane({ name, back }: ValuePaneProps) {
   const open = useMemo(() => new OpenKey(name), [name]);
+  // This is kept here because the collection disappears if another client removes its last element.
+  const [elementEdit, setElementEdit] = useState<ElementEdit | null>(null);
   const isStale = isLeaderless.value;
   const tries = reconnects.value;
   useEffect(() => void open.load(), [open, isStale, tries]);
@@ -82,6 +84,7 @@ export function ValuePane({ name, back }: ValuePaneProps) {
                 open={open}
                 entry={entry}
                 type={entry.collection}
+                onEdit={setElementEdit}
               />
             )}
           </>
@@ -89,6 +92,9 @@ export function ValuePane({ name, back }: ValuePaneProps) {
       )}
       {entry !== undefined && conflict === null && open.draft.value === null && (
         <History key={entry === null ? 'gone' : 'there'} open={open} entry={entry} />
+      )}
+      {elementEdit !== null && (
+        <ElementDialog open={open} edit={elementEdit} onClose={() => setElementEdit(null)} />
       )}
     </article>
   );
