@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
-import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
+import { ConsoleFixture, holdRequests, noBrowser, seen } from '../support/browser.ts';
 import { Program } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, until } from '../support/processes.ts';
@@ -170,7 +170,16 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await button(`Edit ${MARKUP}`).click();
     await button('Add permission').click();
     await dialog().getByLabel('Key prefix').last().fill('é\\xff');
-    await submit('Save');
+    // The dialog stays open until the table has the change, so that the next edit does not start from the old role.
+    const reads = await holdRequests(page, /\/v1\/access/);
+    const changed = page.waitForResponse((response) => response.request().method() === 'POST');
+    await button('Save', dialog()).click();
+    await (await changed).finished();
+    await reads.held;
+    assert.ok(await dialog().isVisible());
+    reads.release();
+    await dialog().waitFor({ state: 'detached' });
+    assert.match(await row(MARKUP).innerText(), /\\xff/);
 
     await page.getByRole('tab', { name: 'Users' }).click();
     for (const [name, role, password] of [

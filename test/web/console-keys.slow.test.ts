@@ -34,11 +34,15 @@ test('keys and values are displayed literally and never executed', options, asyn
   await page.getByRole('tabpanel').getByText(svg).waitFor();
   await page.getByRole('link', { name: 'picture' }).click();
   const picture = page.getByRole('img', { name: 'The value as an image' });
-  await picture.waitFor();
-  assert.equal(
-    await picture.evaluate((image) => (image as unknown as { naturalWidth: number }).naturalWidth),
-    10,
-  );
+  const decoded = (): Promise<unknown> =>
+    until('the image is decoded', () =>
+      picture.evaluate((image) => (image as unknown as { naturalWidth: number }).naturalWidth === 10),
+    );
+  await decoded();
+  await client.put('picture', Buffer.from(PNG, 'base64').subarray(0, 12));
+  await seen(page, 'the browser cannot display it');
+  await client.put('picture', Buffer.from(PNG, 'base64'));
+  await decoded();
 });
 
 /** A 10 × 10 pixel image. */

@@ -138,6 +138,47 @@ test('a change is not missed while the page connects to the change stream', opti
   await seen(page, 'This key has changed since you started editing.');
   await press(page, 'Cancel');
   await seen(page, 'the third');
+
+  // A summary lists only the newest changes under the prefix.
+  const others = Array.from({ length: 30 }, (_, at) => ({ op: 'put', key: `motd/${at}`, value: '' }) as const);
+  await client.batch([{ op: 'put', key: 'motd', value: 'the fourth' }, ...others]);
+  await seen(page, 'the fourth');
+});
+
+test('slow and broken responses do not corrupt the page', options, async () => {
+  await using fixture = await ConsoleFixture.open(1);
+  const { client } = fixture;
+  for (let at = 0; at < 25; at++) await client.put('app/tmp/motd', `value ${at}`);
+  await client.put('app/kept', 'v');
+  const page = await fixture.page(0, '#/keys?key=app%2Ftmp%2Fmotd');
+  await page.getByText('History', { exact: true }).click();
+  const older = await holdRequests(page, /\/v1\/history.*before=/);
+  await page.getByRole('button', { name: 'Load older versions' }).dblclick();
+  const finished = new Promise<void>((resolve) => {
+    let count = 0;
+    page.on('requestfinished', (request) => request.url().includes('before=') && ++count === 2 && resolve());
+  });
+  older.release();
+  await finished;
+  await seen(page, 'value 0');
+  assert.equal(await page.locator('.history li').count(), 25);
+
+  // Going back changes the folder behind the dialog, but not what the dialog deletes.
+  await page.goto(`${fixture.address(0)}#/keys?in=app%2F`);
+  await page.getByRole('link', { name: 'tmp/ 1 key' }).click();
+  await page.getByRole('link', { name: 'motd' }).waitFor();
+  await press(page, 'Delete all');
+  await seen(page, '1 key will be deleted.');
+  await page.goBack();
+  await seen(page, 'kept');
+  await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+  await seen(page, '1 key deleted.');
+  assert.notEqual(await client.get('app/kept'), null);
+
+  // Polling continues after a response that ends early.
+  await page.route('**/v1/cluster', (route) => route.fulfill({ body: '{"at":' }), { times: 1 });
+  await page.reload();
+  await seen(page, 'Leader: server 0');
 });
 
 test('earlier values can be restored, and lists show changes by other clients', options, async () => {

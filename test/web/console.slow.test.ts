@@ -56,9 +56,13 @@ test('the console shows a failover after the leader is killed', options, async (
   await atLeader.getByRole('link', { name: 'Cluster', exact: true }).click();
   const old = new RegExp(`^At [\\d:]+: Server ${leader} is the leader, all 3 servers are up$`);
   await atLeader.getByRole('heading', { name: old }).waitFor();
+  const link = atLeader.getByRole('link', { name: `server ${follower}`, exact: true });
+  assert.equal(await link.getAttribute('href'), `${fixture.address(follower)}#/cluster`);
   await atLeader.goBack();
-  await atLeader.getByRole('link', { name: `server ${follower}` }).click();
   await atLeader.getByRole('heading', { name: 'greeting' }).waitFor();
+  await link.click();
+  await atLeader.waitForURL(`${fixture.address(follower)}#/keys?key=greeting`);
+  await seen(atLeader, 'hello');
 
   cluster.start(leader);
   await rowOf(page, leader).getByText('Follower').waitFor();

@@ -41,11 +41,14 @@ export function ChangeDialog(props: ChangeDialogProps) {
     setFault(null);
     try {
       const { token = '' } = await send(change);
-      if (typeof done !== 'string') dialog.value = done(token);
-      else {
+      if (typeof done === 'string') {
+        // The next dialog starts from the table. If that were still the old one, saving would undo this change.
+        await readAccess();
         toast(done);
         if (dialog.value === own) closeDialog();
+        return;
       }
+      dialog.value = done(token);
     } catch (error) {
       // The user may have closed the dialog while waiting.
       if (dialog.value !== own) toast(textOfError(error), 'bad');

@@ -106,14 +106,17 @@ export const isChangeable = computed(() => isReached.value && !isLeaderless.valu
 export const isAdministrator = (user: Pick<User, 'roles'>, roles: readonly Role[]): boolean =>
   roles.some(({ name, manage }) => user.roles.includes(name) && manage.includes(''));
 
-/** Identifies the newest read. Older ones may have missed a change, or were made for another user. */
 let reads = 0;
+/** Reads before this one are ignored, because they may have missed a change, or were made for another user. */
+let shownRead = 0;
 
+/** Unless the read fails, `access` is at least as new as this call when it resolves. */
 export async function readAccess(): Promise<void> {
   const read = ++reads;
   try {
     const state = await readPages();
-    if (read !== reads) return;
+    if (read < shownRead) return;
+    shownRead = read;
     access.value = state;
     accessFault.value = null;
     const own = state.users.find(({ name }) => name === state.user);
@@ -122,7 +125,7 @@ export async function readAccess(): Promise<void> {
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     // The login form handles a 401.
-    if (read === reads && error.status !== 401) accessFault.value = error;
+    if (read > shownRead && error.status !== 401) accessFault.value = error;
   }
 }
 
@@ -146,7 +149,7 @@ export function watchAccess(): () => void {
   const stop = whileVisible(POLL_INTERVAL_MS, readAccess);
   return () => {
     stop();
-    reads++;
+    shownRead = ++reads;
     access.value = null;
     accessFault.value = null;
   };

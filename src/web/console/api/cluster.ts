@@ -111,13 +111,13 @@ export const watchCluster = (isInBackground: () => boolean): (() => void) =>
 export const endpointsOf = (server: number): ServerEndpoints | null =>
   ownState.value?.places?.find(({ id }) => id === server)?.at ?? null;
 
-/** The URL of the current view on each of the other servers. */
-export function otherConsoles(): { readonly id: number; readonly address: string }[] {
+/** The URL of the console with this fragment on each of the other servers. */
+export function otherConsoles(fragment: string): { readonly id: number; readonly address: string }[] {
   const { id: own, places = [] } = ownState.value ?? {};
   return places.flatMap(({ id, at }) => {
     const port = at?.clients.find((client) => client.startsWith('http:'))?.slice('http:'.length);
     if (at === null || port === undefined || id === own) return [];
     const host = at.host.includes(':') ? `[${at.host}]` : at.host;
-    return [{ id, address: `${location.protocol}//${host}:${port}/${location.hash}` }];
+    return [{ id, address: `${location.protocol}//${host}:${port}/${fragment}` }];
   });
 }

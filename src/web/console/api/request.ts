@@ -66,13 +66,7 @@ export async function callApi(method: string, path: string, request: Request = {
       cache: 'no-store',
     });
   } catch (error) {
-    if (signal?.aborted === true) throw error;
-    isReached.value = false;
-    throw new ApiError(0, {
-      code: 'UNREACHABLE',
-      message: 'the server is not responding',
-      outcome: method === 'GET' ? 'not-applied' : 'unknown',
-    });
+    throw signal?.aborted === true ? error : unreachable(method);
   }
   if (!isReached.peek()) {
     isReached.value = true;
@@ -81,6 +75,15 @@ export async function callApi(method: string, path: string, request: Request = {
   if (response.ok) return response;
   if (response.status === 401) unauthorizedCount.value++;
   throw await errorOf(response);
+}
+
+function unreachable(method: string): ApiError {
+  isReached.value = false;
+  return new ApiError(0, {
+    code: 'UNREACHABLE',
+    message: 'the server is not responding',
+    outcome: method === 'GET' ? 'not-applied' : 'unknown',
+  });
 }
 
 async function errorOf(response: Response): Promise<ApiError> {
@@ -107,7 +110,12 @@ export async function callJson<T>(
       headers: { ...headers, 'Content-Type': 'application/json' },
     }),
   });
-  return (await response.json()) as T;
+  try {
+    return (await response.json()) as T;
+  } catch (error) {
+    // The connection can also break in the middle of the response.
+    throw rest.signal?.aborted === true ? error : unreachable(method);
+  }
 }
 
 /** Turns a server message into a sentence by adding a capital letter and a final period. */

@@ -1,3 +1,4 @@
+import type { FunctionComponent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
 import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
@@ -13,7 +14,7 @@ import { ImportDialog } from './import-dialog.tsx';
 import { partsOf } from './key-filter.ts';
 import { KeyList, type FolderRow, type KeyRow, type ListQuery } from './key-list.ts';
 import { textOfKey } from './key-text.ts';
-import { NewKeyDialog } from './new-key-dialog.tsx';
+import { NewKeyDialog, type KeysDialogProps } from './new-key-dialog.tsx';
 import { ownChanges } from './own-changes.ts';
 import { RowList } from './row-list.tsx';
 
@@ -36,12 +37,7 @@ function useKeyList({ prefix, separators, pattern }: ListQuery): KeyList | null 
   return shown;
 }
 
-const dialogs = {
-  new: NewKeyDialog,
-  import: ImportDialog,
-  export: ExportDialog,
-  delete: DeleteDialog,
-} as const;
+type DialogType = FunctionComponent<KeysDialogProps>;
 
 export function Browser() {
   const { fields } = route.value;
@@ -50,8 +46,9 @@ export function Browser() {
   const separators = by === 'none' ? '' : by;
   const isSearch = pattern !== '';
   const list = useKeyList({ prefix, separators: isSearch ? '' : separators, pattern });
-  const [open, setOpen] = useState<keyof typeof dialogs | null>(null);
-  const Dialog = open === null ? null : dialogs[open];
+  // A dialog keeps its prefix, because the browser's Back button can change the route behind it.
+  const [open, setOpen] = useState<{ readonly Dialog: DialogType; readonly prefix: string } | null>(null);
+  const show = (Dialog: DialogType) => () => setOpen({ Dialog, prefix });
   return (
     <section class="browser" aria-label="Keys">
       <div class="browser-tools">
@@ -65,7 +62,7 @@ export function Browser() {
           icon="add"
           disabled={isLeaderless.value || !canAny('write')}
           title={canAny('write') ? undefined : 'You do not have permission to write keys'}
-          onClick={() => setOpen('new')}
+          onClick={show(NewKeyDialog)}
         >
           New key
         </Button>
@@ -87,11 +84,11 @@ export function Browser() {
           kind="quiet"
           icon="import"
           disabled={isLeaderless.value || !canAny('write')}
-          onClick={() => setOpen('import')}
+          onClick={show(ImportDialog)}
         >
           Import
         </Button>
-        <Button kind="quiet" icon="export" onClick={() => setOpen('export')}>
+        <Button kind="quiet" icon="export" onClick={show(ExportDialog)}>
           Export
         </Button>
         <Button
@@ -99,12 +96,12 @@ export function Browser() {
           icon="delete"
           disabled={isLeaderless.value || !can('write', prefix)}
           title={can('write', prefix) ? undefined : 'You do not have permission to delete all of these keys'}
-          onClick={() => setOpen('delete')}
+          onClick={show(DeleteDialog)}
         >
           Delete all
         </Button>
       </div>
-      {Dialog !== null && <Dialog prefix={prefix} onClose={() => setOpen(null)} />}
+      {open !== null && <open.Dialog prefix={open.prefix} onClose={() => setOpen(null)} />}
     </section>
   );
 }

@@ -37,7 +37,7 @@ export function Condition() {
 }
 
 function Unreached({ name }: { readonly name: string }) {
-  const others = otherConsoles();
+  const others = otherConsoles(linkTo(route.value.view, route.value.fields));
   // Open a new tab, so that unsaved text stays here and can be copied.
   const target = isUnsaved.value ? '_blank' : undefined;
   return (

@@ -3,7 +3,7 @@ import { Badge, Button, Notice, toast } from '../../ui/index.ts';
 import { bytesText, clockText, countText } from '../../ui/figures.ts';
 import { textOfError } from '../api/request.ts';
 import { isLeaderless } from '../api/cluster.ts';
-import { readRevisions, type Revision } from '../api/history.ts';
+import { readRevisions, type Revision, type RevisionPage } from '../api/history.ts';
 import type { Entry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { ownChanges } from '../keys/own-changes.ts';
@@ -22,15 +22,19 @@ interface HistoryProps {
 /** Lists a key's earlier values and lets the user restore one. Loads when the section is expanded. */
 export function History({ open, entry }: HistoryProps) {
   const [isOpen, setOpen] = useState(entry === null);
-  const [revisions, setRevisions] = useState<readonly Revision[] | null>(null);
-  const [next, setNext] = useState<number | null>(null);
+  const [loaded, setLoaded] = useState<RevisionPage | null>(null);
+  const { revisions, next = null } = loaded ?? {};
   const [fault, setFault] = useState<unknown>(null);
   const version = entry?.version ?? 0;
   const load = async (before: number | null, signal: AbortSignal): Promise<void> => {
     try {
       const found = await readRevisions(open.key, before, signal);
-      setRevisions((known) => (before === null ? found.revisions : [...(known ?? []), ...found.revisions]));
-      setNext(found.next);
+      setLoaded((known) => {
+        if (before === null) return found;
+        // After a reload or a second click, this page no longer continues the list.
+        if (known?.next !== before) return known;
+        return { ...found, revisions: [...known.revisions, ...found.revisions] };
+      });
       setFault(null);
     } catch (error) {
       if (!signal.aborted) setFault(error);

@@ -38,9 +38,12 @@ export function ValuePane({ name, back }: ValuePaneProps) {
     () =>
       watchChanges({
         prefix: name,
-        onSummary({ newest }) {
+        onSummary({ count, newest }) {
           const last = newest.findLast(({ key, type }) => key === name || type === 'flush');
-          if (last !== undefined && last.version !== open.entry.peek()?.version) void open.load();
+          // Changes to longer keys with the same prefix can push this key out of the summary.
+          const isChanged =
+            last === undefined ? count > newest.length : last.version !== open.entry.peek()?.version;
+          if (isChanged) void open.load();
         },
         // The key may have changed while it was not being watched.
         onState: (state) => void (state !== 'waiting' && open.load()),
@@ -310,14 +313,13 @@ function Hex({ bytes }: { readonly bytes: Uint8Array }) {
 /** Displays an image in a format that cannot contain scripts. */
 function Picture({ bytes }: { readonly bytes: Uint8Array<ArrayBuffer> }) {
   const [address, setAddress] = useState<string | null>(null);
-  const [isBroken, setBroken] = useState(false);
+  const [broken, setBroken] = useState<string | null>(null);
   useEffect(() => {
     const url = URL.createObjectURL(new Blob([bytes], { type: pictureType(bytes) ?? '' }));
     setAddress(url);
     return () => URL.revokeObjectURL(url);
   }, [bytes]);
-  if (isBroken) return <p class="quiet">The value looks like an image, but the browser cannot display it.</p>;
-  return address === null ? null : (
-    <img class="value-picture" src={address} alt="The value as an image" onError={() => setBroken(true)} />
-  );
+  if (address === null) return null;
+  if (address === broken) return <p class="quiet">The value looks like an image, but the browser cannot display it.</p>;
+  return <img class="value-picture" src={address} alt="The value as an image" onError={() => setBroken(address)} />;
 }
