@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import { connect, type Client } from '#dist/client/index.js';
+import { startHttpCluster } from './http-cluster.ts';
 import { freePorts } from './ports.ts';
-import { ProcessCluster, until } from './processes.ts';
+import type { ProcessCluster } from './processes.ts';
 import { programFile, whyWithout } from './programs.ts';
 
 /** The reason to skip browser tests, or false if a browser is available. */
@@ -31,6 +32,9 @@ function resolving(names: readonly string[]): string[] {
   return ['--no-proxy-server', `--host-resolver-rules=${rules.join(', ')}`];
 }
 
+/** Only ends a test that hangs. A page can need several polls, of up to ten seconds each, to show a change. */
+const TIMEOUT_MS = 60_000;
+
 /** A test fixture with a cluster that serves the console, a client and a browser. */
 export class ConsoleFixture implements AsyncDisposable {
   readonly cluster: ProcessCluster;
@@ -54,23 +58,7 @@ export class ConsoleFixture implements AsyncDisposable {
     localNames: readonly string[] = [],
   ): Promise<ConsoleFixture> {
     const ports = await freePorts(size);
-    const cluster = await ProcessCluster.create(size, extra, (id) => ({
-      HttpPort: ports[id],
-      ...extraOf(id),
-    }));
-    cluster.startAll();
-    await cluster.leader();
-    // A majority is enough to elect a leader, so other servers may still be starting.
-    await Promise.all(
-      ports.map((port) =>
-        until('every server serves its console', () =>
-          fetch(`http://127.0.0.1:${port}/livez`).then(
-            ({ ok }) => ok,
-            () => false,
-          ),
-        ),
-      ),
-    );
+    const cluster = await startHttpCluster(ports, extra, extraOf);
     const servers = cluster.servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
     return new ConsoleFixture(cluster, ports, await connect({ servers }), await openBrowser(...localNames));
   }
@@ -87,6 +75,7 @@ export class ConsoleFixture implements AsyncDisposable {
   /** Opens the console at any address, such as that of a proxy. */
   async pageAt(base: string, route = '', options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext(options);
+    context.setDefaultTimeout(TIMEOUT_MS);
     const page = await context.newPage();
     const fail = (text: string): void => void this.#faults.push(text);
     page.on('pageerror', (error) => fail(`${error.name}: ${error.message}`));

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import type { Overview } from '#dist/server/cluster/overview.js';
 import type { Series } from '#dist/server/cluster/series.js';
 import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
+import { startHttpCluster } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { until } from '../support/processes.ts';
 
 test('any server reports the state of the whole cluster, with or without a leader', async () => {
   const ports = await freePorts(3);
-  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
-  cluster.startAll();
+  await using cluster = await startHttpCluster(ports);
   const read = async <T>(server: number, path: string): Promise<T> => {
     const response = await fetch(`http://127.0.0.1:${ports[server]}/v1/cluster${path}`);
     assert.equal(response.status, 200, path);
@@ -19,9 +19,10 @@ test('any server reports the state of the whole cluster, with or without a leade
   const leader = await cluster.leader();
   const [asked = 0, lost = 0] = cluster.ids.filter((id) => id !== leader);
 
-  const whole = await until('all servers are up', async () => {
+  const whole = await until('all servers are up and have measured their disks', async () => {
     const found = await page(asked);
-    const isWell = found.servers.every(({ up, waiting }) => up && waiting === '');
+    const isWell = found.servers.every(
+ (server) => server.up && server.waiting === '' && server.diskFreeBytes != null);
     return isWell && found.leaderId !== null && found;
   });
   assert.deepEqual(
@@ -43,9 +44,9 @@ test('any server reports the state of the whole cluster, with or without a leade
   assert.equal((await fetch(`http://127.0.0.1:${ports[asked]}/v1/cluster/series?server=9`)).status, 404);
 
   await cluster.kill('SIGKILL', lost);
-  const without = await until('a server is reported as down', async () => {
+  const without = await until('the killed server is reported as down', async () => {
     const found = await page(asked);
-    return found.servers.some(({ up }) => !up) && found;
+    return found.servers.every(({ id, up }) => up === (id !== lost)) && found;
   });
   assert.equal(without.bears, '2 of 3 voters are up, so the cluster tolerates no failure');
   await cluster.kill('SIGKILL', leader);

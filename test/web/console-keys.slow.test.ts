@@ -90,6 +90,7 @@ test('saving detects a concurrent change and offers to merge it', options, async
   // An edited key stays attached to its lease.
   await using lease = await client.lease({ ttl: 60_000 });
   await client.put('motd', 'until the lease ends', { lease });
+  await seen(page, 'until the lease ends');
   await seen(page, `ID ${lease.id}`);
   await button('Edit');
   await value.fill('still so');

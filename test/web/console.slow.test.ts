@@ -4,6 +4,7 @@ import type { Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { everyView } from '../support/console-views.ts';
+import { STEADY } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
@@ -32,8 +33,7 @@ test('the console is small and loads nothing from other hosts', options, async (
 });
 
 test('the console shows a failover after the leader is killed', options, async () => {
-  // A browser that takes all CPU time must not cause an election.
-  await using fixture = await ConsoleFixture.open(3, { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 });
+  await using fixture = await ConsoleFixture.open(3, STEADY);
   const { cluster, client } = fixture;
   await client.put('greeting', 'hello');
   const leader = await cluster.leader();
@@ -43,9 +43,12 @@ test('the console shows a failover after the leader is killed', options, async (
   await rowOf(page, leader).getByText('Leader', { exact: true }).waitFor();
   await seen(page, `Server ${leader} is the leader, all 3 servers are up`);
   await seen(atLeader, 'hello');
+  // This page reads the state of the cluster separately, and keeps the last one that it got.
+  await seen(atLeader, `Leader: server ${leader}`);
+  await atLeader.getByRole('link', { name: /(is|are) down$/ }).waitFor({ state: 'hidden' });
 
   await cluster.kill('SIGKILL', leader);
-  await rowOf(page, leader).getByText('Down').waitFor();
+  await rowOf(page, leader).getByText('Down', { exact: true }).waitFor();
   await page.getByRole('link', { name: `Server ${leader} is down` }).click();
   await seen(page, `kvraft server ${leader}`);
   const next = await cluster.leader();

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import type { HoldingPage, HoldingRow } from '#dist/server/cluster/holders.js';
+import { startHttpCluster } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { until } from '../support/processes.ts';
 
 /** Builds a Basic authentication header. */
 const as = (user: string, password: string): Record<string, string> => ({
@@ -12,9 +13,7 @@ const as = (user: string, password: string): Record<string, string> => ({
 
 test('lock holders and waiters are listed only for users with permission', async () => {
   const ports = await freePorts(3);
-  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
-  cluster.startAll();
-  await cluster.leader();
+  await using cluster = await startHttpCluster(ports);
   const servers = cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);
   const read = async (what: string, headers = {}, server = 0): Promise<HoldingRow[]> => {
     const rows: HoldingRow[] = [];
@@ -48,6 +47,8 @@ test('lock holders and waiters are listed only for users with permission', async
   // An ordinary key attached to a lease is not listed as a lock.
   const lease = await holder.lease({ ttl: 60_000 });
   await holder.put('app/address', '10.0.0.7', { lease });
+  // Each server lists what it has applied.
+  await cluster.converged();
   const ends = Promise.allSettled([held, other.lock('app/job 1', {}, () => undefined)]);
   const lock = await until('the second client is waiting', async () => {
     const [row, ...others] = await read('locks');
@@ -95,8 +96,7 @@ test('lock holders and waiters are listed only for users with permission', async
 
 test('administrators can preview and apply membership changes over HTTP', async () => {
   const ports = await freePorts(3);
-  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
-  cluster.startAll();
+  await using cluster = await startHttpCluster(ports);
   const leader = await cluster.leader();
   const [next = 0, removed = 0] = cluster.ids.filter((id) => id !== leader);
   const change = async (wanted: object, headers = {}): Promise<[number, string]> => {
@@ -143,8 +143,7 @@ test('administrators can preview and apply membership changes over HTTP', async 
 
 test('a server that is asked over HTTP to remove itself reports the outcome', async () => {
   const ports = await freePorts(3);
-  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
-  cluster.startAll();
+  await using cluster = await startHttpCluster(ports);
   const leader = await cluster.leader();
   await cluster.converged();
   const [follower = 0, last = 0] = cluster.ids.filter((id) => id !== leader);
@@ -156,5 +155,5 @@ test('a server that is asked over HTTP to remove itself reports the outcome', as
     });
     assert.match(await response.text(), new RegExp(`server ${id} is not a member of the cluster`));
   }
-  assert.deepEqual((await cluster.status(last))?.voters, [last]);
+  await until('the last server is the only voter', async () => (await cluster.status(last))?.voters.join() === `${last}`);
 });

@@ -75,8 +75,9 @@ describe('in a browser', { skip: noBrowser }, () => {
     await page.getByLabel('Speed').selectOption('8');
     const next = page.getByRole('link', { name: /^Next:/ });
     const continueButton = page.getByRole('button', { name: 'Continue', exact: true });
+    // The button disappears when its caption has been shown for long enough, and the last one does not return.
     while (!(await next.isVisible()))
-      if (await continueButton.isVisible()) await continueButton.click().catch(() => undefined);
+      if (await continueButton.isVisible()) await continueButton.click({ timeout: 2_000 }).catch(() => undefined);
     await seen(page, /The partition heals/);
     await next.click();
     await seen(page, /A client can read from any server/);

@@ -1,0 +1,28 @@
+import { ProcessCluster, until } from './processes.ts';
+
+/** Settings with which a busy machine does not cause an election. */
+export const STEADY = { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 };
+
+/** Starts a server for each HTTP port. Resolves when all of them, not only a majority, are ready for requests. */
+export async function startHttpCluster(
+  ports: readonly number[],
+  extra: object = STEADY,
+  extraOf: (id: number) => object = () => ({}),
+): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.create(ports.length, extra, (id) => ({ HttpPort: ports[id], ...extraOf(id) }));
+  cluster.startAll();
+  try {
+    await cluster.leader();
+    for (const port of ports)
+      await until('every server is ready', () =>
+        fetch(`http://127.0.0.1:${port}/readyz`).then(
+          ({ ok }) => ok,
+          () => false,
+        ),
+      );
+    return cluster;
+  } catch (error) {
+    await cluster[Symbol.asyncDispose]();
+    throw error;
+  }
+}
