@@ -78,7 +78,8 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   // Typed text survives Escape, and the deletion of the collection by another client.
   await button('Add element').click();
   await dialog.getByRole('textbox', { name: 'Value' }).fill('typed');
-  await page.keyboard.press('Escape');
+  // Escape opens the confirmation, closes it, and opens it again.
+  for (let presses = 0; presses < 3; presses++) await page.keyboard.press('Escape');
   await button('Keep editing').click();
   await redis.del('crlf');
   await seen(page, 'This key does not exist');

@@ -32,6 +32,12 @@ export function Dialog({ title, onClose, onSubmit, actions, children }: DialogPr
       ref={element}
       class="dialog"
       aria-labelledby={id}
+      onKeyDown={(event) => {
+        // After a repeated Escape, the browser would close the dialog even though `cancel` is prevented.
+        if (event.key !== 'Escape' || event.isComposing) return;
+        event.preventDefault();
+        onClose();
+      }}
       onCancel={(event) => {
         event.preventDefault();
         onClose();
