@@ -9,7 +9,10 @@ export async function startHttpCluster(
   extra: object = STEADY,
   extraOf: (id: number) => object = () => ({}),
 ): Promise<ProcessCluster> {
-  const cluster = await ProcessCluster.create(ports.length, extra, (id) => ({ HttpPort: ports[id], ...extraOf(id) }));
+  const cluster = await ProcessCluster.create(ports.length, extra, (id) => ({
+    HttpPort: ports[id],
+    ...extraOf(id),
+  }));
   cluster.startAll();
   try {
     await cluster.leader();

@@ -22,7 +22,8 @@ test('any server reports the state of the whole cluster, with or without a leade
   const whole = await until('all servers are up and have measured their disks', async () => {
     const found = await page(asked);
     const isWell = found.servers.every(
- (server) => server.up && server.waiting === '' && server.diskFreeBytes != null);
+      (server) => server.up && server.waiting === '' && server.diskFreeBytes != null,
+    );
     return isWell && found.leaderId !== null && found;
   });
   assert.deepEqual(

@@ -77,7 +77,10 @@ test('the text in a dialog survives the end of a login', options, async () => {
   await using fixture = await ConsoleFixture.open(1);
   const root = { user: 'root', password: 'a password' };
   await fixture.client.access.setUser(root.user, { password: root.password, roles: ['admin'] });
-  await using admin = await connect({ servers: `127.0.0.1:${fixture.cluster.address(0).ClientPort}`, ...root });
+  await using admin = await connect({
+    servers: `127.0.0.1:${fixture.cluster.address(0).ClientPort}`,
+    ...root,
+  });
   const page = await fixture.page(0, '#/keys');
   await press(page, 'New key');
   await page.getByRole('dialog').getByLabel('Key', { exact: true }).fill('motd');
@@ -140,7 +143,10 @@ test('a change is not missed while the page connects to the change stream', opti
   await seen(page, 'the third');
 
   // A summary lists only the newest changes under the prefix.
-  const others = Array.from({ length: 30 }, (_, at) => ({ op: 'put', key: `motd/${at}`, value: '' }) as const);
+  const others = Array.from(
+    { length: 30 },
+    (_, at) => ({ op: 'put', key: `motd/${at}`, value: '' }) as const,
+  );
   await client.batch([{ op: 'put', key: 'motd', value: 'the fourth' }, ...others]);
   await seen(page, 'the fourth');
 });

@@ -155,5 +155,8 @@ test('a server that is asked over HTTP to remove itself reports the outcome', as
     });
     assert.match(await response.text(), new RegExp(`server ${id} is not a member of the cluster`));
   }
-  await until('the last server is the only voter', async () => (await cluster.status(last))?.voters.join() === `${last}`);
+  await until(
+    'the last server is the only voter',
+    async () => (await cluster.status(last))?.voters.join() === `${last}`,
+  );
 });

@@ -77,7 +77,8 @@ describe('in a browser', { skip: noBrowser }, () => {
     const continueButton = page.getByRole('button', { name: 'Continue', exact: true });
     // The button disappears when its caption has been shown for long enough, and the last one does not return.
     while (!(await next.isVisible()))
-      if (await continueButton.isVisible()) await continueButton.click({ timeout: 2_000 }).catch(() => undefined);
+      if (await continueButton.isVisible())
+        await continueButton.click({ timeout: 2_000 }).catch(() => undefined);
     await seen(page, /The partition heals/);
     await next.click();
     await seen(page, /A client can read from any server/);

@@ -320,6 +320,9 @@ function Picture({ bytes }: { readonly bytes: Uint8Array<ArrayBuffer> }) {
     return () => URL.revokeObjectURL(url);
   }, [bytes]);
   if (address === null) return null;
-  if (address === broken) return <p class="quiet">The value looks like an image, but the browser cannot display it.</p>;
-  return <img class="value-picture" src={address} alt="The value as an image" onError={() => setBroken(address)} />;
+  if (address === broken)
+    return <p class="quiet">The value looks like an image, but the browser cannot display it.</p>;
+  return (
+    <img class="value-picture" src={address} alt="The value as an image" onError={() => setBroken(address)} />
+  );
 }
