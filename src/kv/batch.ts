@@ -29,7 +29,11 @@ function isHeld(txn: Txn, { lock, token }: Fence): boolean {
  */
 function runPlain(txn: Txn, ops: readonly Op[]): OpResult[] {
   let last = DONE;
-  return ops.map((op) => (last = last.status === 'deferred' ? DEFERRED : runAlone(txn, op)));
+  return ops.map((op, at) => {
+    last = last.status === 'deferred' ? DEFERRED : runAlone(txn, op);
+    if (op.op === 'redis' && ops[at + 1]?.op !== 'redis') txn.finishRedis();
+    return last;
+  });
 }
 
 function runAlone(txn: Txn, op: Op): OpResult {

@@ -59,7 +59,11 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const removal = new Removal(storage, keys, leases);
   const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
   const state = { ...base, keys, past, known, removal, atomicRemoval };
-  const txn: Txn = new Txn({ ...state, runRedis: (request) => redisExecutor.run(request) });
+  const txn: Txn = new Txn({
+    ...state,
+    runRedis: (request) => redisExecutor.run(request),
+    finishRedis: () => redisExecutor.finish(),
+  });
   const redisExecutor = new RedisExecutor({ storage, txn, keys, access, state: redis });
   const raiseIds = (above: number): void => {
     sessions.raise(above);

@@ -37,6 +37,7 @@ interface TxnState {
   readonly access: Access;
   /** Passed in, so that the client, which imports the table of operations, does not load the Redis commands. */
   readonly runRedis: (request: RedisRequest) => OpResult;
+  readonly finishRedis: () => void;
 }
 
 /**
@@ -246,8 +247,19 @@ export class Txn {
     this.#write('delete', key, undefined, this.version + 1);
   }
 
+  /** Like `put`, or `delete` without a record, for a caller that already has the result of `get`. */
+  replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): void {
+    const kind = record === undefined ? 'delete' : 'put';
+    this.#writes.push({ kind, key, old, record, version: this.version + 1, step: this.#steps - 1 });
+  }
+
   runRedis(request: RedisRequest): OpResult {
     return this.#state.runRedis(request);
+  }
+
+  /** Must follow the last of consecutive Redis requests. */
+  finishRedis(): void {
+    this.#state.finishRedis();
   }
 
   /**

@@ -1,18 +1,18 @@
 /**
- * A hash, list, set, sorted set or stream, decoded for one request. The value of its record is:
+ * A hash, list, set, sorted set or stream, decoded for the requests of one batch. The value of its record is:
  *
  *      0  length    u64   the number of elements
  *      8  bytes     u64   the size of the contents, which quotas count
  *     16  id        u64   names the pages; 0 if there have never been any
  *     24  the last page number, `meta`, and the trees (`tree.ts`)
  *
- * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace.
+ * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
  */
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../records.ts';
-import { encodeNumber, encodeText, hashText, Malformed, Reader, sortable32, textOf } from './encoding.ts';
+import { hashText, Malformed, Reader, sortable32, textOf, Writer } from './encoding.ts';
 import type { PageStore } from './pages.ts';
-import { decodeNode, encodeNode, Tree, type Node, type Pages } from './tree.ts';
+import { copyNode, decodeNode, Tree, type Node, type Pages } from './tree.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
@@ -80,27 +80,30 @@ export class Collection implements Pages {
     node.page = 0;
   }
 
-  /** Returns the value for the record. Takes an id if the collection needs its first page. */
+  /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
   encode(): Uint8Array {
-    let trees = '';
-    for (const tree of this.trees) trees += tree.encode();
+    for (const tree of this.trees) tree.placeRoot();
     if (this.id === 0 && this.#nodes.size > 0) this.id = ++this.#store.lastId;
-    const text = encodeNumber(this.#lastPage) + encodeText(this.meta) + trees;
-    const value = Buffer.allocUnsafe(COLLECTION.headerBytes + text.length);
+    const writer = new Writer(COLLECTION.headerBytes);
+    writer.number(this.#lastPage);
+    writer.text(this.meta);
+    for (const tree of this.trees) tree.encode(writer);
+    const value = writer.written();
     writeUint53(value, COLLECTION.length, this.length);
     writeUint53(value, COLLECTION.bytes, this.bytes);
     writeUint53(value, COLLECTION.id, this.id);
-    value.write(text, COLLECTION.headerBytes, 'latin1');
     return value;
   }
 
   /** Call this after `encode`, once the record is committed. */
   writePages(): void {
-    if (this.id === 0) return;
-    for (const page of this.#changed) {
+    if (this.#changed.size === 0) return;
+    for (const page of this.id === 0 ? [] : this.#changed) {
       const node = this.#nodes.get(page);
-      this.#store.write(this.id, page, node === undefined ? null : encodeNode(node));
+      // A later request may change the node and then fail.
+      this.#store.write(this.id, page, node === undefined ? null : copyNode(node));
     }
+    this.#changed.clear();
   }
 
   copy(): Collection {

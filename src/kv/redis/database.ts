@@ -20,8 +20,12 @@ export type KeyType = CollectionType | 'string';
 
 /** A key with the changes of the request so far. */
 export interface Slot {
+  /** The key in the store. */
+  readonly key: string;
+  /** The last request that has used the key. */
+  usedBy: Database | null;
   /** The record before the request. */
-  readonly record: Uint8Array | undefined;
+  record: Uint8Array | undefined;
   /** Null if the key does not exist. */
   type: KeyType | null;
   /** Undefined until the record is decoded. */
@@ -33,6 +37,9 @@ export interface Slot {
   lease: number;
   isChanged: boolean;
 }
+
+/** The slots of each database, by the key without its prefix. Consecutive requests of a batch share them. */
+export type KnownSlots = (Map<string, Slot> | undefined)[];
 
 /** What a request runs on. */
 export interface Context {
@@ -76,12 +83,12 @@ export class Database {
   /** The selected database. */
   index: number;
   resp: RespVersion;
-  /** By the key in the store, in the order of first use. */
-  readonly slots = new Map<string, Slot>();
+  /** The keys that the request has used, in the order of first use. */
+  readonly slots: Slot[] = [];
   /** The prefixes of the large databases that have been flushed. Their stored keys no longer count. */
   readonly flushed: string[] = [];
   /** Changes to the rows of `RedisState`, where undefined removes one. */
-  readonly changedRows = new Map<string, string | undefined>();
+  changedRows: Map<string, string | undefined> | null = null;
   /** Runs once the request's writes are committed. */
   readonly afterCommit: (() => void)[] = [];
   /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */
@@ -90,9 +97,11 @@ export class Database {
   readonly accesses: KeyAccess[] | null;
   /** True while a script runs. */
   isInScript = false;
+  readonly #known: KnownSlots;
   #prng: Prng | undefined;
 
-  constructor(context: Context, index: number, resp: RespVersion) {
+  constructor(context: Context, index: number, resp: RespVersion, known: KnownSlots = []) {
+    this.#known = known;
     this.context = context;
     this.work = context.work;
     this.index = index;
@@ -160,28 +169,17 @@ export class Database {
 
   /** The key's value of any type. */
   value(key: string): string | Collection | undefined {
-    const slot = this.#slot(key);
-    const { type } = slot;
-    if (type === null || slot.record === undefined || slot.value !== undefined)
-      return type === null ? undefined : slot.value;
-    this.work.charge(costOfBytes(slot.record.length));
-    const { pages } = this.context.state;
-    slot.value =
-      type === 'string' ? textOf(rawValue(slot.record)) : new Collection(type, pages, this.work, slot.record);
-    return slot.value;
+    return this.#decoded(this.#slot(key));
   }
 
   string(key: string): string | undefined {
-    return this.#typed(key, 'string') as string | undefined;
+    return this.#typed(this.#slot(key), 'string') as string | undefined;
   }
 
   /** A missing key gives an empty collection. It becomes the key's value once it has elements and `changed` is called. */
   collection(key: string, type: CollectionType): Collection {
-    const existing = this.#typed(key, type) as Collection | undefined;
-    if (existing !== undefined) return existing;
-    const collection = this.newCollection(type);
-    this.#slot(key).value = collection;
-    return collection;
+    const slot = this.#slot(key);
+    return (this.#typed(slot, type) as Collection | undefined) ?? (slot.value = this.newCollection(type));
   }
 
   newCollection(type: CollectionType): Collection {
@@ -239,7 +237,7 @@ export class Database {
     const keys: string[] = [];
     if (size > FLUSHED_SINGLY_MAX || (size > 0 && this.context.mayHaveDeletedIn(rangeOf(prefix)))) {
       if (!this.flushed.includes(prefix)) this.flushed.push(prefix);
-      for (const key of this.slots.keys()) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
+      for (const { key } of this.slots) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
     } else this.scan('', '', (key) => keys.push(key) > 0);
     for (const key of keys) this.delete(key, null);
   }
@@ -267,7 +265,7 @@ export class Database {
     const { epochMs } = this.context;
     const slot = this.#slot(key);
     // The record is rewritten from the decoded value.
-    this.value(key);
+    this.#decoded(slot);
     slot.expiresAtMs = atMs === null ? 0 : Math.max(1, Math.min(atMs, Number.MAX_SAFE_INTEGER) - epochMs);
     slot.isChanged = true;
   }
@@ -299,16 +297,16 @@ export class Database {
       for (const _ of this.#stored(rangeOf(this.prefix))) size++;
       this.work.charge(COST.element * size);
     }
-    for (const [key, { record, type }] of this.slots)
+    for (const { key, record, type } of this.slots)
       if (key.startsWith(this.prefix))
         size += Number(type !== null) - Number(record !== undefined && !isFlushed);
-    this.work.charge(SLOT_COST * this.slots.size);
+    this.work.charge(SLOT_COST * this.slots.length);
     return size;
   }
 
   /** Replicated state that is not a key, such as the text of a script. */
   row(name: string): string | undefined {
-    return this.changedRows.has(name) ? this.changedRows.get(name) : this.context.state.row(name);
+    return this.changedRows?.has(name) === true ? this.changedRows.get(name) : this.context.state.row(name);
   }
 
   notify(group: string, event: string, key: string): void {
@@ -332,16 +330,16 @@ export class Database {
   *#keysIn(range: KeyRange): Generator<readonly [string, KeyType], undefined> {
     const isFlushed = this.isFlushed(range.start);
     const created: [string, KeyType][] = [];
-    for (const [key, { record, type }] of this.slots)
+    for (const { key, record, type } of this.slots)
       if ((record === undefined || isFlushed) && type !== null && isInRange(range, key))
         created.push([key, type]);
-    this.work.charge(SLOT_COST * this.slots.size + costOfSorting(created.length));
+    this.work.charge(SLOT_COST * this.slots.length + costOfSorting(created.length));
     created.sort(([a], [b]) => (a < b ? 1 : -1));
     for (const [key, record] of isFlushed ? [] : this.#stored(range)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
         yield created.pop() as [string, KeyType];
-      const slot = this.slots.get(key);
-      const type = slot === undefined ? (collectionType(record) ?? 'string') : slot.type;
+      const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));
+      const type = slot?.usedBy === this ? slot.type : (collectionType(record) ?? 'string');
       this.work.charge(costOfBytes(record.length) >>> 3);
       if (type !== null) yield [key, type];
     }
@@ -349,10 +347,20 @@ export class Database {
     return undefined;
   }
 
-  #typed(key: string, type: KeyType): string | Collection | undefined {
-    const found = this.typeOf(key);
-    if (found !== null && found !== type) throw wrongType();
-    return found === null ? undefined : this.value(key);
+  #typed(slot: Slot, type: KeyType): string | Collection | undefined {
+    if (slot.type !== null && slot.type !== type) throw wrongType();
+    return this.#decoded(slot);
+  }
+
+  #decoded(slot: Slot): string | Collection | undefined {
+    const { type, record } = slot;
+    if (type === null) return undefined;
+    if (slot.value !== undefined || record === undefined) return slot.value;
+    this.work.charge(costOfBytes(record.length));
+    const { pages } = this.context.state;
+    slot.value =
+      type === 'string' ? textOf(rawValue(record)) : new Collection(type, pages, this.work, record);
+    return slot.value;
   }
 
   #write(key: string, slot: Slot, type: KeyType): void {
@@ -363,24 +371,37 @@ export class Database {
   }
 
   #slot(key: string): Slot {
-    const stored = this.prefix + key;
-    const known = this.slots.get(stored);
-    if (known !== undefined) return known;
+    const known = (this.#known[this.index] ??= new Map<string, Slot>());
+    let slot = known.get(key);
+    if (slot?.usedBy === this) return slot;
     this.require('read', key);
-    const record = this.isFlushed(stored) ? undefined : this.context.record(stored);
-    this.work.charge(COST.key + (record === undefined ? 0 : costOfBytes(record.length) >>> 3));
-    const slot: Slot = {
-      record,
-      type: record === undefined ? null : (collectionType(record) ?? 'string'),
-      value: undefined,
-      expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record),
-      flags: record === undefined ? 0 : recordFlags(record),
-      lease: record === undefined ? 0 : recordLease(record),
-      isChanged: false,
-    };
-    this.slots.set(stored, slot);
+    if (slot === undefined || this.isFlushed(slot.key)) {
+      const stored = this.prefix + key;
+      known.set(
+        key,
+        (slot = slotOf(stored, this.isFlushed(stored) ? undefined : this.context.record(stored))),
+      );
+    }
+    this.work.charge(COST.key + (costOfBytes(slot.record?.length ?? 0) >>> 3));
+    // The charge for decoding a string also covers rewriting it, so every request decodes it.
+    if (slot.type === 'string') slot.value = undefined;
+    slot.usedBy = this;
+    slot.isChanged = false;
+    this.slots.push(slot);
     return slot;
   }
 }
+
+const slotOf = (key: string, record: Uint8Array | undefined): Slot => ({
+  key,
+  usedBy: null,
+  record,
+  type: record === undefined ? null : (collectionType(record) ?? 'string'),
+  value: undefined,
+  expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record),
+  flags: record === undefined ? 0 : recordFlags(record),
+  lease: record === undefined ? 0 : recordLease(record),
+  isChanged: false,
+});
 
 const EVENT_GROUPS = { hash: 'h', list: 'l', set: 's', zset: 'z', stream: 't' } as const;

@@ -17,6 +17,58 @@ export const encodeNumber = (value: number): string =>
 /** A length and the text. */
 export const encodeText = (text: string): string => encodeNumber(text.length) + text;
 
+/** Below this length, a loop copies text faster than a call into Node.js does. */
+const LOOP_CHARS_MAX = 48;
+const NUMBER_BYTES_MAX = 8;
+const sharedBytes = /* @__PURE__ */ Buffer.allocUnsafeSlow(16 * 1024);
+
+/** Encodes like `encodeNumber` and `encodeText`, into bytes. All writers share their memory, so use one at a time. */
+export class Writer {
+  #bytes = sharedBytes;
+  #at: number;
+
+  /** Leaves the first `skipped` bytes for the caller to fill. */
+  constructor(skipped = 0) {
+    this.#at = skipped;
+  }
+
+  /** The result is valid until the next writer is used. */
+  written(): Uint8Array {
+    return new Uint8Array(this.#bytes.buffer, 0, this.#at);
+  }
+
+  number(value: number): void {
+    this.#reserve(NUMBER_BYTES_MAX);
+    let rest = value;
+    for (; rest >= 128; rest = Math.floor(rest / 128)) this.#bytes[this.#at++] = 128 + (rest % 128);
+    this.#bytes[this.#at++] = rest;
+  }
+
+  text(text: string): void {
+    this.number(text.length);
+    this.chars(text);
+  }
+
+  /** Writes text without its length. */
+  chars(text: string): this {
+    const { length } = text;
+    this.#reserve(length);
+    const bytes = this.#bytes;
+    const at = this.#at;
+    if (length >= LOOP_CHARS_MAX) bytes.write(text, at, 'latin1');
+    else for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
+    this.#at = at + length;
+    return this;
+  }
+
+  #reserve(length: number): void {
+    if (this.#at + length <= this.#bytes.length) return;
+    const larger = Buffer.allocUnsafeSlow(2 * this.#at + length);
+    this.#bytes.copy(larger, 0, 0, this.#at);
+    this.#bytes = larger;
+  }
+}
+
 /** Thrown for text that the encoders cannot have produced. */
 export class Malformed extends Error {}
 

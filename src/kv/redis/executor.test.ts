@@ -3,8 +3,16 @@ import { test } from 'node:test';
 import { heldAt } from '../backup.test-support.ts';
 import { StateBackup } from '../backup.ts';
 import { append, cas, checkSaved, open, remove, run, set, textOf } from '../kv.test-support.ts';
+import { namespaces } from '../namespaces.ts';
 import type { Op } from '../ops.ts';
-import { assertError, EPOCH_MS, Redis, replyOf, type Parsed } from './redis.test-support.ts';
+import {
+  assertError,
+  assertSameInBatches,
+  EPOCH_MS,
+  Redis,
+  replyOf,
+  type Parsed,
+} from './redis.test-support.ts';
 
 const numbers = (count: number, width = 0): string[] =>
   Array.from({ length: count }, (_, i) => String(i).padEnd(width, '.'));
@@ -108,6 +116,39 @@ test('an error keeps the other writes of a block, and an exceeded limit discards
   checkSaved(redis.opened);
 });
 
+test('the requests of a batch see neither the changes of a failed one nor what another write has replaced', () => {
+  const redis = new Redis();
+  const block = (...lines: string[]): Op =>
+    redis.opOf({ commands: lines.map((line) => line.split(' ')), watched: [] });
+  const fill = (key: string): string => `rpush ${key} ${numbers(300).join(' ')}`;
+  const change = [fill('a'), 'lset a 100 x', 'lpop a 70', 'hincrby h f 1', 'incr n', 'sadd s x'];
+  const quota: Op = { op: 'access', change: { action: 'set-quota', prefix: 'redis/0/q', bytes: 10 } };
+  for (const between of [
+    block(...change, 'srandmember s -9000000'),
+    block(...change, fill('q')),
+    block('del a'),
+    block('rename a b', 'rename h a', 'del a'),
+    block(`mset ${numbers(2_002).join(' ')}`, 'flushdb', 'llen a'),
+    remove('redis/0/a'),
+    set('redis/0/n', '7'),
+    { op: 'touch', key: 'redis/0/h', ttlMs: 5 },
+    { op: 'flush' },
+  ] as const) {
+    const look = block('lrange a 0 -1', 'hgetall h', 'get n', 'pttl h', 'dbsize');
+    const ops = [block(...change), block(...change), between, look, block(...change), look];
+    assertSameInBatches([[quota], ops, ops]);
+  }
+});
+
+test('a batch stores each page once', (t) => {
+  const redis = new Redis();
+  redis.call('rpush', 'a', ...numbers(200));
+  const put = t.mock.method(redis.opened.storage, 'put');
+  const ops = numbers(20).map((value) => redis.opOf({ commands: [['rpush', 'a', value]] }));
+  redis.client.batch(redis.nowMs, ops);
+  assert.equal(put.mock.calls.filter(({ arguments: [key] }) => key.startsWith(namespaces.page)).length, 2);
+});
+
 test('copies of a large element count toward the work limit', () => {
   const redis = new Redis();
   const large = 'x'.repeat(1_000_000);
@@ -186,10 +227,7 @@ test('a union distinguishes long members', () => {
 test('an entry that has done its share of work defers later requests', () => {
   const redis = new Redis();
   redis.call('setrange', 'a', 2_000, 'x');
-  const op = (...args: string[]): Op => ({
-    op: 'redis',
-    request: { database: 0, resp: 2, commands: [args] },
-  });
+  const op = (...args: string[]): Op => redis.opOf({ commands: [args] });
   const results = redis.client.batch(redis.nowMs, [op('lcs', 'a', 'a', 'len'), op('incr', 'n')]);
   assert.deepEqual(
     results.map(({ status }) => status),

@@ -21,8 +21,8 @@ import type { Args } from './arguments.ts';
 import { Collection } from './collection.ts';
 import { keysOf, rightOf } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
-import { Database, type Context, type Slot } from './database.ts';
-import { bytesOf, Malformed } from './encoding.ts';
+import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
+import { bytesOf, Malformed, Writer } from './encoding.ts';
 import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
   type Blocked,
@@ -57,6 +57,15 @@ export interface RedisAnswer {
 
 export class RedisExecutor {
   readonly #parts: ExecutorParts;
+  /**
+   * The keys that consecutive requests of a batch have used, with their decoded collections. Nothing else writes between those
+   * requests, and all replicas have the same batches. So this is never stale, and saves the same work on every replica.
+   */
+  #known: KnownSlots = [];
+  /** Each lookup in the storage lets the replica send a heartbeat that is due. */
+  readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
+  /** Counts the work of each request in the log. The collections in `#known` refer to it. */
+  readonly #work = new Work(this.#pulse);
   #entryWork = 0;
   #reads = 0;
   /** The estimated duration of the requests since the machine last reset this. */
@@ -93,15 +102,22 @@ export class RedisExecutor {
       return runServerCommand(state.pubsub, commands[0], txn.stampMs)
         ? { status: 'ok', version: 0 }
         : failed('not-applied');
-    const db = this.#open(request, {
+    this.#work.reset();
+    const context: Context = {
+      state,
+      work: this.#work,
       stampMs: txn.stampMs,
-      user: origin.user,
       epochMs: state.adoptEpoch(origin),
+      valueBytesMax: txn.options.valueBytesMax,
       permissions: access.isOn ? access.permissionsOf(origin.user) : null,
+      user: origin.user,
       seed: (txn.stampMs % 2 ** 21) * 2 ** 32 + ((keys.version * 65_599 + this.#entryWork) % 2 ** 32),
       record: this.#current,
       scan: this.#scanCurrent,
-    });
+      mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      dispatch,
+    };
+    const db = new Database(context, request.database, request.resp, this.#known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
     const reply = isChanged ? NULL_ARRAY : execute(db, request);
     this.#entryWork += db.work.used + COST.command;
@@ -109,11 +125,21 @@ export class RedisExecutor {
     this.spentMs += (Math.min(db.work.used, limits.redisWorkMax) - db.work.saved) / UNITS_PER_MS;
     const isAborted = reply instanceof Aborted;
     const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
-    if (!txn.fitsReply(value.length)) return failed('deferred');
+    const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
+    let result = txn.fitsReply(value.length)
+      ? this.#commit(isAborted ? null : db, success)
+      : failed('deferred');
+    // The slots must match the store.
+    if (isAborted || result !== success || db.flushed.length > 0) this.finish();
     const blocked = isAborted ? null : blockedOf(db, request);
-    let result = this.#commit(isAborted ? null : db, { status: 'ok', version: 0, value, flags: 0 });
-    if (db.accesses !== null) result = { ...result, accesses: db.accesses };
+    if (db.accesses !== null && result.status !== 'deferred') result = { ...result, accesses: db.accesses };
     return blocked === null || result.status !== 'ok' ? result : { ...result, status: 'not-found', blocked };
+  }
+
+  /** Must follow the last of consecutive calls of `run`, before anything else uses the state. */
+  finish(): void {
+    this.#parts.state.pages.flush();
+    this.#known = [];
   }
 
   /** Answers a request whose commands are all read-only, at a log time that a read barrier has confirmed. */
@@ -123,16 +149,22 @@ export class RedisExecutor {
     stampMs: number,
     permissions: Permissions | null,
   ): RedisAnswer {
-    const { state } = this.#parts;
-    const db = this.#open(request, {
+    const { state, txn } = this.#parts;
+    const context: Context = {
+      state,
+      work: new Work(this.#pulse),
       stampMs,
-      user: origin.user,
       epochMs: state.epochFor(origin),
+      valueBytesMax: txn.options.valueBytesMax,
       permissions,
+      user: origin.user,
       seed: stampMs + 65_599 * ++this.#reads,
       record: this.#visible,
       scan: this.#scanVisible,
-    });
+      mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      dispatch,
+    };
+    const db = new Database(context, request.database, request.resp);
     const reply = execute(db, request);
     const { accesses } = db;
     if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null, accesses };
@@ -149,8 +181,6 @@ export class RedisExecutor {
     return { type, length: readUint53(rawValue(record), COLLECTION.length), version: recordVersion(record) };
   }
 
-  /** Each lookup in the storage lets the replica send a heartbeat that is due. */
-  readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
   readonly #visible: Context['record'] = (key) => this.#parts.keys.visible(key);
   readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
   readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
@@ -161,31 +191,6 @@ export class RedisExecutor {
     return this.#scanVisible(range, onHidden);
   };
 
-  #open(
-    { database, resp }: RedisRequest,
-    source: Pick<Context, 'stampMs' | 'user' | 'epochMs' | 'permissions' | 'seed' | 'record' | 'scan'>,
-  ): Database {
-    const { state, txn } = this.#parts;
-    const { stampMs, user, epochMs, permissions, seed, record, scan } = source;
-    const { valueBytesMax } = txn.options;
-    const work = new Work(this.#pulse);
-    const context = {
-      state,
-      work,
-      stampMs,
-      epochMs,
-      valueBytesMax,
-      permissions,
-      user,
-      seed,
-      record,
-      scan,
-      mayHaveDeletedIn: this.#mayHaveDeletedIn,
-      dispatch,
-    };
-    return new Database(context, database, resp);
-  }
-
   #hasChanged({ key, version, existed }: WatchedKey): boolean {
     const record = this.#current(key);
     if (record !== undefined) return !existed || recordVersion(record) > version;
@@ -195,42 +200,51 @@ export class RedisExecutor {
   /** Writes each changed key once, and then the pages, which nothing refers to before that. */
   #commit(db: Database | null, success: OpResult): OpResult {
     const { txn, state } = this.#parts;
-    const changed: [string, Slot][] = [];
-    for (const entry of db?.slots ?? []) {
-      const { isChanged, type, record } = entry[1];
-      if (isChanged && (type !== null || record !== undefined)) changed.push(entry);
-    }
+    const changed = db?.slots.filter(needsWrite) ?? [];
     const flushed = db?.flushed ?? [];
     txn.begin('steps', [], changed.length + flushed.length > 1);
     // A record that stayed behind a tombstone would later take the pages of a collection that was moved away from it.
-    for (const [key, { record }] of flushed.length > 0 ? changed : [])
+    for (const { key, record } of flushed.length > 0 ? changed : [])
       if (record !== undefined && db?.isFlushed(key) === true) txn.delete(key);
     for (const prefix of flushed) txn.hideRange(rangeOf(prefix));
-    for (const [key, { type, value, expiresAtMs, flags, lease, record }] of changed) {
-      const old = db?.isFlushed(key) === true ? undefined : record;
-      if (type === null || value === undefined) {
-        if (old !== undefined) txn.delete(key);
-        continue;
-      }
-      const isString = typeof value === 'string';
-      const version = txn.version + 1;
-      const view = isString
-        ? { version, flags, expiresAtMs, lease, marks: 0, value: bytesOf(value) }
-        : { version, flags, expiresAtMs, lease, marks: 0, value: value.encode(), type: value.type };
-      txn.put(key, encodeRecord(view, old, txn.recordOptions));
-      if (!isString && value.id !== 0 && (old === undefined || collectionId(old) !== value.id))
-        state.movedIds.add(value.id);
+    for (const slot of changed) {
+      const old = db?.isFlushed(slot.key) === true ? undefined : slot.record;
+      slot.record = this.#recordOf(slot, old);
+      if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
     const result = txn.commit(success);
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
-    for (const [, { type, value }] of changed)
+    for (const { type, value } of changed)
       if (type !== null && value instanceof Collection) value.writePages();
-    for (const [name, text] of db.changedRows) state.setRow(name, text);
+    if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
     for (const action of db.afterCommit) action();
     return result;
   }
+
+  #recordOf(
+    { type, value, expiresAtMs, flags, lease }: Slot,
+    old: Uint8Array | undefined,
+  ): Uint8Array | undefined {
+    if (type === null || value === undefined) return undefined;
+    const { txn, state } = this.#parts;
+    const version = txn.version + 1;
+    if (typeof value === 'string') {
+      const bytes = new Writer().chars(value).written();
+      return encodeRecord(
+        { version, flags, expiresAtMs, lease, marks: 0, value: bytes },
+        old,
+        txn.recordOptions,
+      );
+    }
+    const view = { version, flags, expiresAtMs, lease, marks: 0, value: value.encode(), type: value.type };
+    if (value.id !== 0 && (old === undefined || collectionId(old) !== value.id)) state.movedIds.add(value.id);
+    return encodeRecord(view, old, txn.recordOptions);
+  }
 }
+
+const needsWrite = ({ isChanged, type, record }: Slot): boolean =>
+  isChanged && (type !== null || record !== undefined);
 
 const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
   watched === undefined ? db.blocked : null;

@@ -12,7 +12,8 @@ import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '..
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
-import { bytesOf, textOf } from './encoding.ts';
+import { bytesOf, textOf, Writer } from './encoding.ts';
+import { encodeNode, type Node } from './tree.ts';
 
 const CRC_BYTES = 4;
 /** Removing this much takes about as long as the write that caused it. */
@@ -37,6 +38,14 @@ export const pagesOf = (id: number): RangeOptions => ({ start: pageKey(id, 0), e
 export const isWholePage = (bytes: Uint8Array): boolean =>
   bytes.length > CRC_BYTES && crc32(bytes.subarray(CRC_BYTES)) === readUint32(bytes, 0);
 
+function encodePage(node: Node): Uint8Array {
+  const writer = new Writer(CRC_BYTES);
+  encodeNode(writer, node);
+  const bytes = writer.written();
+  writeUint32(bytes, 0, crc32(bytes.subarray(CRC_BYTES)));
+  return bytes;
+}
+
 /** Lists a discarded collection. Its value is the key of the first page that may remain. */
 const discardedKey = (id: number): StateKey => namespaces.discarded + sortableNumber(id);
 
@@ -47,6 +56,8 @@ export class PageStore {
   lastId = 0;
   /** The number of discarded collections that still have pages. */
   discardedCount = 0;
+  /** The committed nodes that `flush` has yet to store, by collection and page. Null removes the page. */
+  readonly #unwritten = new Map<number, Map<number, Node | null>>();
 
   constructor(storage: StateStorage, hash: StateHash) {
     this.#storage = storage;
@@ -55,16 +66,23 @@ export class PageStore {
 
   /** Returns the encoded node, or undefined if the page does not exist. */
   read(id: number, page: number): Uint8Array | undefined {
+    if (this.#unwritten.get(id)?.has(page) === true) this.flush();
     return this.#storage.get(pageKey(id, page))?.subarray(CRC_BYTES);
   }
 
-  /** Writes an encoded node, or removes the page if `node` is null. */
-  write(id: number, page: number, node: string | null): void {
-    if (node === null) return this.replace(pageKey(id, page), null);
-    const bytes = Buffer.allocUnsafe(CRC_BYTES + node.length);
-    bytes.write(node, CRC_BYTES, 'latin1');
-    writeUint32(bytes, 0, crc32(bytes.subarray(CRC_BYTES)));
-    this.replace(pageKey(id, page), bytes);
+  /** Takes ownership of a node, or removes the page if `node` is null. Call `flush` before the batch ends. */
+  write(id: number, page: number, node: Node | null): void {
+    const pages = this.#unwritten.get(id);
+    if (pages === undefined) this.#unwritten.set(id, new Map([[page, node]]));
+    else pages.set(page, node);
+  }
+
+  /** Stores each page once, however often it was written. */
+  flush(): void {
+    if (this.#unwritten.size === 0) return;
+    for (const [id, pages] of this.#unwritten)
+      for (const [page, node] of pages) this.replace(pageKey(id, page), node && encodePage(node));
+    this.#unwritten.clear();
   }
 
   replace(key: StateKey, bytes: Uint8Array | null): void {
@@ -78,6 +96,7 @@ export class PageStore {
 
   /** `bytes` is the size of the collection's contents. */
   discard(id: number, bytes: number): void {
+    this.flush();
     const next =
       bytes > REMOVED_AT_ONCE_BYTES
         ? pageKey(id, 0)

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { RELEASE } from '../../base/releases.ts';
-import { Client, expire, open, type Opened } from '../kv.test-support.ts';
+import { checkSaved, Client, expire, open, type Opened } from '../kv.test-support.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
+import type { Op } from '../ops.ts';
 import type { KvOptions } from '../options.ts';
 import type { OpResult } from '../replies.ts';
 import { textOf } from './encoding.ts';
@@ -24,9 +25,13 @@ export class Redis {
     this.client = new Client(this.opened.machine);
   }
 
-  send(request: Pick<RedisRequest, 'commands'> & Partial<RedisRequest>): OpResult {
+  opOf(request: Pick<RedisRequest, 'commands'> & Partial<RedisRequest>): Op {
     const origin = { user: this.user, epochMs: EPOCH_MS, isLeader: true };
-    return this.client.do(this.nowMs, { op: 'redis', request: { database: 0, resp: 2, origin, ...request } });
+    return { op: 'redis', request: { database: 0, resp: 2, origin, ...request } };
+  }
+
+  send(request: Parameters<Redis['opOf']>[0]): OpResult {
+    return this.client.do(this.nowMs, this.opOf(request));
   }
 
   call(...args: readonly (string | number)[]): Parsed {
@@ -68,6 +73,25 @@ export function replyOf({ status, value }: OpResult): Parsed {
     return type === '*' ? Array.from({ length: number }, next) : text.slice(at, (at += number + 2) - 2);
   };
   return next();
+}
+
+/** Checks that each batch has the same results, records and pages as its operations have one by one. */
+export function assertSameInBatches(batches: readonly (readonly Op[])[], options?: Partial<KvOptions>): void {
+  const [together, apart] = [new Redis(options), new Redis(options)];
+  const stored = ({ opened }: Redis): unknown[] =>
+    [namespaces.record, namespaces.page].flatMap((each) => [...opened.storage.range(prefixRange(each))]);
+  for (const [at, ops] of batches.entries()) {
+    const nowMs = 1 + 10 * at;
+    const results: OpResult[] = [];
+    while (results.length < ops.length) {
+      const rest = together.client.batch(nowMs, ops.slice(results.length));
+      results.push(...rest.filter(({ status }) => status !== 'deferred'));
+    }
+    for (const [index, op] of ops.entries())
+      assert.deepEqual(results[index], apart.client.do(nowMs, op), JSON.stringify(op).slice(0, 500));
+    assert.deepEqual(stored(together), stored(apart));
+  }
+  checkSaved(together.opened);
 }
 
 export function assertError(reply: Parsed | undefined, pattern: RegExp): void {

@@ -23,6 +23,7 @@ class Stored {
     const view = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, value: collection.encode() };
     this.#record = encodeRecord({ ...view, type: 'list' });
     collection.writePages();
+    this.#pages.flush();
     assert.equal(collection.work.used, used, 'work that is charged while committing can abort nothing');
     return used;
   }

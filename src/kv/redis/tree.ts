@@ -9,7 +9,7 @@
  *
  * Numbers and text are as in `encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
  */
-import { encodeNumber, encodeText, Malformed, type Reader } from './encoding.ts';
+import { Malformed, type Reader, type Writer } from './encoding.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
@@ -22,7 +22,7 @@ const DEPTH_MAX = 64;
 
 interface Child {
   readonly page: number;
-  count: number;
+  readonly count: number;
 }
 
 export interface Node {
@@ -66,17 +66,22 @@ export class Tree {
     if (typeof this.#storedRoot !== 'number') pages.work.charge(COST.element * this.count);
   }
 
-  /** Call this before the pages are written, because the root may move into or out of one. It charges no work, because the request can no longer be aborted. */
-  encode(): string {
+  /** Moves the root into or out of a page. It charges no work, because the request can no longer be aborted. */
+  placeRoot(): void {
     const root = this.#storedRoot;
-    const head = encodeNumber(this.count) + encodeNumber(this.bytes);
-    if (typeof root === 'number') return head + encodeNumber(root);
-    if (!root.isLeaf || this.bytes > NODE_BYTES_MAX) {
-      if (root.page === 0) this.#pages.save(root);
-      return head + encodeNumber(root.page);
-    }
-    this.#pages.free(root);
-    return this.count === 0 ? encodeNumber(0) : head + encodeNumber(0) + encodeNode(root);
+    if (typeof root === 'number') return;
+    if (root.isLeaf && this.bytes <= NODE_BYTES_MAX) this.#pages.free(root);
+    else if (root.page === 0) this.#pages.save(root);
+  }
+
+  /** Call this after `placeRoot`. */
+  encode(writer: Writer): void {
+    const root = this.#storedRoot;
+    writer.number(this.count);
+    if (this.count === 0) return;
+    writer.number(this.bytes);
+    writer.number(typeof root === 'number' ? root : root.page);
+    if (typeof root !== 'number' && root.page === 0) encodeNode(writer, root);
   }
 
   /** The keys in order, if all entries are in one node; otherwise null. */
@@ -233,7 +238,7 @@ export class Tree {
       const { node } = path[depth] as Step;
       const parent = path[depth - 1] as Step;
       const parentLength = parent.node.keys.length;
-      (parent.node.values[parent.at] as Child).count += growth;
+      addToCount(parent.node, parent.at, growth);
       this.#save(node);
       if (node.keys.length === 0) {
         this.#pages.free(node);
@@ -276,7 +281,7 @@ export class Tree {
     const right: Node = { page: 0, isLeaf, keys: keys.splice(cut), values: left.values.splice(cut) };
     this.#save(right);
     const count = countOf(right);
-    (parent.values[at] as Child).count -= count;
+    addToCount(parent, at, -count);
     parent.keys.splice(at + 1, 0, bound);
     parent.values.splice(at + 1, 0, { page: right.page, count });
     if (isOverfull(right, ENTRIES_MAX)) this.#split({ node: parent, at: at + 1 }, null);
@@ -295,7 +300,7 @@ export class Tree {
       if (isOverfull(merged, ENTRIES_MAX)) continue;
       this.#save(merged);
       this.#pages.free(right);
-      (parent.values[at] as Child).count = countOf(merged);
+      addToCount(parent, at, countOf(right));
       return removeEntries(parent, at + 1, 1);
     }
   }
@@ -328,6 +333,12 @@ function countOf({ isLeaf, values }: Node, length = values.length): number {
   return count;
 }
 
+/** Replaces the child, because copies of the node share it. */
+function addToCount({ values }: Node, at: number, growth: number): void {
+  const { page, count } = values[at] as Child;
+  values[at] = { page, count: count + growth };
+}
+
 function removeEntries({ keys, values }: Node, at: number, count: number): void {
   keys.splice(at, count);
   values.splice(at, count);
@@ -350,15 +361,25 @@ function separator(below: string, above: string): string {
   return above.slice(0, length + 1);
 }
 
-export function encodeNode({ isLeaf, keys, values }: Node): string {
-  let text = encodeNumber(isLeaf ? 0 : 1) + encodeNumber(keys.length);
+export const copyNode = ({ page, isLeaf, keys, values }: Node): Node => ({
+  page,
+  isLeaf,
+  keys: keys.slice(),
+  values: values.slice(),
+});
+
+export function encodeNode(writer: Writer, { isLeaf, keys, values }: Node): void {
+  writer.number(isLeaf ? 0 : 1);
+  writer.number(keys.length);
   for (let at = 0; at < keys.length; at++) {
     const value = values[at] as string | Child;
-    text += encodeText(keys[at] as string);
-    text +=
-      typeof value === 'string' ? encodeText(value) : encodeNumber(value.page) + encodeNumber(value.count);
+    writer.text(keys[at] as string);
+    if (typeof value === 'string') writer.text(value);
+    else {
+      writer.number(value.page);
+      writer.number(value.count);
+    }
   }
-  return text;
 }
 
 export function decodeNode(reader: Reader, page: number): Node {

@@ -43,6 +43,12 @@ export class Work {
     this.#pulse = pulse;
   }
 
+  /** Starts counting for the next request. */
+  reset(): void {
+    this.used = this.saved = 0;
+    this.#pulseAt = PULSE_UNITS;
+  }
+
   get left(): number {
     return limits.redisWorkMax - this.used;
   }

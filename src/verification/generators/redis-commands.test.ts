@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { checkSaved } from '../../kv/kv.test-support.ts';
-import { Redis, replyOf } from '../../kv/redis/redis.test-support.ts';
+import type { Op } from '../../kv/ops.ts';
+import { assertSameInBatches, Redis, replyOf } from '../../kv/redis/redis.test-support.ts';
 import { RedisError } from '../../kv/redis/reply.ts';
 import { commands, findCommand } from '../../kv/redis/table.ts';
 import { RedisCommands } from './redis-commands.ts';
@@ -36,5 +37,19 @@ test('no Redis command throws, and one that fails or only reads changes nothing'
         assert.deepEqual([machine.version, redis.pageCount], [version, pages], about);
     }
     checkSaved(redis.opened);
+  }
+});
+
+test('Redis commands have the same effects in one batch as in separate ones', () => {
+  const redis = new Redis();
+  for (let seed = 0; seed < SEEDS / 3; seed++) {
+    const generator = new RedisCommands(createPrng(seed), { mistakes: 0.2 });
+    const batch = (): Op[] =>
+      Array.from({ length: 100 }, () => generator.next())
+        // The seed of random choices depends on the position in the log entry.
+        .filter((args) => !args.some((arg) => /rand|^spop$/i.test(arg)))
+        .map((args) => redis.opOf({ commands: [args] }));
+    const growth = redis.opOf({ commands: generator.growth(), watched: [] });
+    assertSameInBatches([[growth, ...batch()], batch(), batch()], { valueBytesMax: 4_096 });
   }
 });

@@ -44,7 +44,7 @@ export const digestOf = (source: string): string =>
 
 function setRow(db: Database, name: string, text: string | undefined): void {
   db.work.charge(COST.page + costOfBytes(text?.length ?? 0));
-  db.changedRows.set(name, text);
+  (db.changedRows ??= new Map()).set(name, text);
 }
 
 export function findScript(db: Database, sha: string): StoredScript | null {
