@@ -17,8 +17,6 @@ const args = [
   '--disable-sync',
   '--no-first-run',
   '--disable-quic',
-  // Chromium blocks this port by default, but a test may be assigned it.
-  '--explicitly-allowed-ports=10080',
   ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
 ];
 

@@ -41,7 +41,8 @@ export class Program {
       env: { ...process.env, ...env },
     });
     this.#exit = once(this.process, 'close');
-    this.process.stdin?.end(input);
+    // A program can exit before it reads its input.
+    this.process.stdin?.on('error', () => undefined).end(input);
     this.process.stdout?.on('data', (chunk: Buffer) => (this.stdout += chunk.toString()));
     this.process.stderr?.on('data', (chunk: Buffer) => (this.stderr += chunk.toString()));
   }

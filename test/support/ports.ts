@@ -1,7 +1,10 @@
 import { createServer, type Server } from 'node:net';
 
-/** Stay below the ephemeral range, where an outgoing connection could take a port before its server binds it. */
-const FIRST = 10_000;
+/**
+ * Stay above 10080, the highest port that `fetch` and browsers block, and below the ephemeral range, where an
+ * outgoing connection could take a port before its server binds it.
+ */
+const FIRST = 10_200;
 /** Each process claims whole blocks of ports, so that a port stays reserved while its server is down. */
 const BLOCK = 200;
 const BLOCKS = 110;

@@ -4,7 +4,7 @@ import { askAdmin } from '#dist/net/admin-client.js';
 import type { MonitorStatus } from '#dist/server/status.js';
 import { Command, Program } from './command.ts';
 import { freePorts } from './ports.ts';
-import { executableOf, ProcessCluster, until } from './processes.ts';
+import { executableOf, ProcessCluster, STATUS_MS_MAX, until } from './processes.ts';
 
 interface MonitorAddress {
   readonly Id: number;
@@ -45,10 +45,11 @@ export class PrimaryBackupCluster {
     return new PrimaryBackupCluster(await ProcessCluster.create(servers, extra, extraOf), addresses);
   }
 
-  /** Starts all processes and waits until the backup is in sync. */
+  /** Starts all processes and waits until all servers accept clients and the backup is in sync. */
   async startAll(): Promise<void> {
     this.startMonitors(...this.monitors.map(({ Id }) => Id));
     this.servers.startAll();
+    await this.servers.up();
     await this.inSync();
   }
 
@@ -95,7 +96,7 @@ export class PrimaryBackupCluster {
   async monitorStatus(id: number): Promise<MonitorStatus | null> {
     const { Hostname, Port } = this.monitors[id] as MonitorAddress;
     try {
-      const address = { host: Hostname, port: Port, tls: this.servers.tls, timeoutMs: 2_000 };
+      const address = { host: Hostname, port: Port, tls: this.servers.tls, timeoutMs: STATUS_MS_MAX };
       return (await askAdmin(address, { ask: 'status' })) as MonitorStatus | null;
     } catch {
       return null;

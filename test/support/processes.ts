@@ -14,6 +14,10 @@ import { TextClient } from './text-client.ts';
 const THIS = join(import.meta.dirname, '..', '..', '..');
 const POLL_MS = 50;
 const TIMEOUT_MS = 30_000;
+/** Long enough that a server which is short of CPU time is not mistaken for one that is down. */
+export const STATUS_MS_MAX = 10_000;
+/** How long `leader` waits for a running server that does not respond. It may have other credentials, and never respond. */
+const START_MS_MAX = 15_000;
 
 export interface ServerAddress {
   readonly Id: number;
@@ -184,11 +188,11 @@ export class ProcessCluster {
     );
   }
 
-  /** Waits until the server exits by itself, and returns its exit code. */
+  /** Waits until the server exits by itself and its log is complete, and returns its exit code. */
   async exitOf(id: number): Promise<number | null> {
     const child = this.#children.get(id);
     if (child === undefined) throw new Error(`server ${id} is not running`);
-    return ((await once(child, 'exit')) as [number | null])[0];
+    return ((await once(child, 'close')) as [number | null])[0];
   }
 
   signal(signal: NodeJS.Signals, id: number): void {
@@ -209,7 +213,7 @@ export class ProcessCluster {
     const { Hostname, LogPort } = this.address(id);
     try {
       return (await askAdmin(
-        { host: Hostname, port: LogPort, tls: this.tls, secret: this.secret, timeoutMs: 2_000 },
+        { host: Hostname, port: LogPort, tls: this.tls, secret: this.secret, timeoutMs: STATUS_MS_MAX },
         { ask: 'status' },
       )) as ServerStatus;
     } catch {
@@ -225,10 +229,15 @@ export class ProcessCluster {
     });
   }
 
-  /** Waits until a majority of all servers agree on a leader, and returns its ID. */
+  /**
+   * Waits until a majority of all servers agree on a leader, and returns its ID. Also waits for servers that
+   * are still starting, so that the caller can connect to any of them.
+   */
   leader(): Promise<number> {
+    const startedByMs = performance.now() + START_MS_MAX;
     return until('a leader is known', async () => {
       const rows = await Promise.all(this.running.map((id) => this.status(id)));
+      if (rows.includes(null) && performance.now() < startedByMs) return null;
       const leader = rows.find((row) => row?.role === 'leader');
       if (leader === undefined || leader === null) return null;
       const followers = rows.filter((row) => row?.leaderId === leader.id && row.term === leader.term);
