@@ -6,18 +6,22 @@ import { ProcessCluster } from '../support/processes.ts';
 
 process.env['NODE_OPTIONS'] = `--import=${new URL('../support/slow-values.js', import.meta.url).href}`;
 
-/** Each write takes a millisecond to apply, so together they exceed every failure detection timeout. */
+/** Each write takes 2 ms to apply, so together they exceed every failure detection timeout. */
 const WRITES = 1_200;
-/** When other tests load the machine, these writes can exceed the default disk stall limit. */
+/** These writes exceed the default disk stall limit. */
 const PATIENT = { diskStallMsMax: 20_000 };
+/** Both engines detect a failure within 2 s. Shorter timeouts can expire while other tests use the processors. */
+const RAFT = { ...PATIENT, electionTimeoutMs: 1_000 };
+const PRIMARY_BACKUP = { ...PATIENT, pingIntervalMs: 100, deadPings: 18 };
 
 /** Sends a batch of writes that blocks one server, or all of them, while it is applied. */
 async function keepBusy(servers: ProcessCluster, id: number, slowOnes: 'it' | 'all'): Promise<void> {
   const value = `slow in ${slowOnes === 'all' ? 'all' : servers.pid(id)}`;
-  await using client = await connect({ servers: `127.0.0.1:${servers.address(id).ClientPort}` });
+  const address = `127.0.0.1:${servers.address(id).ClientPort}`;
+  await using client = await connect({ servers: address, timeout: 30_000 });
   const beganMs = performance.now();
   await Promise.all(Array.from({ length: WRITES }, (_, i) => client.put(`k${i}`, value)));
-  assert.ok(performance.now() - beganMs >= WRITES, 'the server was kept busy');
+  assert.ok(performance.now() - beganMs >= 2 * WRITES, 'the server was kept busy');
   // The other servers apply the batch later, and this write after it.
   await client.put('after', 'v');
   await servers.converged();
@@ -28,7 +32,7 @@ for (const [slowOnes, who] of [
   ['all', 'all servers apply'],
 ] as const) {
   test(`a leader keeps its role while ${who} an entry for longer than the election timeout`, async () => {
-    await using cluster = await ProcessCluster.create(3, PATIENT);
+    await using cluster = await ProcessCluster.create(3, RAFT);
     cluster.startAll();
     const leader = await cluster.leader();
     const { term } = await cluster.converged();
@@ -37,8 +41,7 @@ for (const [slowOnes, who] of [
   });
 
   test(`a primary keeps its role while ${who} an entry for longer than the ping timeout`, async () => {
-    const timings = { ...PATIENT, pingIntervalMs: 100, deadPings: 7 };
-    await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, timings);
+    await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, PRIMARY_BACKUP);
     await cluster.startAll();
     const { primary, view } = await cluster.inSync();
     assert.ok(primary !== null);

@@ -2,12 +2,15 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
+import { DiskProbe } from '../../bench/systems/disk-probe.ts';
 import { kvraft } from '../support/command.ts';
 import { done, listMembers, runPrintedCommand } from '../support/members.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
 const HOST = '127.0.0.1';
+/** The consecutive syncs that a request waits for in a leadership transfer: the term, a vote, the first entry, and its own. */
+const SYNCS_IN_TRANSFER = 4;
 
 /** Clients that alternately write and read, and record the latency of the slowest request. */
 class Load {
@@ -61,6 +64,9 @@ test('a cluster moves to other hosts under load, without failing a request or de
   await until('the clients are sending requests', async () => load.requests > 500);
   // Measure a baseline, because requests also wait on a busy machine.
   const usualMs = load.slowestMs;
+  // Other tests can also stall the disk or the processors during the moves.
+  const probe = await DiskProbe.start(cluster.folder);
+  await using _ = { [Symbol.asyncDispose]: () => probe.stop() };
   let config = ['--config', cluster.configFile];
   for (const id of cluster.ids) {
     const host = `127.0.0.${id + 2}`;
@@ -84,11 +90,11 @@ test('a cluster moves to other hosts under load, without failing a request or de
   const before = load.requests;
   await until('clients continue on the new servers', async () => load.requests > before + 100);
   await load.stop();
-  const [slowest, usual] = [load.slowestMs, usualMs].map(Math.round);
+  const [slowest, usual, sync] = [load.slowestMs, usualMs, probe.maxMs].map(Math.round);
   context.diagnostic(
-    `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms`,
+    `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms, the slowest sync ${sync} ms`,
   );
-  assert.ok(load.slowestMs < 1_000 + usualMs, `a request took ${slowest} ms`);
+  assert.ok(load.slowestMs < 1_000 + usualMs + SYNCS_IN_TRANSFER * probe.maxMs, `a request took ${slowest} ms`);
   const stdout = await done('status', ...config);
   assert.equal(stdout.match(/^ +\d +(leader|follower)/gm)?.length, 3, stdout);
 });

@@ -16,6 +16,8 @@ const LONG_KEYS = 20;
 /** Latency limits for small requests under any other load. They are looser when other tests share the machine. */
 const MEDIAN_MS_MAX = full ? 100 : 500;
 const WORST_MS_MAX = full ? 500 : 4_000;
+/** Other tests can take the processors from the leader for longer than the default election timeout. */
+const TIMINGS = full ? {} : { electionTimeoutMs: 1_500, diskStallMsMax: 20_000 };
 
 type Waits = Awaited<ReturnType<Bystander['end']>>;
 
@@ -28,7 +30,7 @@ function assertServed(t: TestContext, who: string, { count, medianMs, maxMs }: W
 const read = async (client: TextClient): Promise<void> => assert.equal(await client.get('short'), 'v');
 
 test('600 clients that request large values and read slowly do not delay other clients', async (t) => {
-  await using cluster = await ProcessCluster.create(3);
+  await using cluster = await ProcessCluster.create(3, TIMINGS);
   cluster.startAll();
   const leader = await cluster.leader();
   const follower = (leader + 1) % 3;
@@ -51,15 +53,19 @@ test('600 clients that request large values and read slowly do not delay other c
   try {
     await once(load, 'message');
     await sleep(LOAD_MS / 4);
+    // Connections are accepted in order, so this reply shows that the load has been accepted on a slow machine too.
+    const last = await cluster.client(leader);
+    await read(last);
+    last.close();
     const newcomer = await Bystander.start(Number(port), read);
     await sleep(LOAD_MS);
-    const [atLeader, atFollower] = await Promise.all(bystanders.map((each) => each.end()));
+    const [atLeader, atFollower, later] = await Promise.all([...bystanders, newcomer].map((each) => each.end()));
     const after = await cluster.status(leader);
     t.diagnostic(`the leader holds ${Math.round((after?.rssBytes ?? 0) / MIB)} MiB`);
     assert.deepEqual([after?.term, after?.role], [before.term, 'leader'], 'the leader is unchanged');
     assertServed(t, 'at the leader', atLeader as Waits);
     assertServed(t, 'at a follower', atFollower as Waits);
-    assertServed(t, 'a client that connected later', await newcomer.end());
+    assertServed(t, 'a client that connected later', later as Waits);
   } finally {
     load.kill('SIGKILL');
   }
