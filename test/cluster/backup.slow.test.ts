@@ -115,16 +115,18 @@ test('an interrupted restore blocks all clients, and resumes when it is run agai
   cluster.start(leader);
   await cluster.leader();
 
-  const get = await run(cluster, 'get', 'key/1', '--timeout', '300ms');
+  // Each command retries until its timeout, and can report the reason only if a reply arrives before that.
+  const blocked = (...args: string[]): Promise<CommandResult> => run(cluster, ...args, '--timeout', '3s');
+  const [get, put, half] = await Promise.all([
+    blocked('get', 'key/1'),
+    blocked('put', 'key/1', 'x'),
+    blocked('backup', join(folder, 'half.kvb')),
+  ]);
   assert.equal(get.code, 4, get.stderr);
   assert.match(get.stderr, /a backup is only partly restored/);
-  const put = await run(cluster, 'put', 'key/1', 'x', '--timeout', '300ms');
   assert.notEqual(put.code, 0, put.stderr);
   assert.match((await run(cluster, 'status')).stdout, /is waiting: a backup is only partly restored/);
-  assert.match(
-    (await run(cluster, 'backup', join(folder, 'half.kvb'), '--timeout', '300ms')).stderr,
-    /backup is only partly restored/,
-  );
+  assert.match(half.stderr, /backup is only partly restored/);
 
   const again = await run(cluster, 'restore', backup);
   assert.equal(again.code, 0, again.stderr);

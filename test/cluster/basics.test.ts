@@ -70,8 +70,12 @@ describe('every server of a running cluster', () => {
   test('expires keys consistently, and reports the remaining TTL', async () => {
     const writer = await cluster.client(0);
     const clients = await Promise.all(cluster.ids.map((id) => cluster.client(id)));
+    const beganMs = performance.now();
     assert.match(await writer.set('long', 'x', 300), /^OK/);
-    assert.match((await writer.send('getm long\r\n')).line, /^VALUE \d+ 300 1$/);
+    const { line } = await writer.send('getm long\r\n');
+    const passed = Math.floor((performance.now() - beganMs) / 1_000);
+    const ttl = Number(/^VALUE \d+ (\d+) 1$/.exec(line)?.[1]);
+    assert.ok(ttl <= 300 && ttl >= 300 - passed, `${line} after ${passed} s`);
     assert.match(await writer.set('short', 'x', 1), /^OK/);
     await until('the key has expired', async () => (await writer.get('short')) === null);
     for (const client of clients) {

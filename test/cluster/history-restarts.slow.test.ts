@@ -33,6 +33,8 @@ test('history survives killing all servers, and is transferred to a rebuilt serv
   await cluster.leader();
   for (const id of [0, 1, 2]) await check(id);
   await cluster.kill('SIGKILL', 2);
+  // A rebuild fails unless the others have a leader.
+  await cluster.leader();
   cluster.startRebuild(2);
   await cluster.converged();
   await check(2);

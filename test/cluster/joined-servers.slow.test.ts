@@ -66,9 +66,8 @@ test("joining servers get the cluster's settings, and can start when authenticat
   const log = join(folderOf(1), 'audit.log');
   await until(
     'the write is in the audit log',
-    async () => existsSync(log) && readFileSync(log, 'utf8') !== '',
+    async () => existsSync(log) && readFileSync(log, 'utf8').includes('"target":"secrets/a"'),
   );
-  assert.match(readFileSync(log, 'utf8'), /"target":"secrets\/a"/);
 
   await done('auth on');
   first.process.kill('SIGTERM');

@@ -39,7 +39,8 @@ test('a server joins when it is added to the configuration, and dead servers and
 
   using command = await run(four);
   const kill = async (id: number): Promise<void> => {
-    process.kill((await cluster.status(id))?.pid ?? 0, 'SIGKILL');
+    const { pid } = await until(`server ${id} responds`, () => cluster.status(id));
+    process.kill(pid, 'SIGKILL');
     await until("the server's exit is reported", async () => command.stderr.includes(`server ${id} exited`));
   };
   assert.match(command.stdout, /is running 4 servers.*\n\nYou can connect to any server/s);

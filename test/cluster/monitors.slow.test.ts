@@ -14,6 +14,8 @@ test('a monitor that lost its log exits, and votes again after a rebuild', async
   await cluster.startAll();
   const { id: leading } = await cluster.inSync();
   const [lost = 0, third = 0] = cluster.monitors.map(({ Id }) => Id).filter((id) => id !== leading);
+  // Two monitors are a quorum, so this one may still be starting.
+  await until('the monitor has data to lose', async () => Boolean((await cluster.monitorStatus(lost))?.clusterId));
   await cluster.killMonitors(lost);
   rmSync(join(servers.folder, 'data', `monitor-${lost}`, 'log'), { recursive: true });
   const refusal = await cluster.startMonitor(lost).ended();
@@ -22,7 +24,7 @@ test('a monitor that lost its log exits, and votes again after a rebuild', async
 
   cluster.startMonitor(lost, '--rebuild');
   await until('the rebuilt monitor has replaced its previous incarnation', async () =>
-    cluster.logOf(leading).includes('a server has joined'),
+    [leading, third].some((id) => cluster.logOf(id).includes('a server has joined')),
   );
   const member = GENERATION + VIEW_SERVER_IDS_FROM + lost;
   assert.ok((await cluster.monitorStatus(leading))?.members.includes(member));

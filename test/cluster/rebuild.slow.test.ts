@@ -26,7 +26,8 @@ test('a server that lost its data is refused, and rejoins with --rebuild under l
     const member = 65_536 * round + lost;
     await until('the rebuilt server has replaced its previous incarnation as a voter', async () => {
       const status = await cluster.status(leader);
-      const swaps = cluster.logs.get(leader)?.split('a server has joined').length ?? 0;
+      // The server that leads at the time logs this, and the leader can change.
+      const swaps = [...cluster.logs.values()].join('').split('a server has joined').length;
       return status?.members.includes(member) && swaps > round && status.learners.length === 0;
     });
     await cluster.kill('SIGKILL', lost);

@@ -112,7 +112,7 @@ test('a server that shuts down under load answers its pending requests and reset
     client.socket.on('end', () => client.socket.end());
     write(client);
   }
-  await until('the load is running', async () => sent > 2_000);
+  await until('the load is running', async () => sent > 2_000 && clients.every(({ text }) => text !== ''));
   const exit = cluster.kill('SIGTERM', 0);
   await Promise.all(clients.map(({ closed }) => closed));
   assert.deepEqual(await exit, [0]);

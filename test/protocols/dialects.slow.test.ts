@@ -8,7 +8,6 @@ describe('a cluster whose servers speak several dialects', () => {
   let cluster: ProcessCluster;
   /** The `redirect` dialect's port, by server. The last server has none. */
   let redirectPorts: number[];
-  let leader: number;
 
   before(async () => {
     redirectPorts = await freePorts(2);
@@ -16,7 +15,7 @@ describe('a cluster whose servers speak several dialects', () => {
       id < 2 ? { listen: [`redirect:${redirectPorts[id]}`] } : { dialect: 'kvraft' },
     );
     cluster.startAll();
-    leader = await cluster.leader();
+    await cluster.leader();
   });
   after(() => cluster[Symbol.asyncDispose]());
 
@@ -31,11 +30,10 @@ describe('a cluster whose servers speak several dialects', () => {
 
   /** Kills leaders until the given server is the leader. */
   async function leadBy(id: number): Promise<void> {
-    while (leader !== id) {
+    for (let leader = await cluster.leader(); leader !== id; leader = await cluster.leader()) {
       await cluster.kill('SIGKILL', leader);
-      const before = leader;
-      leader = await cluster.leader();
-      cluster.start(before);
+      await cluster.leader();
+      cluster.start(leader);
       await cluster.up();
     }
     await until('all servers know the leader', async () => {
@@ -112,6 +110,5 @@ describe('a cluster whose servers speak several dialects', () => {
     for (const line of lines) assert.match(line, /^(REDIRECT [02]|VALUE 1|OK \d+)$/);
     client.close();
     other.close();
-    leader = await cluster.leader();
   });
 });

@@ -109,9 +109,12 @@ test('a server exposes Prometheus metrics, and the same status as kvraft status'
   for (const name of ['kvraft_log_sync_duration_seconds_sum', 'kvraft_store_disk_bytes']) {
     assert.ok((metrics.get(name) ?? 0) > 0, name);
   }
-  const leading = metricsIn(await (await ask(leader, '/metrics')).text());
+  // A follower can apply an entry before it has synced and acknowledged it.
+  const leading = await until('the follower has no lag', async () => {
+    const values = metricsIn(await (await ask(leader, '/metrics')).text());
+    return values.get(`kvraft_follower_lag_entries{server="${follower}"}`) === 0 && values;
+  });
   assert.equal(leading.get('kvraft_is_leader'), 1);
-  assert.equal(leading.get(`kvraft_follower_lag_entries{server="${follower}"}`), 0);
 });
 
 test('the primary and the backup both serve HTTP', async () => {
