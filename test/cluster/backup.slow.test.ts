@@ -18,7 +18,7 @@ let sourceId: string;
 let lastVersion: number;
 
 const clientOf = (cluster: ProcessCluster): Promise<Client> =>
-  connect({ servers: cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`) });
+  connect({ servers: cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`), timeout: 60_000 });
 
 const run = (cluster: ProcessCluster, ...args: string[]): Promise<CommandResult> =>
   kvraft(...args, '--config', cluster.configFile);

@@ -49,8 +49,7 @@ class Load {
   /** Must also run when the test fails, because open clients would keep the process alive. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#runs = false;
-    await Promise.all(this.#clients.map((client) => client.close()));
-    await Promise.allSettled(this.#ends);
+    await Promise.allSettled([...this.#ends, ...this.#clients.map((client) => client.close())]);
   }
 }
 
@@ -94,7 +93,10 @@ test('a cluster moves to other hosts under load, without failing a request or de
   context.diagnostic(
     `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms, the slowest sync ${sync} ms`,
   );
-  assert.ok(load.slowestMs < 1_000 + usualMs + SYNCS_IN_TRANSFER * probe.maxMs, `a request took ${slowest} ms`);
+  assert.ok(
+    load.slowestMs < 1_000 + usualMs + SYNCS_IN_TRANSFER * probe.maxMs,
+    `a request took ${slowest} ms`,
+  );
   const stdout = await done('status', ...config);
   assert.equal(stdout.match(/^ +\d +(leader|follower)/gm)?.length, 3, stdout);
 });

@@ -15,7 +15,9 @@ test('a monitor that lost its log exits, and votes again after a rebuild', async
   const { id: leading } = await cluster.inSync();
   const [lost = 0, third = 0] = cluster.monitors.map(({ Id }) => Id).filter((id) => id !== leading);
   // Two monitors are a quorum, so this one may still be starting.
-  await until('the monitor has data to lose', async () => Boolean((await cluster.monitorStatus(lost))?.clusterId));
+  await until('the monitor has data to lose', async () =>
+    Boolean((await cluster.monitorStatus(lost))?.clusterId),
+  );
   await cluster.killMonitors(lost);
   rmSync(join(servers.folder, 'data', `monitor-${lost}`, 'log'), { recursive: true });
   const refusal = await cluster.startMonitor(lost).ended();

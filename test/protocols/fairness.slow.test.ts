@@ -59,7 +59,9 @@ test('600 clients that request large values and read slowly do not delay other c
     last.close();
     const newcomer = await Bystander.start(Number(port), read);
     await sleep(LOAD_MS);
-    const [atLeader, atFollower, later] = await Promise.all([...bystanders, newcomer].map((each) => each.end()));
+    const [atLeader, atFollower, later] = await Promise.all(
+      [...bystanders, newcomer].map((each) => each.end()),
+    );
     const after = await cluster.status(leader);
     t.diagnostic(`the leader holds ${Math.round((after?.rssBytes ?? 0) / MIB)} MiB`);
     assert.deepEqual([after?.term, after?.role], [before.term, 'leader'], 'the leader is unchanged');
