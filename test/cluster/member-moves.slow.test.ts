@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
-import { DiskProbe } from '../../bench/systems/disk-probe.ts';
+import { Bystander } from '../support/bystander.ts';
 import { kvraft } from '../support/command.ts';
 import { done, listMembers, runPrintedCommand } from '../support/members.ts';
 import { freePorts } from '../support/ports.ts';
@@ -55,17 +55,19 @@ class Load {
 
 test('a cluster moves to other hosts under load, without failing a request or delaying it by a second', async (context) => {
   await using cluster = await ProcessCluster.create(3);
+  // An unrelated server shows how long other tests stall the disk or the processors during the moves.
+  await using control = await ProcessCluster.create(1);
   cluster.startAll();
-  await cluster.leader();
+  control.startAll();
+  await Promise.all([cluster.leader(), control.leader()]);
   const servers = cluster.servers.map(({ ClientPort }) => `${HOST}:${ClientPort}`);
   const clients = await Promise.all([0, 1, 2, 3].map(() => connect({ servers })));
   await using load = new Load(clients);
   await until('the clients are sending requests', async () => load.requests > 500);
   // Measure a baseline, because requests also wait on a busy machine.
   const usualMs = load.slowestMs;
-  // Other tests can also stall the disk or the processors during the moves.
-  const probe = await DiskProbe.start(cluster.folder);
-  await using _ = { [Symbol.asyncDispose]: () => probe.stop() };
+  const bystander = await Bystander.start(control.address(0).ClientPort, (client) => client.set('k', 'v'));
+  await using _ = { [Symbol.asyncDispose]: async () => void (await bystander.end()) };
   let config = ['--config', cluster.configFile];
   for (const id of cluster.ids) {
     const host = `127.0.0.${id + 2}`;
@@ -89,14 +91,12 @@ test('a cluster moves to other hosts under load, without failing a request or de
   const before = load.requests;
   await until('clients continue on the new servers', async () => load.requests > before + 100);
   await load.stop();
-  const [slowest, usual, sync] = [load.slowestMs, usualMs, probe.maxMs].map(Math.round);
+  const { maxMs: stallMs } = await bystander.end();
+  const [slowest, usual] = [load.slowestMs, usualMs].map(Math.round);
   context.diagnostic(
-    `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms, the slowest sync ${sync} ms`,
+    `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms, elsewhere ${stallMs} ms`,
   );
-  assert.ok(
-    load.slowestMs < 1_000 + usualMs + SYNCS_IN_TRANSFER * probe.maxMs,
-    `a request took ${slowest} ms`,
-  );
+  assert.ok(load.slowestMs < 1_000 + usualMs + SYNCS_IN_TRANSFER * stallMs, `a request took ${slowest} ms`);
   const stdout = await done('status', ...config);
   assert.equal(stdout.match(/^ +\d +(leader|follower)/gm)?.length, 3, stdout);
 });
