@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { KvraftError } from '../base/errors.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
+import { areFree } from './lmdb-free-list.ts';
 
 /*
  * LMDB trusts its files: if a mapped page cannot be read, a signal kills the process. These functions check
@@ -14,7 +15,10 @@ export const LOCK_FILE = 'lock.mdb';
 const MAGIC_AT = 24;
 const VERSION_AT = 28;
 const PAGE_SIZE_AT = 48;
+const FREE_DEPTH_AT = 54;
+const FREE_ROOT_AT = 88;
 const LAST_PAGE_AT = 144;
+const TRANSACTION_AT = 152;
 const META_BYTES = 168;
 const MAGIC = 0xbeefc0de;
 
@@ -30,10 +34,11 @@ export function checkDataFile(directory: string): boolean {
   if (!fs.existsSync(path)) return false;
   const file = fs.openSync(path, 'r');
   try {
-    const { size } = fs.fstatSync(file);
-    if (size === 0) return false;
-    const pageSize = checkMeta(file, path, 0, size);
-    checkMeta(file, path, pageSize, size);
+    if (fs.fstatSync(file).size === 0) return false;
+    const first = readMeta(file, path, 0);
+    const second = readMeta(file, path, first.readUInt32LE(PAGE_SIZE_AT));
+    const isSecondNewer = second.readBigUInt64LE(TRANSACTION_AT) > first.readBigUInt64LE(TRANSACTION_AT);
+    checkLength(file, path, isSecondNewer ? second : first);
     return true;
   } finally {
     fs.closeSync(file);
@@ -43,8 +48,8 @@ export function checkDataFile(directory: string): boolean {
 /** The size of an existing environment's data file. */
 export const dataFileBytes = (directory: string): number => fs.statSync(`${directory}/${DATA_FILE}`).size;
 
-/** Checks one of the two meta pages (LMDB uses the newer one). Returns the page size. */
-function checkMeta(file: number, path: string, offset: number, size: number): number {
+/** Reads and checks one of the two meta pages. LMDB uses the newer one. */
+function readMeta(file: number, path: string, offset: number): Buffer {
   const meta = Buffer.alloc(META_BYTES);
   const isWhole = fs.readSync(file, meta, 0, META_BYTES, offset) === META_BYTES;
   const pageSize = meta.readUInt32LE(PAGE_SIZE_AT);
@@ -55,13 +60,22 @@ function checkMeta(file: number, path: string, offset: number, size: number): nu
   if (version !== 2) {
     throw new KvraftError('STORE_DAMAGED', `${path}, byte ${offset}: unsupported LMDB format ${version}`);
   }
-  // All pages up to the last one were written before the meta page that refers to it.
-  const bytes = (meta.readBigUInt64LE(LAST_PAGE_AT) + 1n) * BigInt(pageSize);
-  if (bytes > BigInt(size)) {
-    const message = `${path} is truncated: it has only ${size} of ${bytes} bytes`;
-    throw new KvraftError('STORE_DAMAGED', `${message}; rebuild this server from the others`);
-  }
-  return pageSize;
+  return meta;
+}
+
+/**
+ * Checks that the file has all pages in use. It can end before its last page, because LMDB does not write a page that
+ * one transaction both allocates and frees. The size is read after the meta page, since another thread may be writing.
+ */
+function checkLength(file: number, path: string, meta: Buffer): void {
+  const { size } = fs.fstatSync(file);
+  const pageSize = meta.readUInt32LE(PAGE_SIZE_AT);
+  const pages = Number(meta.readBigUInt64LE(LAST_PAGE_AT)) + 1;
+  if (size >= pages * pageSize) return;
+  const list = { pageSize, root: meta.readUIntLE(FREE_ROOT_AT, 6), depth: meta.readUInt16LE(FREE_DEPTH_AT) };
+  if (size % pageSize === 0 && areFree(file, list, size / pageSize, pages)) return;
+  const message = `${path} is truncated: it has only ${size} of ${pages * pageSize} bytes`;
+  throw new KvraftError('STORE_DAMAGED', `${message}; rebuild this server from the others`);
 }
 
 /** Throws the system error if a new environment would not fit on the disk. LMDB itself would crash with a signal. */
