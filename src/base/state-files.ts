@@ -18,6 +18,8 @@ export interface StateFiles {
    */
   open(name: string, bytes: number, checksum?: () => number): StateFile | null;
   remove(name: string): void;
+  /** The free disk space once pending appends and removals are done. Absent if the space is unknown. */
+  freeBytes?(): number;
 }
 
 /** The storage methods that `EntryFiles` uses. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import fs, { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -26,6 +26,24 @@ test('waitingBytes counts appended data until it is written, or its file is remo
     const closed = new Promise<void>((resolve) => files.close(resolve));
     assert.equal(files.waitingBytes, 0);
     await closed;
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test('freeBytes anticipates the appends and removals in progress', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
+  try {
+    t.mock.method(fs, 'statfsSync', () => ({ blocks: 100, bavail: 10, bsize: 4_096 }));
+    const files = filesIn(directory);
+    files.open('one', 0)?.append(chunk);
+    assert.equal(files.freeBytes(), 40_960 - chunk.length);
+    await new Promise((done) => files.settle(done));
+    assert.equal(files.freeBytes(), 40_960);
+    files.remove('one');
+    assert.equal(files.freeBytes(), 40_960 + chunk.length);
+    await new Promise<void>((resolve) => files.close(resolve));
+    assert.equal(files.freeBytes(), 40_960);
   } finally {
     rmSync(directory, { recursive: true });
   }

@@ -6,6 +6,7 @@ import { FILES, FILE_CHUNK_BYTES, chunkKey, type StateFile, type StateFiles } fr
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';
+import { freeIn } from './lmdb-failures.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
 /** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
@@ -83,6 +84,8 @@ export class VfsFiles implements StateFiles {
   readonly #operations = new InFlight();
   /** Bytes in memory that are waiting to be written. */
   waitingBytes = 0;
+  /** The size of the removed files whose blocks are being freed. */
+  #freeingBytes = 0;
 
   constructor(vfs: Vfs, path: string) {
     this.#vfs = vfs;
@@ -117,6 +120,15 @@ export class VfsFiles implements StateFiles {
     this.#removed.set(name, this.#files.get(name));
     this.#files.delete(name);
     this.#free();
+  }
+
+  freeBytes(): number {
+    try {
+      return freeIn(this.#path) + this.#freeingBytes - this.waitingBytes;
+    } catch {
+      // The space is unknown, so only a failed write can show that the disk is full.
+      return Infinity;
+    }
   }
 
   /**
@@ -225,7 +237,12 @@ export class VfsFiles implements StateFiles {
       try {
         const free = this.#vfs.detach(`${this.#path}/${name}`);
         this.#operations.start();
-        free(this.#operations.finish);
+        const bytes = file?.bytes ?? 0;
+        this.#freeingBytes += bytes;
+        free(() => {
+          this.#freeingBytes -= bytes;
+          this.#operations.finish();
+        });
       } catch {
         // Ignore the error: the file is either gone, or `names` lists it again and its owner removes it at the next
         // start.

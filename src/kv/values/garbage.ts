@@ -1,6 +1,8 @@
 /** The counters of a value file that decide when it is collected. */
 export interface FileUsage {
   readonly number: number;
+  /** The size of the file, including its keys. */
+  readonly bytes: number;
   readonly valueBytes: number;
   readonly usedBytes: number;
 }
@@ -39,5 +41,18 @@ export function chooseGarbage<File extends FileUsage>(
   }
   return chosen;
 }
+
+/** Returns those files, in order, that can be collected by copying at most `bytesMax` in total. */
+export function withinSpace<File extends FileUsage>(files: readonly File[], bytesMax: number): File[] {
+  let left = Math.max(0, bytesMax);
+  return files.filter((file) => {
+    const fits = copiedBytes(file) <= left;
+    if (fits) left -= copiedBytes(file);
+    return fits;
+  });
+}
+
+/** Estimates how many bytes the collection of a file copies. */
+export const copiedBytes = (file: FileUsage): number => usedShare(file) * file.bytes;
 
 const usedShare = ({ usedBytes, valueBytes }: FileUsage): number => usedBytes / valueBytes;

@@ -115,6 +115,65 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
   );
 });
 
+/** A storage on a disk of limited size, whose checkpoints complete when the test says so. */
+class SmallStorage extends MemoryStorage {
+  capacity = Infinity;
+  readonly waiting: ((error: Error | null) => void)[] = [];
+
+  constructor() {
+    super();
+    Object.assign(this.files, { freeBytes: () => this.capacity - this.fileBytes });
+  }
+
+  get fileBytes(): number {
+    return [...this.range({ start: 'h', end: 'i' })].reduce((sum, [, chunk]) => sum + chunk.length, 0);
+  }
+
+  whenDurable(done: (error: Error | null) => void): void {
+    this.waiting.push(done);
+  }
+}
+
+test('garbage collection does not fill a nearly full disk, and continues in the space that it frees', () => {
+  const FILE_BYTES = 100_000;
+  const value = new Uint8Array(10_000);
+  for (const [freeBytes, isDefragmented] of [
+    [0, true],
+    [FILE_BYTES, false],
+    [FILE_BYTES, true],
+    [3 * FILE_BYTES, true],
+  ] as const) {
+    const below = new SmallStorage();
+    const storage = new ValueStorage(below, { ...options, valueFileBytesMin: FILE_BYTES });
+    storage.load();
+    storage.isOn = true;
+    /** Makes a checkpoint, and all those that it requests. */
+    const checkpoints = (): void => {
+      do {
+        for (const done of below.waiting.splice(0)) done(null);
+        assert.ok(storage.separate(Infinity, 0));
+        storage.save();
+        assert.ok(below.fileBytes <= below.capacity - freeBytes / 4, 'the checkpoint has space left');
+      } while (below.waiting.length > 0);
+    };
+    for (let i = 0; i < 320; i++) storage.put(`k${i}`, value);
+    checkpoints();
+    const before = below.fileBytes;
+    below.capacity = before + freeBytes;
+    for (let i = 0; i < 320; i++) if (i % 10 >= 3) storage.delete(`k${i}`);
+    if (isDefragmented) storage.defragment();
+    checkpoints();
+    assert.equal(storage.isDefragmenting, false);
+    const bytesMax = (isDefragmented ? 1.01 : 2.01) * storage.bytesInUse(0) + FILE_BYTES;
+    assert.ok(freeBytes === 0 ? below.fileBytes === before : below.fileBytes <= bytesMax);
+
+    // Files without any value in use are removed even from a full disk.
+    for (let i = 0; i < 320; i++) storage.delete(`k${i}`);
+    checkpoints();
+    assert.equal(below.fileBytes, 0);
+  }
+});
+
 const LARGE = 10_000;
 const large = (name: string): string => ''.padEnd(LARGE, name);
 const names = Array.from({ length: 200 }, (_, i) => `key-${i}`);

@@ -3,7 +3,7 @@ import type { RangeOptions, StateKey, StateStorage } from '../../store/store.ts'
 import { Buffers } from '../history/entry-log.ts';
 import { prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { chooseGarbage } from './garbage.ts';
+import { chooseGarbage, copiedBytes, withinSpace } from './garbage.ts';
 import {
   damagedFile,
   decodeReference,
@@ -74,6 +74,8 @@ export class ValueStorage implements StateStorage {
   #separatedBytes = 0;
   /** Collected files that the last checkpoint still refers to. */
   #collected: ValueFile[] = [];
+  /** The space that collections have taken since the last checkpoint that interrupted none. */
+  #copiedBytes = 0;
   /** See `chooseGarbage`. */
   #defragmentedBelow = 0;
 
@@ -350,17 +352,29 @@ export class ValueStorage implements StateStorage {
   #collect(): number {
     if (this.#collection === null) {
       const { valueFileBytesMin } = this.#options;
-      const files = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentedBelow);
+      const garbage = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentedBelow);
+      const files = garbage.length === 0 ? [] : withinSpace(garbage, this.#spaceForCopies);
       if (files.length === 0) {
-        this.#defragmentedBelow = 0;
+        // If space is short, continue once this checkpoint has removed the collected files.
+        if (garbage.length > 0 && this.#collected.length > 0) this.#budget = 0;
+        else this.#defragmentedBelow = 0;
         return 0;
       }
+      for (const file of files) this.#copiedBytes += copiedBytes(file);
       this.#collection = this.#evacuate(files);
     }
     const step = this.#collection.next();
     if (step.done !== true) return step.value;
     this.#collection = null;
     return LOOKUP_COST;
+  }
+
+  /**
+   * Copies take at most half of the space that was free before them. Only a checkpoint can remove the originals, so a
+   * disk that the copies filled would stay full.
+   */
+  get #spaceForCopies(): number {
+    return ((this.#storage.files.freeBytes?.() ?? Infinity) - this.#copiedBytes) / 2;
   }
 
   /**
@@ -426,6 +440,7 @@ export class ValueStorage implements StateStorage {
   #renewBudget(): void {
     this.#budget = BUDGET_FILES * this.#options.valueFileBytesMin + BUDGET_PER_WRITTEN * this.#separatedBytes;
     this.#separatedBytes = 0;
+    if (this.#collection === null) this.#copiedBytes = 0;
   }
 }
 
