@@ -22,7 +22,9 @@ RUN apt-get update \
   && apt-get install --yes --no-install-recommends tini \
   && rm -rf /var/lib/apt/lists/*
 COPY --from=build /kvraft /opt/kvraft
+# Running the server command once creates its code cache, which the container's user could not write.
 RUN ln -s /opt/kvraft/bin/kvraft.js /usr/local/bin/kvraft \
+  && kvraft server --version \
   && install --directory --owner=1000 --group=1000 --mode=700 /var/lib/kvraft
 ENV NODE_ENV=production \
   KVRAFT_CONFIG=/etc/kvraft/config.json \

@@ -1,11 +1,15 @@
 // Bundles the compiled command line into dist/bundle. Loading hundreds of modules would take most of a short
 // command's time, and a third of a server restart.
-import { rmSync } from 'node:fs';
-import { isAbsolute, join } from 'node:path';
+import { rmSync, writeFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { isAbsolute, join, relative, sep } from 'node:path';
 import { build } from 'rolldown';
+import { precompile } from '../dist/cli/code-cache.js';
+import { licensesOf } from './pages.mjs';
 import { spreadPlugin } from './spread-plugin.mjs';
 
-const dist = join(import.meta.dirname, '..', 'dist');
+const root = join(import.meta.dirname, '..');
+const dist = join(root, 'dist');
 const dir = join(dist, 'bundle');
 
 /** The entry points of the command line and of its worker threads and helper processes. */
@@ -16,6 +20,9 @@ const ENTRY_POINTS = [
   'listeners/threads/client-thread.js',
   'listeners/threads/port-copier.js',
 ];
+
+/** The packages that are part of the server's bundle, with their dependencies. They consist of many small files. */
+const SERVER_PACKAGES = ['commander', 'jsonc-parser', 'pino'];
 
 const options = {
   platform: 'node',
@@ -34,9 +41,13 @@ await build({
 
 // All code that every server needs is one CommonJS file. It loads faster than a graph of ES modules, and V8 can
 // fold its constants and functions into optimized code, which it does not do for exported or `var` bindings.
-await build({
+const { output } = await build({
   ...options,
-  input: { server: join(dist, 'cli', 'server-main.js') },
+  input: { 'server-main': join(dist, 'cli', 'server-main.js') },
+  external: (id, importer = dist) =>
+    importer.startsWith(dist) ? options.external(id) && !SERVER_PACKAGES.includes(id) : isBuiltin(id),
+  // The `main` file of jsonc-parser is a UMD module, whose imports a bundler cannot follow.
+  resolve: { mainFields: ['module', 'main'] },
   output: {
     dir,
     format: 'cjs',
@@ -46,7 +57,20 @@ await build({
     chunkFileNames: 'server-[name].cjs',
     codeSplitting: { groups: [{ name: 'core', tags: ['$initial'] }] },
     dynamicImportInCjs: false,
+    minifyInternalExports: false,
+    // A single character outside Latin-1 would make V8 keep the whole source at two bytes per character.
+    minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
     // With `require`, msgpackr/pack would decode strings with a native addon. All replicas must use the same decoder.
     paths: { 'msgpackr/pack': 'msgpackr/index-no-eval' },
   },
+});
+const inputs = output.flatMap(({ moduleIds }) => moduleIds);
+const licenses = licensesOf(inputs.map((file) => relative(root, file).replaceAll(sep, '/')));
+writeFileSync(join(dir, 'LICENSES.txt'), licenses);
+precompile(join(dir, 'server-core.cjs'));
+
+await build({
+  ...options,
+  input: join(dist, 'cli', 'server-launcher.js'),
+  output: { file: join(dir, 'server.cjs'), format: 'cjs', strict: true, comments: false },
 });

@@ -11,7 +11,7 @@ import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
-import { NODE_FLAGS, serverEnvironment } from './node-flags.ts';
+import { serverEnvironment } from './server-environment.ts';
 import { configOption, dialectOption, logLevelOption } from './options.ts';
 import { configText, variablesText } from './printed-commands.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
@@ -135,7 +135,7 @@ class Cluster {
 
   #runOnce(name: string): Promise<End> {
     const { config: file, logLevel } = this.#options;
-    const args = [...NODE_FLAGS, KVRAFT, ...name.split(' '), '--config', file, '--log-level', logLevel];
+    const args = [KVRAFT, ...name.split(' '), '--config', file, '--log-level', logLevel];
     args.push(...this.#flagsOf(name));
     // Each server gets its own process group, so Ctrl-C reaches only this process, which then shuts the
     // servers down cleanly. If this process dies, the IPC channel closes and the servers stop too. On Windows

@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { virtualTime } from '../store/store.test-support.ts';
-import { NODE_FLAGS } from './node-flags.ts';
 import { raiseHeapLimits } from './heap-limits.ts';
 
 const MIB = 2 ** 20;
 
-function tuned(execArgv: readonly string[]) {
+function tuned() {
   const { scheduler, startIncarnation } = virtualTime();
   const state = { heapBytes: 16 * MIB, flags: [] as string[], scheduler };
   raiseHeapLimits({
-    execArgv,
     clock: startIncarnation(),
     heapBytes: () => state.heapBytes,
     setFlag: (flag) => state.flags.push(flag),
@@ -18,12 +16,8 @@ function tuned(execArgv: readonly string[]) {
   return state;
 }
 
-test('a server that was started with its flags keeps its heap settings', () => {
-  assert.deepEqual(tuned(NODE_FLAGS).flags, []);
-});
-
-test('without the flags, the heap may grow to the same size, but a large heap does not multiply', () => {
-  const server = tuned([]);
+test('a small heap can grow to 256 MiB, but a large heap does not multiply', () => {
+  const server = tuned();
   assert.deepEqual(server.flags, ['--semi-space-growth-factor=16', '--heap-growing-percent=1500']);
   server.heapBytes = 200 * MIB;
   server.scheduler.runFor(10_000);

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NODE_FLAGS } from './node-flags.ts';
 import { reexecServer, type OwnProcess } from './node-settings.ts';
 
 /** Returns the arguments with which the process re-executes itself, or null if it does not. */
@@ -10,6 +9,7 @@ function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly s
     platform: 'linux',
     execPath: '/bin/node',
     execArgv: [],
+    env: {},
     argv: ['/bin/node', '/bin/kvraft', ...command.split(' ')],
     execve: (file, args) => {
       assert.equal(file, '/bin/node');
@@ -20,14 +20,15 @@ function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly s
   return given;
 }
 
-test('a server started by plain Node.js re-executes itself once with the server flags', () => {
-  const settled = ['/bin/node', ...NODE_FLAGS, '/bin/kvraft', 'server', '0'];
+test('a server started by plain Node.js re-executes itself once with the allocator settings', () => {
+  const settled = ['/bin/node', '/bin/kvraft', 'server', '0'];
   assert.deepEqual(argumentsOf('server 0'), settled);
-  assert.equal(argumentsOf('server 0', { execArgv: NODE_FLAGS }), null);
+  assert.equal(argumentsOf('server 0', { env: { GLIBC_TUNABLES: '' } }), null);
 });
 
-test('short commands, children with an IPC channel and Windows processes do not re-execute', () => {
+test('short commands, processes with options or an IPC channel, and other systems do not re-execute', () => {
   assert.equal(argumentsOf('get server'), null);
   assert.equal(argumentsOf('server 0', { send: () => true }), null);
-  assert.equal(argumentsOf('server 0', { platform: 'win32' }), null);
+  assert.equal(argumentsOf('server 0', { execArgv: ['--inspect'] }), null);
+  assert.equal(argumentsOf('server 0', { platform: 'darwin' }), null);
 });

@@ -1,10 +1,8 @@
-import { reexecServer } from './node-settings.ts';
 import { run } from './run.ts';
 import { registerServer } from './server-command.ts';
 
 /** Runs `kvraft server` and `kvraft pod`, which have a bundle of their own. The help for all commands is never shown from here. */
 export function main(argv: readonly string[]): Promise<void> {
-  reexecServer();
   return run(argv, {
     description: '',
     firstSteps: '',

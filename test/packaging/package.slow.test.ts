@@ -53,6 +53,10 @@ test('the package contains every module that an entry point loads, and no tests'
   const page = readdirSync(join(root, 'dist', 'console')).map((name) => `dist/console/${name}`);
   assert.ok(page.includes('dist/console/index.html'));
   for (const file of page) assert.ok(paths.has(file), `${file} is not packed`);
+  for (const file of ['bin/package.json', 'dist/bundle/server.cjs', 'dist/bundle/LICENSES.txt'])
+    assert.ok(paths.has(file), `${file} is not packed`);
+  const caches = [...paths].filter((path) => path.endsWith('.cache'));
+  assert.deepEqual(caches, [], 'a code cache is specific to one version of Node.js');
   const ofTests = [...paths].filter((path) => /\.test|\btest-|^dist\/test\//.test(path));
   assert.deepEqual(ofTests, []);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { foreignEnvironment, GLIBC_TUNABLES, serverEnvironment } from './node-flags.ts';
+import { foreignEnvironment, GLIBC_TUNABLES, serverEnvironment } from './server-environment.ts';
 
 const before = process.env['GLIBC_TUNABLES'];
 afterEach(() => {
