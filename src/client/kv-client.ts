@@ -233,7 +233,11 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
 
   async live(prefix: Bytes, options: CallOptions = {}): Promise<LiveMap> {
     checkOptions(options, optionNames.call);
-    return FollowedKeys.open(this, prefix, options);
+    const watch = (asked: WatchOptions = {}): Watch => {
+      const startDeadlineMs = this.#sender.deadlineMs(options);
+      return new Watcher(this.#parts.core, { ...watchStart(asked), signal: asked.signal, startDeadlineMs });
+    };
+    return FollowedKeys.open({ range: (asked) => this.range(asked), watch }, prefix, options);
   }
 
   async lease(options: LeaseOptions = {}): Promise<Lease> {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { after, test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
 import { startTestCluster } from '../testing/index.ts';
-import type { Client, LiveChange, LiveMap } from './index.ts';
+import type { Client, Entry, LiveChange, LiveMap } from './index.ts';
 import { FollowedKeys } from './live-map.ts';
 
 const cluster = await startTestCluster({ servers: 3 });
@@ -90,9 +90,11 @@ test('a live map emits an error when it fails, but not when it is disposed of, c
   const lost = new KvraftError('WRONG_CLUSTER', 'another cluster');
   const failing: Pick<Client, 'range' | 'watch'> = {
     range: (options) => db.range(options),
-    watch: () => {
-      throw lost;
-    },
+    watch: () => ({
+      started: Promise.resolve(1),
+      [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(lost) }),
+      [Symbol.asyncDispose]: () => Promise.resolve(),
+    }),
   };
   const [error] = (await once(await FollowedKeys.open(failing, 'x', {}), 'error').catch((error) => [
     error,
@@ -114,4 +116,76 @@ test('a live map emits an error when it fails, but not when it is disposed of, c
   const { until } = follow(observer);
   await until((await db.put('end', 'x')).version);
   assert.deepEqual(changes, []);
+});
+
+test('opening a live map times out if the cluster is down', async () => {
+  await using own = await startTestCluster({ servers: 1 });
+  const client = await own.client();
+  own.crash(0);
+  await assert.rejects(client.live('x', { timeout: 20 }), { code: 'TIMEOUT' });
+});
+
+test('a live map notices a permission change right after it has read its keys', async (t) => {
+  await using own = await startTestCluster({ servers: 1 });
+  const { access } = await own.client();
+  await access.setRole('app', {});
+  await access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  await access.setUser('app', { password: 'word', roles: ['app'] });
+  const admin = await own.client({ user: 'ada', password: 'secret' });
+  await admin.access.enable();
+  for (const key of ['p/a', 'p/b', 'p/c']) await admin.put(key, 'old');
+  const app = await own.client({ user: 'app', password: 'word' });
+
+  /** Returns the map's keys once it has a later change, or the code of its error. */
+  async function outcomeOf(before: string[], after: string[]): Promise<unknown> {
+    await admin.access.setRole('app', { read: before });
+    const range: Client['range'] = (options) => {
+      const read = app.range(options);
+      async function* entries(): AsyncGenerator<Entry> {
+        yield* read;
+        await admin.access.setRole('app', { read: after });
+      }
+      return {
+        version: read.version,
+        isPartial: false,
+        [Symbol.asyncIterator]: entries,
+        [Symbol.asyncDispose]: () => read[Symbol.asyncDispose](),
+      };
+    };
+    await using live = await FollowedKeys.open({ range, watch: (options) => app.watch(options) }, 'p/', {});
+    const failure = once(live, 'error') as Promise<[KvraftError]>;
+    const keysAfterChange = async (): Promise<string[]> => {
+      await follow(live).until((await admin.put('p/a', 'new')).version);
+      return [...live.keys()].sort();
+    };
+    return await Promise.race([failure.then(([{ code }]) => code), keysAfterChange()]);
+  }
+
+  for (const [name, before, after, expected] of [
+    ['more keys', ['p/a'], ['p/a', 'p/b'], ['p/a', 'p/b']],
+    ['all keys', ['p/a'], ['p/'], ['p/a', 'p/b', 'p/c']],
+    ['fewer keys', ['p/a', 'p/b'], ['p/a'], ['p/a']],
+    ['no longer all keys', ['p/'], ['p/a'], 'PERMISSION_DENIED'],
+  ] as const)
+    await t.test(name, async () => assert.deepEqual(await outcomeOf([...before], [...after]), expected));
+});
+
+test('a live map ignores the changes that its first read already includes', async () => {
+  const watch: Client['watch'] = (options) => {
+    const changes = db.watch(options);
+    const started = changes.started.then(async (version) => {
+      await db.put('early:a', '1');
+      await db.put('early:a', '2');
+      return version;
+    });
+    return {
+      started,
+      [Symbol.asyncIterator]: () => changes[Symbol.asyncIterator](),
+      [Symbol.asyncDispose]: () => changes[Symbol.asyncDispose](),
+    };
+  };
+  await using live = await FollowedKeys.open({ range: (options) => db.range(options), watch }, 'early:', {});
+  const { seen, until } = follow(live);
+  await until((await db.put('early:a', '3')).version);
+  assert.deepEqual(seen, ['put early:a: 2 → 3']);
 });

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { KvraftError } from '../base/errors.ts';
-import type { Client, WatchEvent } from './client.ts';
+import type { Client, Range, Watch, WatchEvent } from './client.ts';
 import type { Entry } from './entry.ts';
 import { bytesText, keyText } from './input.ts';
 import type { LiveEvents, LiveMap } from './live.ts';
@@ -20,7 +20,7 @@ const isEnd: Condition = ({ code }) => code === 'CLOSED' || code === 'ABORTED';
 const is = (error: unknown, condition: Condition): boolean =>
   error instanceof KvraftError && condition(error);
 
-/** Implements `LiveMap`: reads all keys, watches them from that version, and reloads after falling too far behind. */
+/** Implements `LiveMap`: starts a watch, reads all keys, applies the later changes, and reloads after falling too far behind. */
 export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
   readonly #client: Reading;
   readonly #prefix: Bytes;
@@ -28,8 +28,8 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
   /** Indexed by the key's raw bytes. */
   readonly #entries = new Map<string, Entry>();
   #version = 0;
-  /** The range or watch that is currently open. */
-  #source: AsyncDisposable | null = null;
+  #watch: Watch | null = null;
+  #range: Range | null = null;
   #isEnded = false;
 
   private constructor(client: Reading, prefix: Bytes, options: CallOptions) {
@@ -42,7 +42,7 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
   /** Resolves once all keys are loaded. */
   static async open(client: Reading, prefix: Bytes, options: CallOptions): Promise<FollowedKeys> {
     const keys = new FollowedKeys(client, prefix, options);
-    await keys.#readAll(isBehind);
+    await keys.#load(isBehind);
     void keys.#follow();
     return keys;
   }
@@ -90,17 +90,18 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isEnded = true;
-    await this.#source?.[Symbol.asyncDispose]();
+    await Promise.all([this.#watch?.[Symbol.asyncDispose](), this.#range?.[Symbol.asyncDispose]()]);
   }
 
   async #follow(): Promise<void> {
     try {
       while (!this.#isEnded) {
         try {
-          await this.#watch();
+          for await (const event of this.#watch as Watch) this.#apply(event);
+          return;
         } catch (error) {
           if (!is(error, isTransient)) throw error;
-          await this.#readAll(isTransient);
+          await this.#load(isTransient);
         }
       }
     } catch (error) {
@@ -110,20 +111,21 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
     }
   }
 
-  async #watch(): Promise<void> {
+  /**
+   * Starts a watch and reads all keys, retrying after errors that match `mayFail`. The watch comes first, because it
+   * reports only the permission changes that follow its start.
+   */
+  async #load(mayFail: Condition): Promise<void> {
     const { signal } = this.#options;
-    const from = { prefix: this.#prefix, fromVersion: this.#version + 1 };
-    const watch = this.#client.watch({ ...from, ...(signal === undefined ? {} : { signal }) });
-    this.#source = watch;
-    for await (const event of watch) this.#apply(event);
-  }
-
-  /** Reads all keys, retrying after errors that match `mayFail`. */
-  async #readAll(mayFail: Condition): Promise<void> {
     while (!this.#isEnded) {
+      const watch = this.#client.watch({ prefix: this.#prefix, ...(signal === undefined ? {} : { signal }) });
+      this.#watch = watch;
       try {
-        return await this.#read();
+        await watch.started;
+        if (!this.#isEnded) await this.#read();
+        return;
       } catch (error) {
+        await watch[Symbol.asyncDispose]();
         if (!is(error, mayFail)) throw error;
       }
     }
@@ -131,7 +133,7 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
 
   async #read(): Promise<void> {
     const range = this.#client.range({ ...this.#options, prefix: this.#prefix });
-    this.#source = range;
+    this.#range = range;
     const version = await range.version;
     const entries = new Map<string, Entry>();
     for await (const entry of range) entries.set(bytesText(entry.keyBytes, 'a key'), entry);
@@ -144,6 +146,8 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
   }
 
   #apply(event: WatchEvent): void {
+    // The watch starts before the read, which may already include its first changes.
+    if (event.version <= this.#version) return;
     this.#version = event.version;
     if (event.type === 'flush') for (const key of this.#entries.keys()) this.#remove(key);
     else if (event.type === 'put') this.#set(bytesText(event.keyBytes, 'a key'), event);

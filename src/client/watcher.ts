@@ -11,6 +11,8 @@ import { promised } from './sender.ts';
 
 export interface WatcherOptions extends WatchStart {
   readonly signal: AbortSignal | undefined;
+  /** The deadline for `started`, on the monotonic clock. By default there is none. */
+  readonly startDeadlineMs?: number;
 }
 
 /**
@@ -31,13 +33,16 @@ export class Watcher implements Watch {
   #pending: PendingCall | null = null;
   #isEnded = false;
 
-  constructor(core: ClientCore, { prefix, isExact, from, previous, signal }: WatcherOptions) {
+  constructor(
+    core: ClientCore,
+    { prefix, isExact, from, previous, signal, startDeadlineMs }: WatcherOptions,
+  ) {
     this.#core = core;
     this.#asked = previous ? { prefix, previous } : { prefix };
     this.#key = isExact ? prefix : null;
     this.#signal = signal;
     this.#from = from;
-    this.started = from === 0 ? this.#poll().then(({ next }) => next) : Promise.resolve(from);
+    this.started = from === 0 ? this.#poll(startDeadlineMs).then(({ next }) => next) : Promise.resolve(from);
     // Avoid an unhandled rejection. The iterator reports the same error.
     this.started.catch(() => undefined);
     this.#events = this.#iterate();
@@ -69,9 +74,9 @@ export class Watcher implements Watch {
     }
   }
 
-  async #poll(): Promise<RpcWatchPage> {
+  async #poll(deadlineMs = Infinity): Promise<RpcWatchPage> {
     const request = { type: 'watch', ...this.#asked, from: this.#from, scope: this.#scope } as const;
-    const options = { request, parse: parseReply.watch, deadlineMs: Infinity, waits: true, only: null };
+    const options = { request, parse: parseReply.watch, deadlineMs, waits: true, only: null };
     const page = await promised<RpcWatchPage>(this.#core, this.#signal, (done) => {
       this.#pending = this.#core.call(options, done);
       return this.#pending;
