@@ -96,9 +96,10 @@ export class LmdbWriteQueue {
     );
     this.#port.postMessage({ id, failure });
     this.#rest?.cancel();
-    this.#rest = nodeClock.setTimer(IDLE_MS, () =>
-      this.#port.postMessage({ idleSince: this.#receivedMessages }),
-    );
+    this.#rest = nodeClock.setTimer(IDLE_MS, () => {
+      // Stopping would drop the unwritten entries, and the next thread would write the position without them.
+      if (this.#batches.size === 0) this.#port.postMessage({ idleSince: this.#receivedMessages });
+    });
   }
 
   async #stop(): Promise<void> {
