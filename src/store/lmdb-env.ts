@@ -1,7 +1,7 @@
 import { open, type RootDatabase } from 'lmdb';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { diskError, UNREAD } from './backend.ts';
-import { checkDataFile, checkDiskSpace, reserveLockFile } from './lmdb-file.ts';
+import { checkDataFile, checkDescriptors, checkDiskSpace, reserveLockFile } from './lmdb-file.ts';
 import { KEY_BYTES_MAX, LAST_KEY, POSITION_KEY, storableBound } from './keys.ts';
 import { decodePosition, type PositionRecord } from './position-record.ts';
 import { openValue } from './sealed-value.ts';
@@ -67,6 +67,7 @@ export function openEnv(directory: string, readOnly: boolean): Env {
     if (!readOnly) {
       if (isNew) checkDiskSpace(directory);
       reserveLockFile(directory);
+      checkDescriptors(directory);
     }
     return open<Uint8Array, StateKey>(options);
   } catch (error) {

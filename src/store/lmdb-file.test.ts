@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import { after, test } from 'node:test';
@@ -64,4 +65,31 @@ test('a file that the writer thread extends during the check is not taken for tr
     assert.equal(checkDataFile(directory), true);
     mock.restore();
   }
+});
+
+const STARVED = `
+  import fs from 'node:fs';
+  const [, module, directory] = process.argv;
+  const { openEnv } = await import(module);
+  const files = [];
+  try {
+    for (;;) files.push(fs.openSync('/dev/null'));
+  } catch {}
+  for (;;) {
+    fs.closeSync(files.pop());
+    try {
+      await openEnv(directory, false).close();
+      break;
+    } catch (error) {
+      fs.writeSync(1, error.code + ' ');
+    }
+  }`;
+
+test('opening an environment with too few file descriptors fails, and can be retried', () => {
+  const directory = `${root}/starved`;
+  fs.mkdirSync(directory);
+  const module = new URL('lmdb-env.js', import.meta.url).href;
+  const command = 'ulimit -c 0; ulimit -n 64; exec "$0" --input-type=module -e "$@"';
+  const output = execFileSync('sh', ['-c', command, process.execPath, STARVED, module, directory]);
+  assert.match(output.toString(), /^(NO_SPACE )+$/);
 });

@@ -28,6 +28,9 @@ const FIRST_BYTES = 64 * 1024;
 /** The size of a lock file for 126 readers. */
 const LOCK_BYTES = 8_272;
 
+/** An environment opens its lock file once and its data file twice. */
+const ENV_DESCRIPTORS = 3;
+
 /** Returns true if the environment has a data file. Throws `STORE_DAMAGED` if the file is invalid. */
 export function checkDataFile(directory: string): boolean {
   const path = `${directory}/${DATA_FILE}`;
@@ -103,5 +106,15 @@ export function reserveLockFile(directory: string): void {
     if (size < LOCK_BYTES) fs.writeSync(file, Buffer.alloc(LOCK_BYTES - size), 0, LOCK_BYTES - size, size);
   } finally {
     fs.closeSync(file);
+  }
+}
+
+/** Throws the system error if LMDB could not open its files. The library would free memory twice and crash the process. */
+export function checkDescriptors(directory: string): void {
+  const files: number[] = [];
+  try {
+    while (files.length < ENV_DESCRIPTORS) files.push(fs.openSync(`${directory}/${LOCK_FILE}`, 'r'));
+  } finally {
+    for (const file of files) fs.closeSync(file);
   }
 }
