@@ -13,9 +13,9 @@ import { setCommands } from '../../kv/redis/commands/sets.ts';
 import { sortedSetCommands } from '../../kv/redis/commands/sorted-sets.ts';
 import { streamInfoCommands } from '../../kv/redis/commands/stream-info.ts';
 import { streamCommands } from '../../kv/redis/commands/streams.ts';
-import { Database, type Context } from '../../kv/redis/database.ts';
+import { Database } from '../../kv/redis/database.ts';
 import { Malformed } from '../../kv/redis/encoding.ts';
-import { encodeReply } from '../../kv/redis/reply.ts';
+import { encodeReply, type Reply } from '../../kv/redis/reply.ts';
 import { RedisState } from '../../kv/redis/state.ts';
 import { Aborted, Work } from '../../kv/redis/work.ts';
 import { StateHash } from '../../kv/state-hash.ts';
@@ -34,7 +34,7 @@ const rows = [
 ].flat();
 const byName = new Map(rows.map((row) => [row.name.toUpperCase(), row]));
 
-const dispatch: Context['dispatch'] = (db, args) =>
+const run = (db: Database, args: readonly string[]): Reply =>
   ((byName.get(args[0] ?? '') ?? byName.get(`${args[0]}|${args[1]}`)) as Command).run(db, args as Args);
 
 /** The pages of one collection at a time. They are in a temporary file, because a collection can be larger than memory. */
@@ -74,13 +74,13 @@ export class SavedCollections implements Disposable {
     const { logTimeMs: stampMs, takenAt } = this.#head;
     const context = {
       ...{ state: this.#state, stampMs, epochMs: Date.parse(takenAt) - stampMs, valueBytesMax: Infinity },
-      ...{ permissions: null, user: '', seed: 0, record: () => record, scan: () => [], dispatch },
+      ...{ permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
       mayHaveDeletedIn: () => false,
     };
     return async (database, commands) => {
       const db = new Database({ ...context, work: new Work(() => undefined) }, database, 2);
       try {
-        return commands.map((args) => parseAnswer(encodeReply(db.call(args), 2)));
+        return commands.map((args) => parseAnswer(encodeReply(run(db, args), 2)));
       } catch (error) {
         if (error instanceof Aborted) throw new ReplyError(error.message);
         throw error instanceof Malformed

@@ -25,11 +25,14 @@ export class Collection implements Pages {
   /** The first has one entry per element. */
   readonly trees: [Tree, ...Tree[]];
   id = 0;
+  /** The decoded `meta` of a stream, which is kept so that it is decoded once. */
+  view: object | undefined = undefined;
   #lastPage = 0;
   readonly #store: PageStore;
-  readonly #nodes = new Map<number, Node>();
+  /** Null until there is a page. Most collections never have one. */
+  #nodes: Map<number, Node> | null = null;
   /** A page that is listed here but not in `#nodes` has been freed. */
-  readonly #changed = new Set<number>();
+  #changed: Set<number> | null = null;
 
   /** Without a record, the collection is empty. */
   constructor(type: CollectionType, store: PageStore, work: Work, record?: Uint8Array) {
@@ -55,35 +58,34 @@ export class Collection implements Pages {
   }
 
   load(page: number): Node {
-    const known = this.#nodes.get(page);
+    const known = this.#nodes?.get(page);
     if (known !== undefined) return known;
     const bytes = this.#store.read(this.id, page);
     if (bytes === undefined) throw new Malformed();
     const node = decodeNode(new Reader(textOf(bytes)), page);
-    this.#nodes.set(page, node);
+    (this.#nodes ??= new Map()).set(page, node);
     this.work.charge(COST.page + costOfBytes(bytes.length) + COST.element * node.keys.length);
     return node;
   }
 
   save(node: Node): boolean {
     node.page ||= ++this.#lastPage;
-    this.#nodes.set(node.page, node);
-    const isFirst = !this.#changed.has(node.page);
-    this.#changed.add(node.page);
-    return isFirst;
+    (this.#nodes ??= new Map()).set(node.page, node);
+    const { size } = (this.#changed ??= new Set());
+    return this.#changed.add(node.page).size > size;
   }
 
   free(node: Node): void {
     if (node.page === 0) return;
-    this.#nodes.delete(node.page);
-    this.#changed.add(node.page);
+    this.#nodes?.delete(node.page);
+    (this.#changed ??= new Set()).add(node.page);
     node.page = 0;
   }
 
   /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
   encode(): Uint8Array {
     for (const tree of this.trees) tree.placeRoot();
-    if (this.id === 0 && this.#nodes.size > 0) this.id = ++this.#store.lastId;
+    if (this.id === 0 && (this.#nodes?.size ?? 0) > 0) this.id = ++this.#store.lastId;
     const writer = new Writer(COLLECTION.headerBytes);
     writer.number(this.#lastPage);
     writer.text(this.meta);
@@ -97,13 +99,13 @@ export class Collection implements Pages {
 
   /** Call this after `encode`, once the record is committed. */
   writePages(): void {
-    if (this.#changed.size === 0) return;
+    if (this.#changed === null) return;
     for (const page of this.id === 0 ? [] : this.#changed) {
-      const node = this.#nodes.get(page);
+      const node = this.#nodes?.get(page);
       // A later request may change the node and then fail.
       this.#store.write(this.id, page, node === undefined ? null : copyNode(node));
     }
-    this.#changed.clear();
+    this.#changed = null;
   }
 
   copy(): Collection {

@@ -3,6 +3,7 @@ import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';
 import { parseInteger } from './numbers.ts';
 import type { Reply } from './reply.ts';
+import { COST, costOfBytes } from './work.ts';
 
 /** Which arguments are keys. `first`, `last` and `step` are what COMMAND reports; `find` covers the keys that they cannot describe. */
 export interface KeySpec {
@@ -70,6 +71,7 @@ export const countedKeys = (at: number, before = NO_KEYS): KeySpec => ({
 });
 
 export function keysOf({ keys }: Pick<Command, 'keys'>, args: readonly string[]): readonly string[] {
+  if (keys === KEY && args.length > 1) return [args[1] as string];
   const found: string[] = [];
   const last = keys.last < 0 ? args.length + keys.last : Math.min(keys.last, args.length - 1);
   for (let at = keys.first; at > 0 && at <= last; at += keys.step) found.push(args[at] as string);
@@ -82,3 +84,17 @@ export const rightOf = ({ access, keys }: Command, position: number): 'read' | '
 
 export const hasArity = ({ arity }: Pick<Command, 'arity'>, args: readonly string[]): boolean =>
   arity < 0 ? args.length >= -arity : args.length === arity;
+
+  /** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
+  export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
+    db.work.charge(COST.command + args.length);
+    let position = 0;
+    for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
+    // Checked up front, so that a command never fails after it has stored some of its arguments.
+    if (command.access === 'write') for (const { length } of args) db.checkSize(length);
+    const reply = command.run(db, args as Args);
+    // A block or a script can read one large value many times.
+    if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
+    return reply;
+  }
+

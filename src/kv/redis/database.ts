@@ -64,8 +64,6 @@ export interface Context {
   ): Iterable<readonly [key: string, record: Uint8Array]>;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
-  /** Checks and runs a command. Throws a `RedisError`. */
-  dispatch(db: Database, args: readonly string[]): Reply;
 }
 
 export const wrongType = (): RedisError =>
@@ -120,11 +118,6 @@ export class Database {
 
   get random(): Prng {
     return (this.#prng ??= createPrng(this.context.seed));
-  }
-
-  /** Runs another command. Throws a `RedisError` for an error reply. */
-  call(args: readonly string[]): Reply {
-    return this.context.dispatch(this, args);
   }
 
   /** Runs `action` with another database selected. */

@@ -17,13 +17,12 @@ import {
 } from '../records.ts';
 import { failed, type OpResult } from '../replies.ts';
 import type { Txn } from '../txn.ts';
-import type { Args } from './arguments.ts';
 import { Collection } from './collection.ts';
-import { keysOf, rightOf } from './command.ts';
+import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
 import { bytesOf, Malformed, Writer } from './encoding.ts';
-import { encodeReply, NULL_ARRAY, RedisError, replyBytes, type Reply } from './reply.ts';
+import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
   type Blocked,
   type KeyAccess,
@@ -33,10 +32,12 @@ import {
 } from './request.ts';
 import type { RedisState } from './state.ts';
 import { findCommand, unknownCommand } from './table.ts';
-import { Aborted, COST, costOfBytes, UNITS_PER_MS, Work } from './work.ts';
+import { Aborted, COST, UNITS_PER_MS, Work } from './work.ts';
 
 /** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
 const ENTRY_WORK_MAX = 10_000_000;
+
+const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
 
 const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
@@ -115,7 +116,6 @@ export class RedisExecutor {
       record: this.#current,
       scan: this.#scanCurrent,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
-      dispatch,
     };
     const db = new Database(context, request.database, request.resp, this.#known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
@@ -124,7 +124,7 @@ export class RedisExecutor {
     // Work above the limit was refused before it was done.
     this.spentMs += (Math.min(db.work.used, limits.redisWorkMax) - db.work.saved) / UNITS_PER_MS;
     const isAborted = reply instanceof Aborted;
-    const value = bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
+    const value = reply === OK ? OK_BYTES : bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
     let result = txn.fitsReply(value.length)
       ? this.#commit(isAborted ? null : db, success)
@@ -162,7 +162,6 @@ export class RedisExecutor {
       record: this.#visible,
       scan: this.#scanVisible,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
-      dispatch,
     };
     const db = new Database(context, request.database, request.resp);
     const reply = execute(db, request);
@@ -252,8 +251,7 @@ const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
 /** Returns the reply, or the reason why the writes must be discarded. */
 function execute(db: Database, { commands, watched }: RedisRequest): Reply | Aborted {
   try {
-    const replies = commands.map((args) => attempt(db, args));
-    const reply = watched === undefined ? (replies[0] as Reply) : replies;
+    const reply = watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
     const bytesMax = limits.redisReplyBytesMax;
     if (replyBytes(reply, bytesMax) <= bytesMax) return reply;
     return new Aborted(
@@ -270,23 +268,12 @@ function execute(db: Database, { commands, watched }: RedisRequest): Reply | Abo
 
 function attempt(db: Database, args: readonly string[]): Reply {
   try {
-    return dispatch(db, args);
+    const command = findCommand(args) ?? unknownCommand(args);
+    if (command instanceof RedisError) throw command;
+    return runCommand(db, command, args);
   } catch (error) {
     if (!(error instanceof RedisError)) throw error;
     db.work.charge(COST.error);
     return error;
   }
-}
-
-function dispatch(db: Database, args: readonly string[]): Reply {
-  const command = findCommand(args) ?? unknownCommand(args);
-  if (command instanceof RedisError) throw command;
-  db.work.charge(COST.command + args.length);
-  keysOf(command, args).forEach((key, position) => db.require(rightOf(command, position), key));
-  // Checked up front, so that a command never fails after it has stored some of its arguments.
-  if (command.access === 'write') for (const { length } of args) db.checkSize(length);
-  const reply = command.run(db, args as Args);
-  // A block or a script can read one large value many times.
-  if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
-  return reply;
 }

@@ -1,6 +1,6 @@
 /** A Redis command or MULTI block, as it travels from a connection to the state machine. */
 import { DATABASES } from '../../base/collections/commands.ts';
-import { bytesOf, encodeNumber, encodeText, Malformed, Reader, textOf } from './encoding.ts';
+import { bytesOf, Malformed, Reader, textOf, Writer } from './encoding.ts';
 import type { RespVersion } from './reply.ts';
 
 export { DATABASES };
@@ -55,16 +55,23 @@ export function encodeRequest({ database, resp, commands, watched, origin }: Red
     (watched === undefined ? 0 : FLAG.isBlock) |
     (origin?.isLeader === true ? FLAG.isLeader : 0);
   const user = origin?.user ? Buffer.from(origin.user).toString('latin1') : '';
-  let text = encodeNumber(flags) + encodeNumber(database) + encodeText(user);
-  text += encodeNumber(origin?.epochMs ?? 0) + encodeNumber(commands.length);
+  const writer = new Writer();
+  writer.number(flags);
+  writer.number(database);
+  writer.text(user);
+  writer.number(origin?.epochMs ?? 0);
+  writer.number(commands.length);
   for (const args of commands) {
-    text += encodeNumber(args.length);
-    for (const arg of args) text += encodeText(arg);
+    writer.number(args.length);
+    for (const arg of args) writer.text(arg);
   }
-  if (watched !== undefined) text += encodeNumber(watched.length);
-  for (const { key, version, existed } of watched ?? [])
-    text += encodeText(key) + encodeNumber(version) + encodeNumber(Number(existed));
-  return bytesOf(text);
+  if (watched !== undefined) writer.number(watched.length);
+  for (const { key, version, existed } of watched ?? []) {
+    writer.text(key);
+    writer.number(version);
+    writer.number(Number(existed));
+  }
+  return Buffer.from(writer.written());
 }
 
 /** Returns null if the bytes are malformed. */

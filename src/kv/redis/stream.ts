@@ -49,14 +49,19 @@ export function boundId(text: string | undefined, end: 'start' | 'end'): StreamI
 export const formatId = (id: StreamId): string => `${id >> 64n}-${id & PART_MAX}`;
 
 const ID_BYTES = 16;
-const bits = new DataView(new ArrayBuffer(ID_BYTES));
+const idBytes = Buffer.alloc(ID_BYTES);
+const bits = new DataView(idBytes.buffer);
+const ZERO_ID = '\0'.repeat(ID_BYTES);
+let lastEncoded = { id: 0n, text: ZERO_ID };
 
+/** Adding an entry encodes its id twice, and usually a highest deleted id of 0. */
 function encodeId(id: StreamId): string {
+  if (id === 0n) return ZERO_ID;
+  if (id === lastEncoded.id) return lastEncoded.text;
   bits.setBigUint64(0, id >> 64n);
   bits.setBigUint64(8, id);
-  let text = '';
-  for (let at = 0; at < ID_BYTES; at += 4) text += sortable32(bits.getUint32(at));
-  return text;
+  lastEncoded = { id, text: idBytes.toString('latin1') };
+  return lastEncoded.text;
 }
 
 /** Decodes the id at the end of a key. */

@@ -36,26 +36,29 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();
 
+const isSubcommand = ({ name }: Command): boolean => name.includes('|');
+
 /** Upper case is listed too, which spares most lookups a conversion. */
 const byName = new Map(
-  commands.flatMap((row) => [[row.name, row] as const, [row.name.toUpperCase(), row] as const]),
+  commands.flatMap((row) => (isSubcommand(row) ? [] : [[row.name, row] as const, [row.name.toUpperCase(), row] as const])),
 );
-const containers = new Set(commands.flatMap(({ name }) => (name.includes('|') ? name.split('|', 1) : [])));
+const subcommands = new Map(commands.filter(isSubcommand).map((row) => [row.name, row]));
+const containers = new Set([...subcommands.keys()].flatMap((name) => name.split('|', 1)));
 
 /** Returns the row for a command, an error if its subcommand or number of arguments is wrong, or null if the name is unknown. */
 export function findCommand(args: readonly string[]): Command | RedisError | null {
-  const [name = '', subcommand] = args;
+  const name = args[0] ?? '';
   let command = byName.get(name) ?? byName.get(option(name));
   if (command === undefined) {
-    const container = option(name);
+    const [container, subcommand] = [option(name), args[1]];
     if (!containers.has(container)) return null;
     if (subcommand === undefined) return arityError(container);
-    command = byName.get(`${container}|${option(subcommand)}`);
+    command = subcommands.get(`${container}|${option(subcommand)}`);
     if (command === undefined)
       return new RedisError(
         `ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${container.toUpperCase()} HELP.`,
       );
-  } else if (name.includes('|')) return null;
+  }
   return hasArity(command, args) ? command : arityError(command.name);
 }
 

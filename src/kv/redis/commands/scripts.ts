@@ -1,6 +1,6 @@
 /** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log; see `lua/engine.ts`. */
 import { type Args, fail, integer, option } from '../arguments.ts';
-import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf } from '../command.ts';
+import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
 import type { Database } from '../database.ts';
 import { luaEngine } from '../lua/load.ts';
 import type { ScriptHost } from '../lua/redis-library.ts';
@@ -62,21 +62,25 @@ function add(db: Database, sha: string, text: string, pool: store.Pool): store.S
   return script;
 }
 
+const isScripting = ({ name }: Command): boolean => name.startsWith('eval') || name.startsWith('script|');
+
+function refuse(args: readonly string[], found: ReturnType<FindCommand>): never {
+  if (found instanceof RedisError && found.message.startsWith('ERR wrong number'))
+    fail('Wrong number of args calling Redis command from script');
+  if (NOT_IN_SCRIPTS.has(option(args[0]))) fail('This Redis command is not allowed from script');
+  fail('Unknown Redis command called from script');
+}
+
 function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHost {
   return {
     call(args, resp) {
       try {
         const command = find(args);
-        if (command instanceof RedisError && command.message.startsWith('ERR wrong number')) {
-          fail('Wrong number of args calling Redis command from script');
-        }
-        if (NOT_IN_SCRIPTS.has(option(args[0]))) fail('This Redis command is not allowed from script');
-        if (command === null || command instanceof RedisError)
-          fail('Unknown Redis command called from script');
+        if (command === null || command instanceof RedisError || isScripting(command)) refuse(args, command);
         if (isReadOnly && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');
         db.resp = resp;
-        return db.call(args);
+        return runCommand(db, command, args);
       } catch (error) {
         if (!(error instanceof RedisError)) throw error;
         db.work.charge(COST.error);

@@ -36,7 +36,10 @@ export const streamCommands: readonly Command[] = [
   blockingRead('xread', -4, STREAM_KEYS, xread),
 ];
 
-export const streamAt = (db: Database, key: string): Stream => new Stream(db.collection(key, 'stream'));
+export function streamAt(db: Database, key: string): Stream {
+  const collection = db.collection(key, 'stream');
+  return (collection.view ??= new Stream(collection)) as Stream;
+}
 
 export function existingStream(db: Database, key: string): Stream {
   return db.typeOf(key) === null ? fail('no such key') : streamAt(db, key);
@@ -128,7 +131,8 @@ const givenId = (text: string): StreamId => strictId(text.endsWith('-*') ? `${te
 
 function xadd(db: Database, args: Args): Reply {
   const options = trimmingOf(args, true);
-  const [text = '*', ...fields] = args.slice(options.end);
+  const text = args[options.end] ?? '*';
+  const fields = args.slice(options.end + 1);
   if (fields.length < 2 || fields.length % 2 === 1) throw arityError('xadd');
   // An entry is one page, which a restore sends in one log entry.
   if (fields.reduce((bytes, { length }) => bytes + length, 0) > limits.valueBytesCeiling)
