@@ -147,9 +147,9 @@ export class Txn {
     if (this.#keys.goneThroughMs < this.stampMs) this.#state.atomicRemoval.expire(this.stampMs);
   }
 
-  /** Removes the key's record if it has expired or was flushed; otherwise returns it. Expiry takes a version. */
-  removeIfExpired(key: string): Uint8Array | undefined {
-    return this.#keys.current(key, this.stampMs, this.#keys.stored(key));
+  /** Removes the key's record if it has expired or was flushed; otherwise returns it. Expiry takes a version. See `StateStorage.get` for `forUpdate`. */
+  removeIfExpired(key: string, forUpdate = false): Uint8Array | undefined {
+    return this.#keys.current(key, this.stampMs, this.#keys.stored(key, forUpdate));
   }
 
   /**

@@ -85,16 +85,15 @@ export const rightOf = ({ access, keys }: Command, position: number): 'read' | '
 export const hasArity = ({ arity }: Pick<Command, 'arity'>, args: readonly string[]): boolean =>
   arity < 0 ? args.length >= -arity : args.length === arity;
 
-  /** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
-  export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
-    db.work.charge(COST.command + args.length);
-    let position = 0;
-    for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
-    // Checked up front, so that a command never fails after it has stored some of its arguments.
-    if (command.access === 'write') for (const { length } of args) db.checkSize(length);
-    const reply = command.run(db, args as Args);
-    // A block or a script can read one large value many times.
-    if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
-    return reply;
-  }
-
+/** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
+export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
+  db.work.charge(COST.command + args.length);
+  let position = 0;
+  for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
+  // Checked up front, so that a command never fails after it has stored some of its arguments.
+  if (command.access === 'write') for (const { length } of args) db.checkSize(length);
+  const reply = command.run(db, args as Args);
+  // A block or a script can read one large value many times.
+  if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
+  return reply;
+}

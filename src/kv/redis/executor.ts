@@ -124,7 +124,10 @@ export class RedisExecutor {
     // Work above the limit was refused before it was done.
     this.spentMs += (Math.min(db.work.used, limits.redisWorkMax) - db.work.saved) / UNITS_PER_MS;
     const isAborted = reply instanceof Aborted;
-    const value = reply === OK ? OK_BYTES : bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
+    const value =
+      reply === OK
+        ? OK_BYTES
+        : bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
     let result = txn.fitsReply(value.length)
       ? this.#commit(isAborted ? null : db, success)
@@ -184,7 +187,8 @@ export class RedisExecutor {
   readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
   readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
     this.#parts.keys.mayHaveDeletedIn(range);
-  readonly #current: Context['record'] = (key) => this.#parts.txn.removeIfExpired(key);
+  /** The storage may overwrite the record in place, because a slot drops it when the key is written. */
+  readonly #current: Context['record'] = (key) => this.#parts.txn.removeIfExpired(key, true);
   readonly #scanCurrent: Context['scan'] = (range, onHidden) => {
     this.#parts.txn.hideExpired();
     return this.#scanVisible(range, onHidden);
@@ -251,7 +255,8 @@ const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
 /** Returns the reply, or the reason why the writes must be discarded. */
 function execute(db: Database, { commands, watched }: RedisRequest): Reply | Aborted {
   try {
-    const reply = watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
+    const reply =
+      watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
     const bytesMax = limits.redisReplyBytesMax;
     if (replyBytes(reply, bytesMax) <= bytesMax) return reply;
     return new Aborted(

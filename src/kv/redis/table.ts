@@ -40,7 +40,9 @@ const isSubcommand = ({ name }: Command): boolean => name.includes('|');
 
 /** Upper case is listed too, which spares most lookups a conversion. */
 const byName = new Map(
-  commands.flatMap((row) => (isSubcommand(row) ? [] : [[row.name, row] as const, [row.name.toUpperCase(), row] as const])),
+  commands.flatMap((row) =>
+    isSubcommand(row) ? [] : [[row.name, row] as const, [row.name.toUpperCase(), row] as const],
+  ),
 );
 const subcommands = new Map(commands.filter(isSubcommand).map((row) => [row.name, row]));
 const containers = new Set([...subcommands.keys()].flatMap((name) => name.split('|', 1)));
