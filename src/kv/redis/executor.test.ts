@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { heldAt } from '../backup.test-support.ts';
 import { StateBackup } from '../backup.ts';
 import { append, cas, checkSaved, open, remove, run, set, textOf } from '../kv.test-support.ts';
-import { namespaces } from '../namespaces.ts';
 import type { Op } from '../ops.ts';
+import { collectionOfPage } from './pages.ts';
 import {
   assertError,
   assertSameInBatches,
@@ -140,13 +140,26 @@ test('the requests of a batch see neither the changes of a failed one nor what a
   }
 });
 
-test('a batch stores each page once', (t) => {
+test('a batch stores each page once, even if it deletes other collections in between', (t) => {
   const redis = new Redis();
   redis.call('rpush', 'a', ...numbers(200));
   const put = t.mock.method(redis.opened.storage, 'put');
-  const ops = numbers(20).map((value) => redis.opOf({ commands: [['rpush', 'a', value]] }));
-  redis.client.batch(redis.nowMs, ops);
-  assert.equal(put.mock.calls.filter(({ arguments: [key] }) => key.startsWith(namespaces.page)).length, 2);
+  const commands = numbers(20).flatMap((value) => [
+    ['rpush', 'a', value],
+    ['rpush', 'b', value.padEnd(5_000)],
+    ['del', 'b'],
+  ]);
+  redis.client.batch(
+    redis.nowMs,
+    commands.map((args) => redis.opOf({ commands: [args] })),
+  );
+  assert.equal(put.mock.calls.filter(({ arguments: [key] }) => collectionOfPage(key) === 1).length, 2);
+});
+
+test('a stream caps its counter within a batch as it does between batches', () => {
+  const redis = new Redis();
+  const lines = ['xadd s 1 a b', `xsetid s 2 entriesadded ${2n ** 62n}`, 'xinfo stream s'];
+  assertSameInBatches([lines.map((line) => redis.opOf({ commands: [line.split(' ')] }))]);
 });
 
 test('copies of a large element count toward the work limit', () => {

@@ -66,7 +66,7 @@ export class PageStore {
 
   /** Returns the encoded node, or undefined if the page does not exist. */
   read(id: number, page: number): Uint8Array | undefined {
-    if (this.#unwritten.get(id)?.has(page) === true) this.flush();
+    if (this.#unwritten.get(id)?.has(page) === true) this.#flush(id);
     return this.#storage.get(pageKey(id, page))?.subarray(CRC_BYTES);
   }
 
@@ -79,10 +79,13 @@ export class PageStore {
 
   /** Stores each page once, however often it was written. */
   flush(): void {
-    if (this.#unwritten.size === 0) return;
-    for (const [id, pages] of this.#unwritten)
-      for (const [page, node] of pages) this.replace(pageKey(id, page), node && encodePage(node));
-    this.#unwritten.clear();
+    for (const id of this.#unwritten.keys()) this.#flush(id);
+  }
+
+  #flush(id: number): void {
+    for (const [page, node] of this.#unwritten.get(id) ?? [])
+      this.replace(pageKey(id, page), node && encodePage(node));
+    this.#unwritten.delete(id);
   }
 
   replace(key: StateKey, bytes: Uint8Array | null): void {
@@ -96,7 +99,8 @@ export class PageStore {
 
   /** `bytes` is the size of the collection's contents. */
   discard(id: number, bytes: number): void {
-    this.flush();
+    // Only this collection: the others have been charged for one rewrite of their pages.
+    this.#flush(id);
     const next =
       bytes > REMOVED_AT_ONCE_BYTES
         ? pageKey(id, 0)

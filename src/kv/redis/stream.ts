@@ -137,8 +137,9 @@ export class Stream {
 
   /** Call this after changing the public fields. */
   save(): void {
+    this.entriesAdded = Math.min(this.entriesAdded, Number.MAX_SAFE_INTEGER);
     const ids = encodeText(encodeId(this.lastId)) + encodeText(encodeId(this.maxDeletedId));
-    this.#collection.meta = ids + encodeCapped(this.entriesAdded) + encodeNumber(this.#lastNumber);
+    this.#collection.meta = ids + encodeNumber(this.entriesAdded) + encodeNumber(this.#lastNumber);
   }
 
   get length(): number {
