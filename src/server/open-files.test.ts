@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { refusedPart } from '../listeners/admission.ts';
 import { checkOpenFiles, clientCapacity } from './open-files.ts';
 
 const config = { connectionsMax: 20_000, clientThreads: 0 };
@@ -15,17 +14,6 @@ test('the connection limit is connectionsMax, or lower if the open-file limit re
     'client threads use descriptors',
   );
   assert.match(fullMessage, /open-file limit of this process is 1024: raise that limit \(`ulimit -n`/);
-});
-
-test('clients leave descriptors for the state files, unless the limit is ample', () => {
-  for (const [filesMax, stateFiles] of [
-    [1_024, 200],
-    [4_096, 1_000],
-  ] as const) {
-    const sockets = clientCapacity(config, filesMax).connectionsMax * (1 + refusedPart);
-    assert.ok(filesMax - sockets >= 256 + stateFiles, `${sockets} of ${filesMax} descriptors are sockets`);
-  }
-  assert.equal(clientCapacity({ ...config, connectionsMax: 55_000 }, 65_536).connectionsMax, 55_000);
 });
 
 test('a server refuses to start if the open-file limit is too low', () => {

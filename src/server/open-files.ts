@@ -20,12 +20,6 @@ const FILES_PER_THREAD = 20;
 const FILES_MIN = OWN_MAX + 64;
 /** The minimum number of descriptors that client threads must leave for connections. */
 const CLIENTS_MIN = 16;
-/**
- * State files stay open, and their number grows with the data. They get this share of the descriptors that a server does not
- * need to start, up to enough for about 500 GB.
- */
-const STATE_FILES_SHARE = 1 / 3;
-const STATE_FILES_MAX = 4_096;
 
 type Settings = Pick<ClusterConfig, 'connectionsMax' | 'clientThreads'>;
 
@@ -49,10 +43,7 @@ export interface ClientCapacity {
 
 export function clientCapacity(settings: Settings, filesMax = openFilesMax()): ClientCapacity {
   const configured = settings.connectionsMax;
-  // Many client threads can leave so few descriptors that the state files must share them with the clients.
-  const half = (filesMax - ownFiles(settings) - CLIENTS_MIN) / 2;
-  const stateFiles = Math.min(STATE_FILES_MAX, STATE_FILES_SHARE * (filesMax - FILES_MIN), half);
-  const capacity = Math.floor((filesMax - ownFiles(settings) - stateFiles) / (1 + refusedPart));
+  const capacity = Math.floor((filesMax - ownFiles(settings)) / (1 + refusedPart));
   const connectionsMax = Math.min(configured, capacity);
   const why =
     capacity < configured
