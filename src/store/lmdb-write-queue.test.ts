@@ -37,7 +37,11 @@ function open(t: TestContext) {
     return Object.assign(thread, { postMessage: queue.receive.bind(queue), ref() {}, unref() {} });
   };
   const directory = fs.mkdtempSync(`${os.tmpdir()}/kvraft-idle-`);
-  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1), cacheBytes: 0 }, startThread);
+  const store = openLmdbStore(
+    directory,
+    { clock: realClock, prng: createPrng(1), cacheBytes: 0 },
+    startThread,
+  );
   t.after(async () => {
     await promisify(store.close.bind(store))();
     fs.rmSync(directory, { recursive: true });
