@@ -1,5 +1,6 @@
 /** Sends Redis commands through the typed client's connection, and compares and copies collections. */
 import { createHash } from 'node:crypto';
+import { textOf } from '../../base/byte-strings.ts';
 import {
   parseAnswer,
   ReplyError,
@@ -14,7 +15,6 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Sender } from '../../client/sender.ts';
-import { textOf } from '../../kv/redis/encoding.ts';
 import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
 
 export interface RedisAccess {

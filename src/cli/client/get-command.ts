@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { redisKeyOf, type CollectionType, type RedisKey } from '../../base/collections/commands.ts';
 import { readPages } from '../../base/collections/read.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry, Moment } from '../../client/index.ts';
-import { bytesOf, textOf } from '../../kv/redis/encoding.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
 import { redisOf, wrongType } from './collections.ts';
 import { entryJson, notFound } from './output.ts';

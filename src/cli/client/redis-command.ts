@@ -1,4 +1,5 @@
 import { InvalidArgumentError, type Command } from 'commander';
+import { bytesOf } from '../../base/byte-strings.ts';
 import {
   answerJson,
   call,
@@ -7,7 +8,6 @@ import {
   ReplyError,
   type Answer,
 } from '../../base/collections/commands.ts';
-import { bytesOf } from '../../kv/redis/encoding.ts';
 import { jsonOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
 import { lineText } from '../terminal.ts';

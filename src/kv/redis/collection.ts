@@ -8,9 +8,11 @@
  *
  * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
  */
+import { bufferOf } from '../../base/buffer-of.ts';
+import { textOf } from '../../base/byte-strings.ts';
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../records.ts';
-import { hashText, Malformed, Reader, sortable32, textOf, Writer } from './encoding.ts';
+import { hashText, Malformed, Reader, sortable32, Writer } from './encoding.ts';
 import type { PageStore } from './pages.ts';
 import { copyNode, decodeNode, Tree, type Node, type Pages } from './tree.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
@@ -39,7 +41,8 @@ export class Collection implements Pages {
     this.type = type;
     this.#store = store;
     this.work = work;
-    const reader = record && new Reader(textOf(rawValue(record), COLLECTION.headerBytes));
+    const reader =
+      record && new Reader(bufferOf(rawValue(record)).toString('latin1', COLLECTION.headerBytes));
     if (record !== undefined && reader !== undefined) {
       this.id = collectionId(record);
       this.#lastPage = reader.number();

@@ -2,6 +2,7 @@
  * The keys as the commands of one Redis request see them: decoded once, checked against the user's permissions, and written back
  * through the transaction when the request ends. Commands name keys without their database's prefix.
  */
+import { textOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
@@ -10,7 +11,6 @@ import type { CollectionType } from '../records.ts';
 import { isInRange, type KeyRange } from '../transactions/transaction.ts';
 import { fail } from './arguments.ts';
 import { Collection } from './collection.ts';
-import { textOf } from './encoding.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from './reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from './request.ts';
 import type { RedisState } from './state.ts';

@@ -2,11 +2,6 @@
  * The building blocks of Redis requests in the log and of collections in the store. Everything is text with one byte per character,
  * because V8 slices, joins and compares such strings faster than buffers.
  */
-import { bufferOf } from '../../base/buffer-of.ts';
-
-export const textOf = (bytes: Uint8Array, start = 0): string => bufferOf(bytes).toString('latin1', start);
-
-export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 /** An integer from 0 to 2^53 − 1, seven bits per byte, lowest first. The high bit means that more follow. */
 export const encodeNumber = (value: number): string =>

@@ -1,4 +1,5 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
+import { bytesOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
 import type { StateStorage } from '../../store/store.ts';
 import type { AccessView } from '../access/access.ts';
@@ -21,7 +22,7 @@ import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
-import { bytesOf, Malformed, Writer } from './encoding.ts';
+import { Malformed, Writer } from './encoding.ts';
 import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
   type Blocked,

@@ -6,13 +6,14 @@
  * removed at once, and those of a large one by later expire commands.
  */
 import { crc32 } from 'node:zlib';
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { RangeOptions, SavedState, StateKey, StateStorage } from '../../store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
-import { bytesOf, textOf, Writer } from './encoding.ts';
+import { Writer } from './encoding.ts';
 import { encodeNode, type Node } from './tree.ts';
 
 const CRC_BYTES = 4;

@@ -8,10 +8,10 @@
  *     <server> 0x20             the log time at which the server's counts expire
  *     <server> 0x20 <topic>     the number of the server's clients that subscribe to the topic
  */
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { StateStorage } from '../../store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { StateHash } from '../state-hash.ts';
-import { bytesOf, textOf } from './encoding.ts';
 import { matchesGlob } from './glob.ts';
 import { databasePrefix, REDIS_PREFIX } from './request.ts';
 

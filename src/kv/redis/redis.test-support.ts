@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
+import { textOf } from '../../base/byte-strings.ts';
 import { RELEASE } from '../../base/releases.ts';
 import { checkSaved, Client, expire, open, type Opened } from '../kv.test-support.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { Op } from '../ops.ts';
 import type { KvOptions } from '../options.ts';
 import type { OpResult } from '../replies.ts';
-import { textOf } from './encoding.ts';
 import type { RedisRequest } from './request.ts';
 
 export const EPOCH_MS = 1_800_000_000_000;

@@ -1,6 +1,7 @@
 /** A Redis command or MULTI block, as it travels from a connection to the state machine. */
+import { bytesOf, encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { DATABASES } from '../../base/collections/commands.ts';
-import { bytesOf, Malformed, Reader, textOf, Writer } from './encoding.ts';
+import { Malformed, Reader, Writer } from './encoding.ts';
 import type { RespVersion } from './reply.ts';
 
 export { DATABASES };
@@ -54,7 +55,7 @@ export function encodeRequest({ database, resp, commands, watched, origin }: Red
     (resp === 3 ? FLAG.resp3 : 0) |
     (watched === undefined ? 0 : FLAG.isBlock) |
     (origin?.isLeader === true ? FLAG.isLeader : 0);
-  const user = origin?.user ? Buffer.from(origin.user).toString('latin1') : '';
+  const user = origin?.user ? encodeUtf8(origin.user) : '';
   const writer = new Writer();
   writer.number(flags);
   writer.number(database);

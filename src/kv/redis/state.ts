@@ -2,13 +2,14 @@
  * What the state machine keeps for Redis besides the keys. Nothing is kept, counted or hashed until the first Redis request or key
  * reaches the log, so a cluster that does not use the port pays almost nothing.
  */
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
 import type { KeyRange } from '../access/access-change.ts';
 import { rangeOf } from '../access/permissions.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
-import { bytesOf, encodeNumber, hashText, Reader, textOf } from './encoding.ts';
+import { encodeNumber, hashText, Reader } from './encoding.ts';
 import { PageStore } from './pages.ts';
 import { PubSub } from './pubsub.ts';
 import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from './request.ts';

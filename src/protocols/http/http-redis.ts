@@ -1,8 +1,8 @@
 /** The route for Redis data commands, which needs no RedisPort. */
+import { textOf } from '../../base/byte-strings.ts';
 import { answerJson, DATABASES, fromJson, parseAnswer, ReplyError } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { textOf } from '../../kv/redis/encoding.ts';
 import { encodeReply } from '../../kv/redis/reply.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
 import { namedKeys } from '../../kv/redis/table.ts';

@@ -1,4 +1,5 @@
 /** The state of one Redis connection that its commands read and change, and the shape of those commands. */
+import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { asClientName } from '../../base/client-name.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../kv/redis/pubsub.ts';
@@ -10,7 +11,7 @@ import type { ReadOutcome, ReadView } from '../../service/kv-service.ts';
 import type { ClientsRequest } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { ScanCursors } from './scan-cursors.ts';
-import { Encoded, error, toBytes } from './wire/resp-replies.ts';
+import { Encoded, error } from './wire/resp-replies.ts';
 
 export const REDIS_VERSION = '7.2.0';
 export const NO_LOGIN = error('NOAUTH Authentication required.');
@@ -186,8 +187,8 @@ export function readWith<T>(outcome: ReadOutcome, read: (view: ReadView) => T): 
 function errorReply({ code, outcome, retryable, message }: KvraftError): RedisError | null {
   if (outcome === 'unknown' || code === 'TIMEOUT' || code === 'NOT_LEADER' || code === 'STOPPED') return null;
   if (code === 'UNAUTHENTICATED') return NO_LOGIN;
-  if (code === 'PERMISSION_DENIED') return error(`NOPERM ${toBytes(message)}`);
+  if (code === 'PERMISSION_DENIED') return error(`NOPERM ${encodeUtf8(message)}`);
   if (code === 'RESTORING') return error(`LOADING ${message}`);
-  if (code === 'NO_SPACE') return error(`OOM ${toBytes(message)}`);
-  return error(`${retryable ? 'TRYAGAIN' : 'ERR'} ${toBytes(message)}`);
+  if (code === 'NO_SPACE') return error(`OOM ${encodeUtf8(message)}`);
+  return error(`${retryable ? 'TRYAGAIN' : 'ERR'} ${encodeUtf8(message)}`);
 }

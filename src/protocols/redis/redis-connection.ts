@@ -1,7 +1,7 @@
+import { textOf } from '../../base/byte-strings.ts';
 import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { textOf } from '../../kv/redis/encoding.ts';
 import type { Message } from '../../kv/redis/pubsub.ts';
 import { encodeReply } from '../../kv/redis/reply.ts';
 import type { Blocked } from '../../kv/redis/request.ts';

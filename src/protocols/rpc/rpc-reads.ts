@@ -1,5 +1,5 @@
+import { bytesOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../base/errors.ts';
-import { bytesOf } from '../../kv/redis/encoding.ts';
 import { encodeReply as encodeResp } from '../../kv/redis/reply.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';

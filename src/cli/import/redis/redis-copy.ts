@@ -1,4 +1,5 @@
 /** Copies the keys of Redis databases, and compares the two sides afterwards. */
+import { bytesOf } from '../../../base/byte-strings.ts';
 import {
   call,
   collectionTypes,
@@ -9,7 +10,6 @@ import {
 import { isOvertaken, START } from '../../../base/collections/read.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
-import { bytesOf } from '../../../kv/redis/encoding.ts';
 import { databasePrefix } from '../../../kv/redis/request.ts';
 import { copyCollection, digestOf, type RedisAccess } from '../../client/collections.ts';
 import { KeyNames } from '../key-names.ts';

@@ -1,11 +1,11 @@
 /** The connections to the Redis that is imported. */
 import { isIP } from 'node:net';
 import { Redis, type RedisOptions } from 'ioredis';
+import { bytesOf } from '../../../base/byte-strings.ts';
 import { ReplyError, type Answer, type Send } from '../../../base/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
 import { readPem } from '../../../base/input/files.ts';
-import { bytesOf } from '../../../kv/redis/encoding.ts';
 
 export interface SourceOptions {
   readonly timeout: number;

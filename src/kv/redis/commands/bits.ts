@@ -1,8 +1,8 @@
 /** Commands for the bits of strings. Bit 0 is the highest bit of the first byte. */
+import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { KEY, keysAt, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { bytesOf, textOf } from '../encoding.ts';
 import { parseInteger } from '../numbers.ts';
 import type { Reply } from '../reply.ts';
 import { byteRange, overwritten, update } from './strings.ts';

@@ -9,8 +9,8 @@
  * again causes no writes.
  */
 import { createHash } from 'node:crypto';
+import { bytesOf } from '../../../base/byte-strings.ts';
 import type { Database } from '../database.ts';
-import { bytesOf } from '../encoding.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 const MIB = 1024 * 1024;

@@ -1,11 +1,12 @@
 /** The commands that set up, describe and end connections. */
+import { decodeUtf8, encodeUtf8 } from '../../../base/byte-strings.ts';
 import { parseToken } from '../../../base/token.ts';
 import { parseInteger } from '../../../kv/redis/numbers.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../kv/redis/pubsub.ts';
 import { map, OK, status, type RedisError, type Reply } from '../../../kv/redis/reply.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
 import { REDIS_VERSION, type Answer, type PortCommand, type RedisClient } from '../redis-client.ts';
-import { error, fromBytes, NOT_AN_INTEGER, SYNTAX_ERROR, toBytes, verbatim } from '../wire/resp-replies.ts';
+import { error, NOT_AN_INTEGER, SYNTAX_ERROR, verbatim } from '../wire/resp-replies.ts';
 import { unsubscribeAll } from './subscribe.ts';
 
 /** The user that a client means if it sends only a password. */
@@ -35,8 +36,8 @@ function invalidName(what: string, name: string): RedisError | null {
 function logIn(client: RedisClient, user: string | null, secret: string, succeed: () => Reply): Answer {
   const { principal, setup } = client;
   const { gate } = setup.service;
-  const name = fromBytes(user ?? DEFAULT_USER);
-  const password = fromBytes(secret);
+  const name = decodeUtf8(user ?? DEFAULT_USER);
+  const password = decodeUtf8(secret);
   const isToken = name === DEFAULT_USER && parseToken(password) !== null;
   const before = principal.login;
   return (done) =>
@@ -104,7 +105,7 @@ function quit(client: RedisClient): Answer {
   return OK;
 }
 
-const userOf = ({ principal }: RedisClient): string => toBytes(principal.user || DEFAULT_USER);
+const userOf = ({ principal }: RedisClient): string => encodeUtf8(principal.user || DEFAULT_USER);
 
 /** The line of a client in CLIENT LIST. It omits the fields that describe Redis's buffers. */
 export function describeClient(client: RedisClient): string {
@@ -183,7 +184,7 @@ function killClients(client: RedisClient, args: readonly string[]): Answer {
       filters = { ...filters, type: value.toLowerCase() };
     } else if (option === 'skipme' && /^(yes|no)$/i.test(value))
       filters = { ...filters, exceptId: value.toLowerCase() === 'yes' ? client.id : undefined };
-    else if (option === 'user') filters = { ...filters, user: fromBytes(value) };
+    else if (option === 'user') filters = { ...filters, user: decodeUtf8(value) };
     else if (option === 'addr') filters = { ...filters, address: value };
     else return SYNTAX_ERROR;
   }

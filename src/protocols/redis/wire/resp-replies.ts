@@ -34,10 +34,6 @@ export class Encoded {
 /** The replies of SUBSCRIBE and its relatives. They are pushed, so CLIENT REPLY does not suppress them. */
 export class Confirmations extends Encoded {}
 
-/** Encodes Unicode text, such as a user name, as a latin1 string of its UTF-8 bytes. */
-export const toBytes = (text: string): string => Buffer.from(text).toString('latin1');
-export const fromBytes = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
-
 /** The offset after the well-formed reply that starts at `start`. Returns -1 if the reply is incomplete. */
 export function replyEnd(text: string, start: number): number {
   let at = start;

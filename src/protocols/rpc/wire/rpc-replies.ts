@@ -2,6 +2,7 @@
  * Encodes and decodes replies. A reply is an array: 0 (success) or 1 (error), the request id, and the fields
  * of the request's type or of the error. Id 0 marks a notification. Bytes in a decoded reply alias its frame.
  */
+import { textOf } from '../../../base/byte-strings.ts';
 import { collectionTypes, type CollectionType } from '../../../base/collections/commands.ts';
 import { protocolError, type Outcome } from '../../../base/errors.ts';
 import { Fields } from '../../../base/fields.ts';
@@ -320,7 +321,7 @@ function parseAccessPage(text: string): AccessPage {
   }
 }
 
-const keyOf = (fields: Fields): string => Buffer.from(fields.bytes()).toString('latin1');
+const keyOf = (fields: Fields): string => textOf(fields.bytes());
 
 function parseRecord(fields: Fields): RpcRecord {
   const record = {

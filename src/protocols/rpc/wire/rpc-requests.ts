@@ -2,6 +2,7 @@
  * Encodes and decodes requests. A request is an array: its type, an id chosen by the client, and the fields
  * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
+import { textOf } from '../../../base/byte-strings.ts';
 import { CLIENT_NAME_RULE, isClientName } from '../../../base/client-name.ts';
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
@@ -173,7 +174,7 @@ const credentialCharsMax = 1_024;
 /** The limit on an access cursor: one letter followed by a name or key prefix. */
 const cursorCharsMax = 1_025;
 
-const bytesOf = (fields: Fields): string => Buffer.from(fields.bytes()).toString('latin1');
+const bytesOf = (fields: Fields): string => textOf(fields.bytes());
 
 export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcRequest, { type: Type }>> } = {
   register: { code: 1, encode: () => [], decode: () => ({ type: 'register' }) },
