@@ -1,6 +1,15 @@
 // `npm test`: installs, builds and runs the quick tests. `--long` runs the slow ones (`*.slow.test.ts`) instead. `--full` runs
 // both, with every case of the tests that otherwise take a fixed sample. Other arguments select test files by a part of their path.
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { build, install, run } from './build.mjs';
 
@@ -51,6 +60,26 @@ function together(files) {
   });
 }
 
+const MEMORY = '/dev/shm';
+const MEMORY_BYTES_MIN = 8 * 2 ** 30;
+
+/**
+ * Creates a temporary directory in memory, if the system has a large one that allows executables. On a shared disk,
+ * one test's `npm install` can stall another test's `fdatasync` for seconds, and its leader then correctly steps down.
+ */
+function directoryInMemory() {
+  if (process.platform !== 'linux' || !existsSync(MEMORY)) return undefined;
+  const mounts = readFileSync('/proc/mounts', 'utf8').split('\n');
+  const mount = mounts.findLast((line) => line.includes(` ${MEMORY} tmpfs `));
+  const { bavail, bsize } = statfsSync(MEMORY);
+  if (mount === undefined || mount.includes('noexec') || bavail * bsize < MEMORY_BYTES_MIN) return undefined;
+  const directory = mkdtempSync(join(MEMORY, 'kvraft-'));
+  process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
+  // Exit in an orderly way, so that an interrupted run does not leave its files in memory.
+  process.on('SIGINT', () => process.exit(130));
+  return directory;
+}
+
 const options = [
   // Many tests wait for processes and disks, so run three at a time on two cores.
   '--test-concurrency=3',
@@ -59,6 +88,7 @@ const options = [
   '--enable-source-maps',
 ];
 const runs = [...together(files.filter((file) => !isAlone(file))), ...files.filter(isAlone)];
-run(process.execPath, ['--test', ...options, ...runs], {
-  env: { ...process.env, ...(isFull ? { KVRAFT_TEST_FULL: '1' } : {}) },
-});
+const env = { ...process.env };
+if (isFull) env.KVRAFT_TEST_FULL = '1';
+else env.TMPDIR ??= directoryInMemory();
+run(process.execPath, ['--test', ...options, ...runs], { env });

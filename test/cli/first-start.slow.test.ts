@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
 import type { ServerStatus } from '#dist/server/status.js';
-import { commandIn, kvraftIn, Program } from '../support/command.ts';
+import { commandIn, kvraftIn, Program, withoutDelayNotices } from '../support/command.ts';
 import { run } from '../support/installed.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, until } from '../support/processes.ts';
@@ -33,7 +33,7 @@ async function greeted(program: Program): Promise<string> {
 async function stop(program: Program): Promise<void> {
   program.process.kill('SIGINT');
   const { code, stderr } = await program.ended();
-  assert.deepEqual([code, stderr], [0, '']);
+  assert.deepEqual([code, withoutDelayNotices(stderr)], [0, '']);
 }
 
 /** Runs the commands from the startup message, with the build under test in place of `npx kvraft`. */

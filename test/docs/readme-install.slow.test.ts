@@ -5,14 +5,12 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { withoutDelayNotices } from '../support/command.ts';
 import { run } from '../support/installed.ts';
 import { blocks } from '../support/pages.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
-
-/** The log lines with which a server correctly warns about a busy machine. */
-const SLOW_MACHINE = /^.*(a log write is taking too long|bootstrapping a new cluster without).*$/gm;
 
 /** Runs a shell command against the servers, and returns its output. */
 type Client = (command: string) => Promise<string>;
@@ -70,7 +68,7 @@ test('the shell commands of the README work in the order in which they are print
   await run(directory, 'git', ['clone', '--quiet', '--shared', root, clone]);
   await withFreePorts(join(clone, 'config.json'), join(clone, 'config.json'));
   await whileServing(clone, start, async (client, output) => {
-    assert.doesNotMatch(output.replaceAll(SLOW_MACHINE, ''), /warn/i);
+    assert.doesNotMatch(withoutDelayNotices(output), /warn/i);
     for (const line of [/^ {2}curl /m, /^ {2}etcdctl /m, /^ {2}redis-cli /m]) assert.match(output, line);
     await put(client);
     const [, url = ''] = /The web console is at (\S+)/.exec(output) ?? [];

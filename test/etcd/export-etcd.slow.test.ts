@@ -9,9 +9,9 @@ import { createPrng } from '#dist/base/prng.js';
 import { connect } from '#dist/client/index.js';
 import { Authority } from '#dist/tls/authority.test-support.js';
 import { openTls } from '#dist/tls/open-tls.js';
-import { commandIn, kvraft as run, kvraftIn } from '../support/command.ts';
+import { commandIn, kvraft as run, kvraftIn, withoutDelayNotices } from '../support/command.ts';
 import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
-import { base64, Store, withoutDelayNotice } from '../support/migration.ts';
+import { base64, Store } from '../support/migration.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { whyWithout } from '../support/programs.ts';
@@ -156,7 +156,7 @@ test('an export reports what etcd cannot hold, and grants no more than kvraft di
   const before = await etcd.keys();
   const again = async (...options: string[]): Promise<string> => {
     const result = await run('export', 'etcd', etcd.endpoint, ...config, ...options);
-    return `${result.code} ${withoutDelayNotice(result.stderr)}`;
+    return `${result.code} ${withoutDelayNotices(result.stderr)}`;
   };
   assert.match(await again(), /^2 kvraft: etcd already has 3 keys: .*--overwrite/);
   assert.match(await again('--prefix', 'new/'), /^2 kvraft: etcd already has role .*user ada/);
@@ -281,7 +281,7 @@ test('an export and an import work with TLS and users on both sides', { skip }, 
     ];
     const { code, stderr } = await kvraftIn({ env }, command, 'etcd', ...args);
     assert.equal(code, 0, stderr);
-    return withoutDelayNotice(stderr);
+    return withoutDelayNotices(stderr);
   };
 
   assert.match(await move('import', '--once'), /^warning: etcd requires authentication/);

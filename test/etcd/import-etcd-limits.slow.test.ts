@@ -1,9 +1,9 @@
 /** Imports with silent servers, large requests and authentication. */
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
-import { Command, kvraftIn } from '../support/command.ts';
+import { Command, kvraftIn, withoutDelayNotices } from '../support/command.ts';
 import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
-import { base64, printed, Store, withoutDelayNotice } from '../support/migration.ts';
+import { base64, printed, Store } from '../support/migration.ts';
 import { until } from '../support/processes.ts';
 import { whyWithout } from '../support/programs.ts';
 
@@ -155,7 +155,7 @@ test(
       const args = [etcd.endpoint, '--to', kvraft.endpoint, '--etcd-user', 'root', '--once', ...options];
       const { code, stderr } = await kvraftIn({ env }, 'import', 'etcd', ...args);
       assert.equal(code, 0, stderr);
-      return withoutDelayNotice(stderr);
+      return withoutDelayNotices(stderr);
     };
     assert.match(
       await copy('--no-users'),

@@ -4,9 +4,8 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Command, kvraft as run } from '../support/command.ts';
+import { Command, kvraft as run, withoutDelayNotices } from '../support/command.ts';
 import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
-import { withoutDelayNotice } from '../support/migration.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
@@ -21,7 +20,7 @@ async function copyOnce(
   ...options: string[]
 ): Promise<string> {
   const args = ['--once', '--no-users', '--config', cluster.configFile, ...options];
-  return withoutDelayNotice((await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr);
+  return withoutDelayNotices((await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr);
 }
 
 /** Grants a lease in etcd, and renews it there until the test ends. Returns its id. */
@@ -131,7 +130,7 @@ test(
         ...options,
         ...config,
       );
-      return `${code} ${withoutDelayNotice(stderr)}`;
+      return `${code} ${withoutDelayNotices(stderr)}`;
     };
     const keys = async (): Promise<string> =>
       (await etcdctl(here, ['get', 'a', 'z', '--keys-only'])).stdout.trim().split(/\n+/).join(' ');

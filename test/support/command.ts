@@ -12,6 +12,13 @@ export interface CommandResult {
   readonly stderr: string;
 }
 
+/** The lines with which servers and commands correctly report that the machine was slow. */
+const DELAY_NOTICE =
+  /^.*(a log write is taking too long|bootstrapping a new cluster without|is not responding: retrying$).*\n/gm;
+
+/** Removes the notices that depend on the machine's load from a program's output. */
+export const withoutDelayNotices = (output: string): string => output.replace(DELAY_NOTICE, '');
+
 /** Overrides for a child process's environment. */
 export interface Surroundings {
   readonly cwd?: string;

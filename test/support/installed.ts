@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
-import { Program } from './command.ts';
+import { Program, withoutDelayNotices } from './command.ts';
 import { root } from './root.ts';
 import { platforms } from './platforms.ts';
 import { freePorts } from './ports.ts';
@@ -77,5 +77,5 @@ export async function assertRuns(project: string, application: string, node: str
   await redis.expect([['eval', 'return 6 * 7', '0'], ':42']);
   servers.process.kill('SIGINT');
   const { code, stderr } = await servers.ended();
-  assert.deepEqual([code, stderr], [0, '']);
+  assert.deepEqual([code, withoutDelayNotices(stderr)], [0, '']);
 }

@@ -84,10 +84,6 @@ export class Store {
   }
 }
 
-/** Removes the notice that a command prints when a server is slow to answer its first request. */
-export const withoutDelayNotice = (stderr: string): string =>
-  stderr.replace(/^\S+ is not responding: retrying\n/gm, '');
-
 /** Waits until a command has printed a match to standard error. */
 export async function printed(command: Program, pattern: RegExp): Promise<void> {
   await until(`${pattern} is printed`, () =>
