@@ -153,3 +153,20 @@ test('each read fails at its own deadline, in whatever state it is', () => {
   assert.equal(answered.at(-1), 'later@0');
   assert.equal(reads.count, 0);
 });
+
+// A connection with pipelined requests starts its next read in the callback of the previous one.
+for (const stage of ['queued', 'asked', 'confirmed'] as const) {
+  test(`a read that is added in the timeout callback of another (${stage}) is answered`, () => {
+    const { reads, answered, add } = setUp();
+    reads.add(100, () => add('next'));
+    add('earlier');
+    const first = stage === 'queued' ? null : reads.ask(0);
+    if (first !== null && stage === 'confirmed') reads.confirm({ context: first, index: 7, stampMs: 42 }, 0);
+    reads.expire(100);
+    for (const context of [first, reads.ask(100)])
+      if (context !== null) reads.confirm({ context, index: 7, stampMs: 42 }, 100);
+    reads.applied(7, 0);
+    assert.deepEqual(answered, ['earlier@42', 'next@42']);
+    assert.equal(reads.count, 0);
+  });
+}

@@ -192,7 +192,9 @@ export class Reads {
       ({ deadlineMs }) => deadlineMs <= nowMs,
       () => new KvraftError('TIMEOUT', message, { retryable: true }),
     );
-    this.#unasked = keep(this.#unasked);
+    // The callback of a failed read can queue another one.
+    const kept = keep(this.#unasked.splice(0));
+    this.#unasked = kept.concat(this.#unasked);
     for (const [context, group] of this.#asked) {
       const reads = keep(group.reads);
       if (reads.length === 0) this.#asked.delete(context);
