@@ -1,9 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import v8 from 'node:v8';
+import vm from 'node:vm';
+import { nodeClock } from '../../base/node-clock.ts';
+import type { Ready } from '../../raft/ready.ts';
 import { Stage, RELIABLE_NETWORK } from '../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../verification/sim/sim-server.ts';
 import { joinRequests, type ExplainedRequest } from '../../server/cluster/slow-requests.ts';
 import type { StepName } from './slow-request.ts';
+import { Traces } from './traces.ts';
+
+v8.setFlagsFromString('--expose-gc');
+const collectGarbage = vm.runInNewContext('gc') as () => void;
 
 const SEED = 31;
 const PATIENCE_MS = 20_000;
@@ -126,4 +135,29 @@ test('writes and reads are traced with the name that their client had', () => {
     client ? [`${kind} ${client.name}`] : [],
   );
   assert.deepEqual(named.toSorted(), ['read mailer', 'write mailer']);
+});
+
+test('a retained trace does not keep its command in memory', async () => {
+  const machine = { describe: () => null };
+  const traces = new Traces({ clock: nodeClock, node: { id: 1, leaderId: 1 }, machine });
+  const traced = (trace: (command: Uint8Array) => void): WeakRef<Uint8Array> => {
+    const command = new Uint8Array(8);
+    trace(command);
+    return new WeakRef(command);
+  };
+  const nowMs = nodeClock.monotonicMs();
+  const entries = [{ index: 1, term: 1, type: 'normal', stampMs: 0, data: new Uint8Array(0) } as const];
+  traces.times.began({ entries, messages: [], committedEntries: entries } as unknown as Ready<never>, nowMs);
+  const commands = [
+    traced((command) => traces.wrote({ command, beganMs: nowMs, sentMs: nowMs }, 1, nowMs)),
+    traced((command) => traces.led(2, command, 1)),
+  ];
+  traces.tick(nowMs);
+  await setImmediate();
+  collectGarbage();
+  assert.deepEqual(
+    commands.map((command) => command.deref()),
+    [undefined, undefined],
+  );
+  assert.equal(traces.requests.length, 2);
 });

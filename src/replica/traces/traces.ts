@@ -254,18 +254,18 @@ interface TraceSetup extends Pick<SlowRequest, 'at' | 'server' | 'kind'> {
 
 /** A retained request, with the times of all steps that it waited for. */
 class Trace {
-  readonly #setup: TraceSetup;
+  readonly #setup: Omit<TraceSetup, 'command'>;
   readonly #stages: Stage[];
   #contributions: readonly Contribution[];
   /** Released once it is described, because a command can be large. */
   #command: Uint8Array | null;
   #description: CommandDescription | null = null;
 
-  constructor(setup: TraceSetup) {
+  constructor({ command, ...setup }: TraceSetup) {
     this.#setup = setup;
     this.#stages = [...setup.stages];
     this.#contributions = setup.contributions?.() ?? [];
-    this.#command = setup.command;
+    this.#command = command;
   }
 
   get index(): number {
