@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { after, test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
+import { needFor } from '../../base/releases.ts';
 import { memberId } from '../../raft/types.ts';
 import { nodeVfs } from '../../wal/node-vfs.ts';
 import { Identity } from './identity.ts';
@@ -53,4 +54,34 @@ test('an identity file from an early version, without a checksum, is accepted', 
   assert.equal(typeof checksum, 'number');
   fs.writeFileSync(file, JSON.stringify(rest));
   assert.equal(open(directory).clusterId, '0123456789abcdef');
+});
+
+test('a change that could not be saved has no effect, so that the next attempt saves it', (t) => {
+  const member = memberId(2, 0);
+  const stateOf = (identity: Identity): unknown[] => {
+    const { needs, heardOf, clusterId, logCreated, foundingServers } = identity;
+    return [needs, heardOf, clusterId, logCreated, foundingServers, identity.pinOf(member)];
+  };
+  const changes: ((identity: Identity) => void)[] = [
+    (identity) => identity.need(needFor(2)),
+    (identity) => identity.pin(member, 'fedcba9876543210'),
+    (identity) => identity.hearOf('0123456789abcdef'),
+    (identity) => identity.joinCluster('0123456789abcdef'),
+    (identity) => identity.markLogCreated('raft'),
+    (identity) => identity.reconfigure([1, 2]),
+  ];
+  const rename = t.mock.method(nodeVfs, 'rename');
+  for (const change of changes) {
+    const directory = newDirectory();
+    const identity = open(directory);
+    const before = stateOf(identity);
+    rename.mock.mockImplementationOnce(() => {
+      throw new Error('the disk is full');
+    });
+    assert.throws(() => change(identity), /the disk is full/);
+    assert.deepEqual(stateOf(identity), before);
+    change(identity);
+    assert.notDeepEqual(stateOf(identity), before);
+    assert.deepEqual(stateOf(open(directory)), stateOf(identity));
+  }
 });

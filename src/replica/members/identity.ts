@@ -148,7 +148,7 @@ export class Identity {
       pins: {},
     };
     const identity = new Identity(vfs, directory, file, release);
-    identity.#save();
+    identity.#save(file);
     return identity;
   }
 
@@ -173,8 +173,7 @@ export class Identity {
     const foundingServers = inOrder(servers);
     const isNews = foundingServers.join() !== this.foundingServers.join();
     if (!isNews || this.clusterId !== '' || this.heardOf !== '') return;
-    this.#file.foundingServers = foundingServers;
-    this.#save();
+    this.#save({ ...this.#file, foundingServers });
   }
 
   get logCreated(): boolean {
@@ -187,8 +186,7 @@ export class Identity {
   }
 
   hearOf(clusterId: string): void {
-    this.#file.heardOf = clusterId;
-    this.#save();
+    this.#save({ ...this.#file, heardOf: clusterId });
   }
 
   pinOf(member: MemberId): string | undefined {
@@ -196,8 +194,7 @@ export class Identity {
   }
 
   pin(member: MemberId, incarnation: string): void {
-    this.#file.pins[String(member)] = incarnation;
-    this.#save();
+    this.#save({ ...this.#file, pins: { ...this.#file.pins, [member]: incarnation } });
   }
 
   /** The release that a build must support to open this data directory. */
@@ -212,15 +209,13 @@ export class Identity {
   need(needs: ReleaseNeed): void {
     if (needs.release === this.needs.release) return;
     const { format: _format, needs: _needs, ...rest } = this.#file;
-    this.#file =
-      needs.release === 1 ? { format: FORMAT_1, ...rest } : { format: FORMAT, needs: { ...needs }, ...rest };
-    this.#save();
+    this.#save(
+      needs.release === 1 ? { format: FORMAT_1, ...rest } : { format: FORMAT, needs: { ...needs }, ...rest },
+    );
   }
 
   markLogCreated(engine: EngineName): void {
-    this.#file.logCreated = true;
-    this.#file.engine = engine;
-    this.#save();
+    this.#save({ ...this.#file, logCreated: true, engine });
   }
 
   /** Rejects a log written by the other engine, whose terms would be misread as views or vice versa. */
@@ -235,15 +230,15 @@ export class Identity {
   }
 
   joinCluster(clusterId: string): void {
-    this.#file.clusterId = clusterId;
-    this.#save();
+    this.#save({ ...this.#file, clusterId });
   }
 
-  #save(): void {
+  /** Adopts `next` only once it is durable, because some callers survive a failure and try again. */
+  #save(next: IdentityFile): void {
     const path = `${this.#directory}/${FILE}`;
     const file = this.#vfs.open(`${path}.new`, true);
     try {
-      const sealed: SealedFile = { ...this.#file, checksum: checksumOf(this.#file) };
+      const sealed: SealedFile = { ...next, checksum: checksumOf(next) };
       const bytes = Buffer.from(JSON.stringify(sealed, null, 2) + '\n', 'utf8');
       file.truncateSync(0);
       file.writeSync([bytes], 0);
@@ -253,6 +248,7 @@ export class Identity {
     }
     this.#vfs.rename(`${path}.new`, path);
     this.#vfs.syncDirectory(this.#directory);
+    this.#file = next;
   }
 }
 
