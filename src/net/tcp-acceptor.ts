@@ -104,7 +104,10 @@ export class Acceptor {
         onClose: (error) => this.#onClose(incoming, error),
       }),
       remote: socket.remoteAddress ?? 'nowhere',
-      guard: new Guard(this.#options.onException, () => incoming.socket.destroy(null)),
+      guard: new Guard(
+        (error) => this.#onException(incoming, error),
+        () => incoming.socket.destroy(null),
+      ),
       onFrame: (payload) => this.#onHello(incoming, payload),
       name: null,
       member: NO_MEMBER,
@@ -153,6 +156,13 @@ export class Acceptor {
     const connections = [...this.#pending, ...this.#admins.keys(), ...this.#peers.values()];
     for (const incoming of connections) incoming.socket.destroy(null);
     for (const socket of this.#handshakes) socket.destroy();
+  }
+
+  #onException(incoming: IncomingConnection, error: unknown): void {
+    // A build that is too old for its cluster must exit. It learns that only here, because the others refuse its calls.
+    const isTooOld = error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION';
+    if (isTooOld && this.#pending.has(incoming)) throw error;
+    this.#options.onException(error);
   }
 
   #evict(incoming: IncomingConnection): void {
