@@ -169,7 +169,7 @@ export interface LeaseGrantOp {
 
 /**
  * The owner of a lease that was imported from etcd, where leases have none. Any user with write permission can renew it,
- * and a user who can write all its keys can revoke it. No user has this id.
+ * and a user who can write all its keys can revoke it or attach keys to it. No user has this id.
  */
 export const SHARED_OWNER = 2;
 

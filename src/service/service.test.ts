@@ -5,7 +5,8 @@ import { limits } from '../base/limits.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { rangeOf } from '../kv/access/permissions.ts';
 import { set } from '../kv/kv.test-support.ts';
-import type { Op } from '../kv/ops.ts';
+import { SHARED_OWNER, type Op } from '../kv/ops.ts';
+import type { TransactionStep } from '../kv/transactions/transaction.ts';
 import { ManualClock } from '../protocols/text/connection.test-support.ts';
 import { GuardedStore, passwordHash } from './access/guarded-store.test-support.ts';
 import type { Principal } from './access/principal.ts';
@@ -177,6 +178,29 @@ for (const path of ['write', 'batch'] as const) {
     ];
     for (const op of ops) assert.equal(bench[path](bench.as('app'), op), 'PERMISSION_DENIED', op.op);
     assert.equal(bench[path](bench.as('app'), set(key, 'new')), 'ok');
+  });
+
+  test(`${path} attaches a key to a shared lease only for a user who can write all its keys`, () => {
+    const bench = new Bench();
+    const value = Buffer.of(1);
+    const attach = (key: string, lease: number): Op => ({
+      ...{ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always', lease },
+    });
+    const open = (name: bigint): Op => ({ op: 'lease-open', ttlMs: 60_000, name, owner: SHARED_OWNER });
+    bench.write(bench.as('ada'), open(101n), open(102n), { op: 'lease-grant', ttlMs: 60_000 });
+    bench.write(bench.as('ada'), attach('app/1', 1), attach('secret/1', 2), attach('secret/2', 3));
+    const codes = (lease: number): string[] => {
+      const put: TransactionStep = { step: 'put', key: 'app/2', value, lease, withPrevious: false };
+      const transaction = { conditions: [], ifHeld: [], otherwise: [put] };
+      const nested = { ...transaction, ifHeld: [{ step: 'transaction', transaction } as const], otherwise: [] };
+      const ops: Op[] = [
+        attach('app/2', lease),
+        { op: 'cas', key: 'app/2', value, flags: 0, ttlMs: 0, version: 1, lease },
+        { op: 'transaction', transaction: nested },
+      ];
+      return [...new Set(ops.map((op) => bench[path](bench.as('app'), op)))];
+    };
+    assert.deepEqual([1, 2, 3].map(codes), [['ok'], ['PERMISSION_DENIED'], ['ok']]);
   });
 }
 

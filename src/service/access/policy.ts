@@ -8,7 +8,7 @@ import { isKeyOp, SHARED_OWNER, type Op, type StateOp } from '../../kv/ops.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
 import { namedKeys, usesScripts } from '../../kv/redis/table.ts';
-import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
+import { onlyKeyOf, touchedBy, type Transaction } from '../../kv/transactions/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Auditor } from './auditor.ts';
 import { authenticationRequired, denied, unauthenticated, type Principal } from './principal.ts';
@@ -92,9 +92,17 @@ export class Policy {
     permissions: Permissions,
     { ops, terms }: WriteRequest,
   ): KvraftError | null {
+    let leases: Set<number> | undefined;
     for (const [index, op] of ops.entries()) {
       const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return denied(principal.user, missing, index);
+      // As in etcd, a user must not add a key that keeps the users of a shared lease from revoking it.
+      for (const lease of attachedTo(op)) {
+        if (this.#setup.machine.lease(lease)?.owner !== SHARED_OWNER || leases?.has(lease) === true) continue;
+        if (!this.#mayWriteKeysOf(lease, permissions))
+          return denied(principal.user, 'attach keys to this lease', index);
+        (leases ??= new Set()).add(lease);
+      }
     }
     const lock = terms?.fence?.lock;
     return lock === undefined || permissions.may('read', lock)
@@ -131,9 +139,7 @@ export class Policy {
         const owner = machine.lease(op.lease)?.owner ?? 0;
         if (!permissions.mayAny('write')) return false;
         if (owner !== SHARED_OWNER) return owner === 0 || owner === principal.userId;
-        if (op.op === 'lease-revoke')
-          for (const key of machine.leaseKeys(op.lease)) if (!permissions.may('write', key)) return false;
-        return true;
+        return op.op !== 'lease-revoke' || this.#mayWriteKeysOf(op.lease, permissions);
       }
       case 'access': {
         // Users are allowed to change their own password.
@@ -142,7 +148,27 @@ export class Policy {
       }
     }
   }
+
+  #mayWriteKeysOf(lease: number, permissions: Permissions): boolean {
+    if (permissions.mayAll('write')) return true;
+    for (const key of this.#setup.machine.leaseKeys(lease)) if (!permissions.may('write', key)) return false;
+    return true;
+  }
 }
+
+const NO_LEASES: readonly number[] = [];
+
+/** The leases to which an operation can attach keys. */
+function attachedTo(op: Op): readonly number[] {
+  if (op.op === 'set' || op.op === 'cas') return op.lease ? [op.lease] : NO_LEASES;
+  return op.op === 'transaction' && op.transaction !== null ? leasesOfPuts(op.transaction) : NO_LEASES;
+}
+
+const leasesOfPuts = ({ ifHeld, otherwise }: Transaction): number[] =>
+  [...ifHeld, ...otherwise].flatMap((step) => {
+    if (step.step === 'transaction') return leasesOfPuts(step.transaction);
+    return step.step === 'put' && step.lease ? step.lease : [];
+  });
 
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
