@@ -4,6 +4,7 @@ import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { rangeOf } from '../kv/access/permissions.ts';
+import { decodeCommand, encodeCommand } from '../kv/commands.ts';
 import { set } from '../kv/kv.test-support.ts';
 import { SHARED_OWNER, type Op } from '../kv/ops.ts';
 import type { TransactionStep } from '../kv/transactions/transaction.ts';
@@ -192,7 +193,11 @@ for (const path of ['write', 'batch'] as const) {
     const codes = (lease: number): string[] => {
       const put: TransactionStep = { step: 'put', key: 'app/2', value, lease, withPrevious: false };
       const transaction = { conditions: [], ifHeld: [], otherwise: [put] };
-      const nested = { ...transaction, ifHeld: [{ step: 'transaction', transaction } as const], otherwise: [] };
+      const nested = {
+        ...transaction,
+        ifHeld: [{ step: 'transaction', transaction } as const],
+        otherwise: [],
+      };
       const ops: Op[] = [
         attach('app/2', lease),
         { op: 'cas', key: 'app/2', value, flags: 0, ttlMs: 0, version: 1, lease },
@@ -202,6 +207,49 @@ for (const path of ['write', 'batch'] as const) {
     };
     assert.deepEqual([1, 2, 3].map(codes), [['ok'], ['PERMISSION_DENIED'], ['ok']]);
   });
+
+  for (const op of ['lease-keep-alive', 'lease-revoke'] as const) {
+    for (const [owner, grantedBefore, code, isChanged] of [
+      ['ada', 'readBarrier', 'PERMISSION_DENIED', false],
+      ['ada', 'propose', 'ok', false],
+      ['app', 'readBarrier', 'ok', true],
+    ] as const) {
+      test(`${path} checks the owner in a ${op} of a lease that ${owner} is granted before ${grantedBefore}`, () => {
+        const bench = new Bench();
+        const { store } = bench;
+        const { machine } = store;
+        const access = { user: machine.access.users.get(owner)?.id ?? 0, version: machine.access.version };
+        const session = Number(bench.submit(bench.as(owner), { command: 'register' }));
+        const ops = [{ op: 'lease-grant', ttlMs: 60_000, owner: access.user } as const];
+        const batch = {
+          command: 'batch',
+          session,
+          number: 1,
+          lowest: 1,
+          atomic: false,
+          ops,
+          access,
+        } as const;
+        let granted: unknown;
+        const grant = (): void => {
+          machine.apply(encodeCommand(batch), machine.stampMs);
+          granted ??= machine.lease(1);
+        };
+        const [readBarrier, propose] = [store.readBarrier.bind(store), store.propose.bind(store)];
+        store.readBarrier = (...barrier) => {
+          if (grantedBefore === 'readBarrier') grant();
+          readBarrier(...barrier);
+        };
+        store.propose = (...proposal) => {
+          if (decodeCommand(proposal[0], machine.release)?.command === 'batch') grant();
+          propose(...proposal);
+        };
+        assert.equal(bench[path](bench.as('app'), { op, lease: 1 }), code);
+        assert.ok(granted !== undefined);
+        assert.equal(machine.lease(1) !== granted, isChanged);
+      });
+    }
+  }
 }
 
 test('a scan stays within its range, and a partial one within the current permissions', () => {

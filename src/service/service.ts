@@ -188,14 +188,10 @@ export class Service {
     // A batch of the server's session has one user, the server, so a Redis request names its own.
     const signed = hasRedis ? ops.map((op) => this.#withOrigin(op, principal)) : ops;
     const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
-    this.#admit(
-      callOf(
-        isPlain ? signed : withOwner(signed, principal, this.#machine.release),
-        deadlineMs,
-        answer,
-        origin,
-      ),
-    );
+    const owned = isPlain ? signed : withOwner(signed, principal, this.#machine.release);
+    const call = callOf(owned, deadlineMs, answer, origin);
+    if (!this.#policy.hasUnknownLease(ops)) return this.#admit(call);
+    this.#catchUp(deadlineMs, (error) => (error === null ? this.#admit(call) : fail(call, error)));
   }
 
   /**
@@ -228,7 +224,11 @@ export class Service {
       };
       this.#propose(this.#signed(command, principal), deadlineMs, ended, undefined, principal);
     };
-    this.authorize(principal, request, deadlineMs, propose);
+    if (command.command !== 'batch' || !this.#policy.hasUnknownLease(command.ops))
+      return this.authorize(principal, request, deadlineMs, propose);
+    this.#catchUp(deadlineMs, (error) =>
+      principal.guard.run(propose, error ?? this.check(principal, request)),
+    );
   }
 
   /** Opens a backup for an administrator, who has to close it. */
@@ -293,7 +293,8 @@ export class Service {
 
   /** Queues an admitted write for the next batch. */
   protected enqueue(call: Call): void {
-    this.#session.enqueue(call);
+    const ops = this.#policy.withoutUnknownLeases(call.ops);
+    this.#session.enqueue(ops === call.ops ? call : { ...call, ops });
   }
 
   #admit(call: Call): void {
@@ -348,7 +349,11 @@ export class Service {
   #confirm(refusal: KvraftError, deadlineMs: number, done: (error: KvraftError | null) => void): void {
     if (refusal.code === 'QUOTA_EXCEEDED' || refusal.code === 'TOO_LARGE')
       this.#clock.defer(() => done(null));
-    else this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
+    else this.#catchUp(deadlineMs, done);
+  }
+
+  #catchUp(deadlineMs: number, done: (error: KvraftError | null) => void): void {
+    this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
   }
 
   /** Observes a write, and adds the records that its `visit` operations read back. */
@@ -384,7 +389,7 @@ export class Service {
         const named = command.ops.some(isRedis)
           ? command.ops.map((op) => this.#withOrigin(op, principal))
           : command.ops;
-        const ops = withOwner(named, principal, this.#machine.release);
+        const ops = withOwner(this.#policy.withoutUnknownLeases(named), principal, this.#machine.release);
         if (version > 0) return { ...command, ops, access: { user, version } };
         return ops === command.ops ? command : { ...command, ops };
       }

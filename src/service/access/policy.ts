@@ -4,7 +4,7 @@ import type { Permissions } from '../../kv/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../kv/key-sizes.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
-import { isKeyOp, SHARED_OWNER, type Op, type StateOp } from '../../kv/ops.ts';
+import { isKeyOp, SHARED_OWNER, type LeaseOp, type Op, type StateOp } from '../../kv/ops.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
 import { namedKeys, usesScripts } from '../../kv/redis/table.ts';
@@ -86,6 +86,21 @@ export class Policy {
     const missing = missingFor(request, permissions);
     return missing === null ? null : denied(principal.user, missing);
   }
+
+  /** Whether an operation renews or revokes a lease whose owner cannot be checked. The caller needs a read barrier first. */
+  hasUnknownLease(ops: readonly Op[]): boolean {
+    return this.#setup.machine.access.isOn && ops.some(this.#isOnUnknownLease);
+  }
+
+  /** Makes admitted operations on unknown leases fail with `lease-not-found`, even if another user gets the id before they are applied. */
+  withoutUnknownLeases(ops: readonly Op[]): readonly Op[] {
+    if (!this.hasUnknownLease(ops)) return ops;
+    return ops.map((op) => (this.#isOnUnknownLease(op) ? { ...op, lease: 0 } : op));
+  }
+
+  readonly #isOnUnknownLease = (op: Op): op is LeaseOp<'lease-keep-alive'> | LeaseOp<'lease-revoke'> =>
+    (op.op === 'lease-keep-alive' || op.op === 'lease-revoke') &&
+    this.#setup.machine.lease(op.lease) === undefined;
 
   #writeDenial(
     principal: Principal,
