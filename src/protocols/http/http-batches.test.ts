@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { KvraftError } from '../../base/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { head, RawClient, start } from './http.test-support.ts';
+import { fill, head, RawClient, start } from './http.test-support.ts';
 
 async function open(t: TestContext, options: Parameters<typeof start>[1] = {}) {
   const running = await start(t, options);
@@ -118,6 +119,36 @@ test('a wait for a lock fails when the leader is lost', async (t) => {
   service.loseLeader();
   const [status, { code }] = await waiting;
   assert.deepEqual([status, code, service.watch.count], [503, 'NOT_LEADER', 0]);
+});
+
+test('a lagging server does not report a released lock as held', async (t) => {
+  const { send, service } = await open(t, { silent: true });
+  fill(service, ['job']);
+  // The release was acknowledged elsewhere. This server applies it only when it next contacts the leader.
+  service.write([{ op: 'delete', key: 'job', version: 0 }], 0, () => undefined);
+  service.onRequest = () =>
+    void setImmediate(() => {
+      while (!service.isIdle) service.finishOne();
+    });
+  assert.equal((await send('POST', '/v1/locks/job', {}))[0], 200);
+  assert.equal((await send('POST', '/v1/locks/job', {}))[0], 409);
+});
+
+test('a lock is not reported as held when the write that acquires it times out', async (t) => {
+  const { send, service } = await open(t, { silent: true });
+  for (const [outcome, expected] of [
+    ['unknown', 504],
+    ['not-applied', 503],
+  ] as const) {
+    const error = new KvraftError('TIMEOUT', 'no majority', { outcome, retryable: true });
+    // The writes grant a lease, create the key, and revoke the lease.
+    let writes = 0;
+    service.onRequest = () => {
+      const fails = ++writes === 2;
+      setImmediate(() => (fails ? service.failOne(error) : service.finishOne()));
+    };
+    assert.equal((await send('POST', '/v1/locks/job', {}))[0], expected);
+  }
 });
 
 test('keys are deleted with their lease', async (t) => {

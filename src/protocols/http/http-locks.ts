@@ -132,9 +132,15 @@ class Acquiring {
       () => this.#stopWaiting(),
       () => this.#fail(new KvraftError('STOPPED', 'the server is shutting down', { retryable: true })),
     );
-    // A waiter needs no lease yet. If this stale read wrongly shows the lock as held, the waiter is woken soon.
-    read(this.#options, this.#exchange, true, (view) => {
+    this.#look(true);
+  }
+
+  /** A waiter needs no lease yet. If a stale read wrongly shows the lock as held, the waiter is woken soon. */
+  #look(isStale: boolean): void {
+    read(this.#options, this.#exchange, isStale, (view) => {
       if (view.metadata(this.#query.key) === undefined) this.#grant();
+      // A client that does not wait is refused only behind a read barrier, because this server may be lagging.
+      else if (isStale && this.#query.waitMs === 0) this.#look(false);
       else this.#wait();
     });
   }
@@ -162,7 +168,7 @@ class Acquiring {
         // The client is gone or did not get the lock, so revoke the lease. If that fails, the lease expires.
         const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
         service.write([{ op: 'lease-revoke', lease }], deadlineMs, () => undefined, principal);
-        if (refusal !== undefined) this.#fail(refusal);
+        if (refusal !== undefined) this.#exchange.fail(refusal);
         else if (result?.status === 'exists') this.#wait();
         else if (result?.status === 'lease-not-found') this.#grant();
         else if (result !== undefined) this.#fail(failureOf(op, result) ?? lost());
