@@ -35,6 +35,10 @@ test('conditional writes follow HTTP semantics, and a failed one returns the cur
     ['DELETE', { 'If-Match': '"8", "7"' }, 204, null],
     ['PUT', {}, 201, '"10"'],
     ['PUT', {}, 204, '"11"'],
+    // Both headers must hold, also for a version that If-Match lists.
+    ['PUT', { 'If-Match': '"11"', 'If-None-Match': '*' }, 412, '"11"'],
+    ['DELETE', { 'If-Match': '"10", "11"', 'If-None-Match': '"11"' }, 412, '"11"'],
+    ['PUT', { 'If-Match': '"11", "12"', 'If-None-Match': '"12"' }, 204, '"12"'],
   ];
   for (const [method, headers, status, etag] of steps) {
     const response = await ask(method, '/v1/keys/k', { headers });

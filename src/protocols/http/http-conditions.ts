@@ -61,7 +61,7 @@ export class HttpConditions {
   /** A guess, made without reading the key, at a state that satisfies the conditions. */
   get likelyState(): KeyState {
     if (this.#match === null) return null;
-    const versions = this.#match === '*' ? [] : this.#match.filter(({ isWeak }) => !isWeak);
+    const versions = this.#match === '*' ? [] : this.#match.filter(({ version }) => this.hold(version));
     return versions.length === 0 ? NO_VERSION : Math.max(...versions.map(({ version }) => version));
   }
 
