@@ -416,3 +416,24 @@ test('a stream ends when the leader is lost, and resumes without a gap', async (
   await ask('PUT', '/v1/keys/b', { body: '2' });
   assert.deepEqual(await (await follow('?values=text', { 'last-event-id': events.id })).take(1), ['put b 2']);
 });
+
+test('a client that reconnects leaves no additional heartbeat timer behind', async (t) => {
+  const clock = new ManualClock();
+  const { listener, service } = await start(t, { clock });
+  const connect = async (): Promise<RawClient> => {
+    const client = new RawClient(listener.port);
+    client.send(head('GET', '/v1/changes'));
+    await client.expect(/id: 0/);
+    return client;
+  };
+  const setTimer = t.mock.method(clock, 'setTimer');
+  for (let i = 0; i < 3; i++) {
+    (await connect()).socket.destroy();
+    while (service.watch.count > 0) await new Promise(setImmediate);
+  }
+  const client = await connect();
+  setTimer.mock.resetCalls();
+  clock.advance(500);
+  assert.equal(setTimer.mock.calls.filter(({ arguments: [delayMs] }) => delayMs === 500).length, 1);
+  client.socket.destroy();
+});

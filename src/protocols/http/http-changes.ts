@@ -44,6 +44,8 @@ class HttpChanges implements StreamsHost {
   readonly #callbacks = new Map<number, (() => void)[]>();
   readonly #texts = new WeakMap<readonly ChangeEvent[], Map<ValueStyle | undefined, Buffer>>();
   readonly #summaries: ChangeSummaries;
+  /** True while the heartbeat timer is set, which outlasts the last stream by a tick. */
+  #isTicking = false;
 
   constructor({ service, clock }: HttpChangesOptions) {
     this.service = service;
@@ -76,7 +78,7 @@ class HttpChanges implements StreamsHost {
       },
     });
     if (stream === null) return changes.ended();
-    if (this.#streams.size === 0) this.#sendHeartbeats();
+    if (!this.#isTicking) this.#sendHeartbeats();
     this.#streams.set(changes, this.#clock.monotonicMs());
     changes.attach(stream, start.from === 0);
   }
@@ -108,6 +110,7 @@ class HttpChanges implements StreamsHost {
   }
 
   #sendHeartbeats(): void {
+    this.#isTicking = true;
     this.#clock.setTimer(TICK_MS, () => {
       const nowMs = this.#clock.monotonicMs();
       const count = Math.ceil((this.#streams.size * TICK_MS) / HEARTBEAT_MS);
@@ -118,6 +121,7 @@ class HttpChanges implements StreamsHost {
         stream.guard.run(() => stream.heartbeat());
       }
       if (this.#streams.size > 0) this.#sendHeartbeats();
+      else this.#isTicking = false;
     });
   }
 }
