@@ -73,6 +73,7 @@ export class RpcExecution {
   readonly #backups: RpcBackups;
   readonly #results: RpcResults;
   #inProgress = 0;
+  #isStopped = false;
 
   constructor(setup: RpcServiceOptions, host: RpcExecutionHost, peer?: Peer) {
     this.#setup = setup;
@@ -99,6 +100,8 @@ export class RpcExecution {
       if (refusal !== null) return call.fail(refusal);
       this.#execute(call, request);
       this.turn();
+      // The connection began to close during the read barrier, so nothing else would end a watch or a backup.
+      if (this.#isStopped) this.stop();
     });
   }
 
@@ -197,6 +200,7 @@ export class RpcExecution {
 
   /** Ends watches, backups and open ranges. No further requests are started. */
   stop(): void {
+    this.#isStopped = true;
     this.#watches.stop();
     this.#backups.stop();
     this.#reads.closeRanges();

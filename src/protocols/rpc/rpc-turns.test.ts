@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
 import { decodeReply } from './wire/rpc-replies.ts';
 import { encodeRequest, type Op } from './wire/rpc-requests.ts';
 import { RpcBench, set, type RpcTestClient } from './connection.test-support.ts';
@@ -99,4 +100,32 @@ test('a turn for a missing key is answered at once, and cancelled or disconnecte
   assert.equal(reported(client).length, 1);
   assert.equal(reported(lock.queue(1)).length, 1);
   assert.equal(lock.bench.admission.inFlightBytes, 0);
+});
+
+test('a long request that is authorized only after its connection began to close does not stay open', () => {
+  for (const request of [
+    { type: 'turn', key: 'lock' },
+    { type: 'watch', prefix: 'quiet/', from: 2 },
+  ] as const) {
+    const lock = new Lock();
+    const { bench } = lock;
+    new AccessScript(bench.replicator.machine).change(
+      { action: 'set-user', user: 'ada', roles: ['admin'], password: known('secret') },
+      { action: 'switch', on: true },
+    );
+    const client = bench.client();
+    client.greet();
+    client.ask({ type: 'login', user: 'ada', password: 'secret' });
+    // The login is not complete, so the request waits for a read barrier.
+    client.ask(request);
+    const barriers = bench.replicator.reads.splice(-1);
+    for (let turn = 0; turn < 3; turn++) bench.answer();
+    client.take();
+    assert.equal(client.takeCode(), 'ok');
+    client.stop();
+    bench.replicator.reads.push(...barriers);
+    for (let turn = 0; turn < 3; turn++) bench.answer();
+    assert.ok(client.stream.ended, request.type);
+    assert.equal(client.takeCode(), 'STOPPED');
+  }
 });
