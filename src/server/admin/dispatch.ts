@@ -11,6 +11,7 @@ import type { Shape } from '../../protocols/http/http-shapes.ts';
 import type { ChangeAnswer } from '../../replica/members/changes.ts';
 import { RaftEngine } from '../../replica/raft-engine.ts';
 import type { Replica } from '../../replica/replica.ts';
+import type { ReadOutcome } from '../../replica/replicator.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { AdminCaller } from '../../service/admin.ts';
 import { AUTHENTICATED, type AccessRequest, type KvService } from '../../service/kv-service.ts';
@@ -52,6 +53,8 @@ export interface ClientRow<Host, Request, Response> {
   /** With authentication enabled, `login` admits any user, and `manage` requires the manage permission on all keys. */
   readonly needs: 'login' | 'manage';
   readonly shape: Shape<Request>;
+  /** Whether the request changes the cluster. Its permission is then checked behind a read barrier, because this server may be lagging. */
+  readonly isChange?: (request: Request) => boolean;
   /** Builds the audit record of the permission check, or returns null to record nothing. */
   readonly audit?: (request: Request, allowed: boolean) => AuditedAction | null;
   readonly handle: (host: Host, request: Request, principal: Principal) => Response | Promise<Response>;
@@ -112,6 +115,13 @@ async function forward({ replica, addressOf }: Member, message: object): Promise
   }
 }
 
+/** Waits for a read barrier. A failure is a `TIMEOUT`, like that of a change that finds no leader. */
+async function catchUp({ replica }: Member, deadlineMs: number): Promise<void> {
+  const outcome = await new Promise<ReadOutcome>((resolve) => replica.readBarrier(deadlineMs, resolve));
+  if (outcome.ok) return;
+  throw new KvraftError('TIMEOUT', `nothing was changed: ${outcome.error.message}`, { cause: outcome.error });
+}
+
 /** Checks the permission, audits, validates and handles the request of a client. Rejects only with a `KvraftError`. */
 export async function answerClient<Host extends Member & { readonly service: KvService }, Request, Response>(
   row: ClientRow<Host, Request, Response>,
@@ -121,6 +131,7 @@ export async function answerClient<Host extends Member & { readonly service: KvS
 ): Promise<Response> {
   const { principal, deadlineMs } = caller;
   try {
+    if (row.isChange?.(request) === true) await catchUp(host, deadlineMs);
     const isAudited = row.audit?.(request, true) != null;
     const access: AccessRequest =
       row.needs === 'login'

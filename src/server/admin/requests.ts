@@ -224,6 +224,7 @@ export const adminRequests = {
   'cluster-change': client({
     needs: 'manage',
     shape: fields({ change: memberChange, isTrial: flag }),
+    isChange: ({ isTrial }) => !isTrial,
     audit: ({ change, isTrial }, allowed) => (isTrial && allowed ? null : actionOf(change)),
     handle: (host, { change, isTrial }) => changeMembers(host, change, isTrial),
   }),
