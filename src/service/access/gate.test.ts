@@ -339,3 +339,13 @@ test('a handler that throws on a password result does not stop the queue', () =>
   assert.equal(bench.enter(other, { user: 'app', password: 'word' }).code, null);
   assert.equal(exceptions, 2);
 });
+
+test('the program that embeds a server does not get all permissions back when its login fails', () => {
+  const bench = new Bench();
+  const principal = bench.gate.principal({ address: '', certificate: null, isOwner: true });
+  assert.equal(principal.can('write', 'other'), true);
+  assert.equal(bench.enter(principal, { user: 'app', password: 'word' }).code, null);
+  bench.change({ action: 'remove-user', user: 'app' });
+  assert.equal(bench.enter(principal, { user: 'app', password: 'word' }).code, 'UNAUTHENTICATED');
+  assert.deepEqual([principal.isAuthenticated, principal.can('write', 'other')], [false, false]);
+});

@@ -154,7 +154,8 @@ export class Principal {
 
   #permissionsNow(): Permissions | null {
     const login = this.#login;
-    if (login === null) return this.peer.isOwner === true ? ALL_PERMISSIONS : null;
+    // An owner that has presented credentials does not get all permissions back when a login fails.
+    if (login === null) return this.peer.isOwner === true && this.#goesByCertificate ? ALL_PERMISSIONS : null;
     return this.#host.isValid(login) ? this.#host.access.permissionsOf(login.user) : null;
   }
 }
