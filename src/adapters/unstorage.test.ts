@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { KvraftError, type Client } from '../client/index.ts';
 import { startTestCluster } from '../testing/index.ts';
 import { kvraftDriver } from './unstorage.ts';
 
@@ -33,4 +35,21 @@ test('a negative TTL deletes the item, and a TTL of 0 means no expiry', async ()
     assert.equal(await driver.getItem('k'), 'new');
   }
   assert.throws(() => kvraftDriver({ client, ttl: -1 }), { code: 'INVALID_ARGUMENT' });
+});
+
+test('a watch that cannot start rejects, and does not report the error a second time', async () => {
+  const errors: Error[] = [];
+  const refused = new KvraftError('PERMISSION_DENIED', 'not allowed');
+  const watch = {
+    started: Promise.reject(refused),
+    [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(refused) }),
+  };
+  const refusing = { watch: () => watch } as unknown as Client;
+  const driver = kvraftDriver({ client: refusing, onWatchError: (error) => errors.push(error) });
+  await assert.rejects(
+    driver.watch(() => undefined),
+    refused,
+  );
+  await setImmediate();
+  assert.deepEqual(errors, []);
 });

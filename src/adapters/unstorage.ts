@@ -97,6 +97,10 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
       const stopped = new AbortController();
       watches.add(stopped);
       const watch = client.watch({ prefix: headOf(prefix), signal: stopped.signal });
+      await watch.started.catch((error: unknown) => {
+        watches.delete(stopped);
+        throw error;
+      });
       const forward = async (): Promise<void> => {
         for await (const event of watch) {
           // An event without a key means that any item may have been removed.
@@ -109,7 +113,6 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
         const isEnd = stopped.signal.aborted || (error instanceof KvraftError && error.code === 'CLOSED');
         if (!isEnd) (options.onWatchError ?? throwLater)(error);
       });
-      await watch.started;
       return async () => {
         stopped.abort();
         watches.delete(stopped);
