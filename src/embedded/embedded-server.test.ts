@@ -23,6 +23,15 @@ test('startup fails if the worker thread exits before the server runs', async ()
   await server.closed;
 });
 
+test('startup fails if the worker is terminated while its `started` message is in flight', async () => {
+  const onStarted = new Int32Array(new SharedArrayBuffer(4));
+  const setup = { config, serverId: failures.neverStops, rebuild: false, logs: false, onStarted };
+  const server = new WorkerServer(THREAD, setup, null);
+  assert.notEqual(Atomics.wait(onStarted, 0, 0, 60_000), 'timed-out');
+  server.terminate();
+  await assert.rejects(server.started, hasCode('STOPPED', /server 4 was closed/));
+});
+
 test('an uncaught exception in the worker rejects pending calls, later calls and `closed`', async () => {
   const server = launch(failures.throwsWhenAsked);
   await server.started;

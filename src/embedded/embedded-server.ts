@@ -158,6 +158,8 @@ export class WorkerServer implements EmbeddedServer {
   #received(message: WorkerMessage): void {
     switch (message.type) {
       case 'started':
+        // The startup was aborted while this message was in flight.
+        if (this.#isClosing) return;
         this.#isStarted = true;
         return this.#onStarted(null);
       case 'status':

@@ -9,12 +9,21 @@ export const failures = {
   neverStops: 4,
 } as const;
 
+export interface FailingSetup extends WorkerSetup {
+  /** Shared memory that the worker sets to 1 once it has posted `started`. */
+  readonly onStarted?: Int32Array;
+}
+
 if (parentPort !== null) {
   const port = parentPort;
   const post = (message: WorkerMessage): void => port.postMessage(message);
-  const { serverId } = workerData as WorkerSetup;
+  const { serverId, onStarted } = workerData as FailingSetup;
   if (serverId === failures.endsBeforeStart) process.exit(7);
   post({ type: 'started' });
+  if (onStarted !== undefined) {
+    Atomics.store(onStarted, 0, 1);
+    Atomics.notify(onStarted, 0);
+  }
   port.on('message', ({ type }: HostMessage) => {
     if (type !== 'status') return;
     if (serverId === failures.throwsWhenAsked) throw new Error('a bug');
