@@ -1,7 +1,8 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { parseReply, type OpResult, type RpcWatchPage } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import type { Op, RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import { failureOf } from '../wire/op-failures.ts';
 import type { CallRequest } from './calls.ts';
 import type { ClientCore } from './core.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
@@ -123,11 +124,12 @@ export class LockKeeper implements PendingCall {
       if (!outcome.ok) return this.#fail(outcome.error);
       const result = outcome.value.at(-1);
       if (result === undefined) return this.#fail(unexpected('no result'));
-      this.#taken(lease, result);
+      this.#taken(lease, op, result);
     });
   }
 
-  #taken(lease: LeaseKeeper, { status, version }: OpResult): void {
+  #taken(lease: LeaseKeeper, op: Op, result: OpResult): void {
+    const { status, version } = result;
     if (status === 'ok') {
       if (!lease.isHeld) return this.#retry(lease);
       this.#state = 'held';
@@ -141,7 +143,7 @@ export class LockKeeper implements PendingCall {
     } else if (status === 'lease-not-found') {
       lease.abandon();
       this.#begin();
-    } else this.#fail(unexpected(status));
+    } else this.#fail(failureOf(op, result) ?? unexpected(status));
   }
 
   /**

@@ -102,3 +102,13 @@ test('the locked function’s error takes precedence over a failed release', asy
   await assert.rejects(failing, { message: 'inside' });
   cluster.restart(0);
 });
+
+test('a lock whose key would exceed a quota is refused with QUOTA_EXCEEDED', async () => {
+  const db = await cluster.client();
+  await db.quotas.set('full/', { keys: 0 });
+  const refused = { code: 'QUOTA_EXCEEDED', outcome: 'not-applied' };
+  const run = (): never => assert.fail('the lock was acquired');
+  await assert.rejects(db.lock('full/lock', {}, run), refused);
+  await assert.rejects(db.tryLock('full/lock', {}, run), refused);
+  await assert.rejects(db.election('full/lock').campaign(), refused);
+});
