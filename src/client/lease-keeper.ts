@@ -51,6 +51,11 @@ export class LeaseKeeper {
     return this.#state === 'held' && this.#leftMs > 0;
   }
 
+  /** False while the last grant or keep-alive rules out an expiry, even if the lease is no longer renewed. */
+  get mayHaveExpired(): boolean {
+    return this.#leftMs <= 0;
+  }
+
   /** The time for which the lease is still guaranteed. */
   get #leftMs(): number {
     return this.#options.ttlMs * TRUSTED_SHARE - this.#confirmed.elapsedMs;

@@ -178,3 +178,24 @@ test('an attempt that does not wait is not refused because of its own key from a
   new Contender(cluster, 1_000, cluster.process.clock, core, true).acquire();
   assert.equal(sets, 2);
 });
+
+test('a holder whose lease another client revoked gets LOCK_LOST by the time it releases the lock', () => {
+  const cluster = new FakeCluster(8);
+  const holder = new Contender(cluster);
+  holder.acquire();
+  const ops = [{ op: 'lease-revoke', lease: cluster.machine.holdings.lastIds.lease }] as const;
+  cluster.connected().write({ ops, atomic: false, fence: null, deadlineMs: Infinity }, () => undefined);
+  new Contender(cluster).acquire();
+  holder.release();
+  assert.equal(holder.lost?.code, 'LOCK_LOST');
+});
+
+test('a lock whose lease expires only while the release is delayed was not lost', () => {
+  const cluster = new FakeCluster(9);
+  const holder = new Contender(cluster, 1_000);
+  holder.acquire();
+  cluster.leaderId = null;
+  cluster.scheduler.schedule(2_000, () => (cluster.leaderId = 0));
+  holder.release();
+  assert.equal(holder.lost, null);
+});

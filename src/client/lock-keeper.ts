@@ -89,9 +89,9 @@ export class LockKeeper implements PendingCall {
     return core.write({ ops, atomic: false, fence: null, deadlineMs }, (outcome) => {
       const results = outcome.ok ? outcome.value : [];
       const [deleted, revoked] = results;
-      // If revoking succeeded, the lease still existed, so another client removed the key. Otherwise, the lease may
-      // have ended only after this call began.
-      const wasTaken = revoked?.status === 'ok';
+      // If the lease still existed or cannot have expired yet, another client removed the key or revoked the lease.
+      // Otherwise, the lease may have expired only after this call began.
+      const wasTaken = revoked?.status === 'ok' || (outcome.ok && this.#lease?.mayHaveExpired === false);
       if (!wasLost && deleted?.status !== 'deleted' && (wasTaken || !isHeld))
         onLost(lockLost('it expired, or its key was deleted'));
       done(outcome);
