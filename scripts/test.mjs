@@ -1,6 +1,7 @@
 // `npm test`: installs, builds and runs the quick tests. `--long` runs the slow ones (`*.slow.test.ts`) instead. `--full` runs
 // both, with every case of the tests that otherwise take a fixed sample. Other arguments select test files by a part of their path.
 import {
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -74,6 +75,8 @@ function directoryInMemory() {
   const { bavail, bsize } = statfsSync(MEMORY);
   if (mount === undefined || mount.includes('noexec') || bavail * bsize < MEMORY_BYTES_MIN) return undefined;
   const directory = mkdtempSync(join(MEMORY, 'kvraft-'));
+  // Some tests run programs as another user.
+  chmodSync(directory, 0o1777);
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
   // Exit in an orderly way, so that an interrupted run does not leave its files in memory.
   process.on('SIGINT', () => process.exit(130));
