@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
 import { Bystander } from '../support/bystander.ts';
@@ -68,6 +69,9 @@ test('a cluster moves to other hosts under load, without failing a request or de
   const usualMs = load.slowestMs;
   const bystander = await Bystander.start(control.address(0).ClientPort, (client) => client.set('k', 'v'));
   await using _ = { [Symbol.asyncDispose]: async () => void (await bystander.end()) };
+  // The bystander misses a stall that falls between two of its requests.
+  const ownDelay = monitorEventLoopDelay();
+  ownDelay.enable();
   let config = ['--config', cluster.configFile];
   for (const id of cluster.ids) {
     const host = `127.0.0.${id + 2}`;
@@ -91,7 +95,8 @@ test('a cluster moves to other hosts under load, without failing a request or de
   const before = load.requests;
   await until('clients continue on the new servers', async () => load.requests > before + 100);
   await load.stop();
-  const { maxMs: stallMs } = await bystander.end();
+  const stallMs = Math.max((await bystander.end()).maxMs, Math.round(ownDelay.max / 1e6));
+  ownDelay.disable();
   const [slowest, usual] = [load.slowestMs, usualMs].map(Math.round);
   context.diagnostic(
     `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms, elsewhere ${stallMs} ms`,

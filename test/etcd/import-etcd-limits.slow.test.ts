@@ -92,7 +92,7 @@ describe('silent servers', { concurrency: true }, () => {
         etcd.endpoint,
         `127.0.0.1:${first.port},${kvraft.endpoint}`,
         '--timeout',
-        '7s',
+        '12s',
       );
       first.cut();
       await until('the copy of the lease has expired', async () => (await kvraft.get('held')) === undefined);
