@@ -335,9 +335,10 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (reply === null || state.isQuitting) this.#end();
   }
 
-  /** Submits the remaining data commands of the group. */
+  /** Submits the remaining data commands of the group. Blocked clients go before a blocking command or a read of their keys. */
   #submit(): void {
     const { service, clock, requestTimeoutMs } = this.#setup;
+    const { waiters } = service.redis;
     const ops: WriteOp[] = [];
     let writes = false;
     for (let at = this.#next; at < this.#steps.length; at++) {
@@ -348,6 +349,13 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
         this.#parser.close();
         this.#steps.length = at;
         break;
+      }
+      if (waiters.count > 0 && this.#wait === null && (step.mayBlock || (step.isRead && !writes))) {
+        const others = waiters.wakeBefore(step.request);
+        // The writes before this command may be for the blocked clients, so it is submitted after they have completed.
+        if (others !== null && writes) break;
+        // A read barrier would not wait for the commands of the woken clients. The log does.
+        writes ||= others === 'taking';
       }
       ops.push({ op: 'redis', request: step.request });
       writes ||= !step.isRead;

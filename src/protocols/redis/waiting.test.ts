@@ -35,6 +35,35 @@ test('blocked clients are served in order of arrival by a push through another s
   await pusher.expect(['LRANGE q 0 -1', '*1 $1 d']);
 });
 
+test('a pipelined blocking command does not overtake a blocked client', async (t) => {
+  const stage = await redisStage(t);
+  const [redis, pusher] = [await stage.open(), await stage.open()];
+  await redis.expect(['XGROUP CREATE s g $ MKSTREAM', '+OK']);
+  for (const [pop, first, second] of [
+    ['BLPOP l 0', 'LPUSH l one', 'LPUSH l two'],
+    ['BLMOVE l to LEFT LEFT 0', 'LPUSH l one', 'LPUSH l two'],
+    ['BZPOPMIN other z 0', 'ZADD z 1 one', 'ZADD z 1 two'],
+    ['XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >', 'XADD s * f one', 'XADD s * f two'],
+  ] as const) {
+    const [blocked] = await block(stage, pop);
+    redis.send(first, pop);
+    assert.doesNotMatch(await redis.next(), /^-/);
+    await pusher.call(second);
+    assert.match((await blocked?.next()) ?? '', / one/, pop);
+    assert.match(await redis.next(), / two/, pop);
+  }
+});
+
+test('a read after a push sees that the blocked clients of its server were served', async (t) => {
+  const stage = await redisStage(t);
+  await block(stage, 'BLMOVE a b LEFT LEFT 0', 'BLMOVE b c LEFT LEFT 0');
+  // CLIENT ID ends a group of pipelined commands, so each read is submitted as soon as the previous command has completed.
+  const endGroup = ['CLIENT ID', /^:/] as const;
+  await (
+    await stage.open()
+  ).expect(['RPUSH a x', ':1'], endGroup, ['LLEN a', ':0'], endGroup, ['LLEN b', ':0'], ['LLEN c', ':1']);
+});
+
 test('a push in the same batch as a pop that blocks is not missed', async (t) => {
   const { open } = await redisStage(t);
   const [popper, pusher] = [await open(), await open()];

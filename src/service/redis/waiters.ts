@@ -1,5 +1,7 @@
 import type { KvraftError } from '../../base/errors.ts';
 import type { CollectionType } from '../../kv/records.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
+import { namedKeys } from '../../kv/redis/table.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';
 
@@ -69,10 +71,27 @@ export class Waiters {
     this.#hub.release(waiter.keys.length);
   }
 
-  readonly #serve = (key: string, waiters: ReadonlySet<Waiter>): void => {
+  /**
+   * Wakes the waiters on the keys of a request within this call, so that their commands enter the log before it. Returns `taking` if
+   * one of them may be about to take an element, `waiting` if there are only others, and null if there are none.
+   */
+  wakeBefore(request: RedisRequest): 'taking' | 'waiting' | null {
+    let found: 'taking' | 'waiting' | null = null;
+    for (const { key } of namedKeys(request)) {
+      const waiters = this.#queues.get(key)?.waiters;
+      if (waiters === undefined) continue;
+      if (this.#serve(key, waiters)) found = 'taking';
+      else found ??= 'waiting';
+    }
+    return found;
+  }
+
+  /** Returns true if a waiter's attempt to take an element is in flight. */
+  readonly #serve = (key: string, waiters: ReadonlySet<Waiter>): boolean => {
     const found = this.#hub.machine.redis.peek(key);
     // Reading a stream takes nothing from its other readers.
     let left = found?.type === 'stream' ? Infinity : (found?.length ?? 0);
+    const available = left;
     for (const waiter of waiters) {
       const triedAt = this.#triedAt.get(waiter) ?? null;
       const isUsable = found?.type === waiter.type;
@@ -83,6 +102,7 @@ export class Waiters {
       this.#triedAt.set(waiter, null);
       waiter.principal.guard.run(() => waiter.retry());
     }
+    return left < available;
   };
 }
 

@@ -118,7 +118,7 @@ export const differences: Readonly<Record<string, Difference>> = {
       (name === 'xread' && args.includes('+')) || hasOption(args, 'novalues', 'noscores'),
   },
   'Blocked clients': {
-    text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Another client can take the element first, and clients are served in order only within one server.',
+    text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
   },
   'Server commands in scripts': {
     text: 'A script can call only the data commands, PUBLISH, PING, ECHO, SELECT and TIME. It cannot call INFO, PUBSUB or WAIT, for example.',
