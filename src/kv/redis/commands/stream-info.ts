@@ -5,7 +5,7 @@ import type { Database } from '../database.ts';
 import { map, NULL_ARRAY, type Reply } from '../reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, type Group, type Stream } from '../stream.ts';
 import { groupAt, namedGroup, subcommandSyntaxError } from './stream-groups.ts';
-import { existingStream } from './streams.ts';
+import { existingStream, nodeCount } from './streams.ts';
 
 export const streamInfoCommands: readonly Command[] = [
   read('xpending', -3, KEY, (db, args) =>
@@ -86,10 +86,10 @@ function streamInfo(db: Database, args: Args): Reply {
   if (args.length > 3 && !(isFull && (args.length === 4 || hasCount))) subcommandSyntaxError(args);
   const given = hasCount ? integer(args[5]) : -1;
   const count = given < 0 ? 10 : given || Infinity;
-  // Clients expect the fields about Redis's radix tree, which has no counterpart here.
+  // Clients expect the fields about Redis's radix tree, whose keys are the nodes by which `~` trims.
   const common = {
     length: stream.length,
-    'radix-tree-keys': 0,
+    'radix-tree-keys': nodeCount(stream),
     'radix-tree-nodes': 0,
     'last-generated-id': formatId(stream.lastId),
     'max-deleted-entry-id': formatId(stream.maxDeletedId),

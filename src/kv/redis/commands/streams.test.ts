@@ -38,6 +38,24 @@ test('approximate trimming keeps an excess of less than 100 entries and 4 KiB', 
   }
 });
 
+test('approximate trimming ends at the boundaries of nodes, which exact trimming does not move', () => {
+  const redis = new Redis();
+  const state = (): unknown[] =>
+    ['length', 'radix-tree-keys'].map((name) => infoField([redis.call('xinfo', 'stream', 's')], name));
+  redis.block(Array.from({ length: 350 }, () => 'xadd s * f v'));
+  for (const [trim, length, nodes] of [
+    ['maxlen 320', 320, 4],
+    ['maxlen ~ 251', 320, 4],
+    ['maxlen ~ 0 limit 69', 320, 4],
+    ['maxlen ~ 200', 250, 3],
+    ['maxlen ~ 1', 50, 1],
+    ['maxlen ~ 0', 0, 0],
+  ] as const) {
+    redis.block([`xtrim s ${trim}`]);
+    assert.deepEqual(state(), [length, nodes], trim);
+  }
+});
+
 test('a waiting consumer is recorded as seen, but does not wake the others each time', () => {
   const redis = new Redis();
   const { machine } = redis.opened;

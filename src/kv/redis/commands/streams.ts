@@ -98,14 +98,26 @@ function trimmingOf(args: Args, isAdd: boolean): Trimming {
   return options;
 }
 
+/** The number of entries that have been removed from the first node, if all nodes were full and only the oldest entries were removed. */
+const removedFromFirstNode = (stream: Stream): number =>
+  (stream.entriesAdded - stream.length) % NODE_ENTRIES_MAX;
+
+/** Estimates how many nodes Redis would use for the stream. */
+export function nodeCount(stream: Stream): number {
+  if (stream.length === 0) return 0;
+  const byCount = (removedFromFirstNode(stream) + stream.length) / NODE_ENTRIES_MAX;
+  return Math.min(stream.length, Math.ceil(Math.max(byCount, stream.entryBytes / NODE_BYTES_MAX)));
+}
+
 /**
- * The number of entries that `~` removes at a time. If the size of the entries limits Redis's nodes, their boundaries depend on its
+ * The part of `count` that `~` leaves, because it does not fill a node. If the size of the entries limits Redis's nodes, their boundaries depend on its
  * encoding. Programs may rely on those boundaries being close to the threshold, so the excess is then also kept below a tenth.
  */
-function trimmedTogether(stream: Stream, kept: number): number {
+function untrimmed(stream: Stream, count: number, kept: number): number {
   const fitting = (NODE_BYTES_MAX * stream.length) / stream.entryBytes;
-  if (fitting >= NODE_ENTRIES_MAX) return NODE_ENTRIES_MAX;
-  return Math.max(1, Math.floor(Math.min(fitting, kept / 10)));
+  if (fitting >= NODE_ENTRIES_MAX)
+    return Math.min(count, (removedFromFirstNode(stream) + count) % NODE_ENTRIES_MAX);
+  return count % Math.max(1, Math.floor(Math.min(fitting, kept / 10)));
 }
 
 function trim(
@@ -119,7 +131,7 @@ function trim(
   if (isApproximate) {
     const kept = stream.length - count;
     count = Math.min(count, (limit ?? TRIMMED_MAX) || Infinity);
-    if (count < stream.length) count -= count % trimmedTogether(stream, kept);
+    if (count < stream.length) count -= untrimmed(stream, count, kept);
   }
   stream.removeOldest(count);
   if (count > 0) db.changed(key, 'xtrim');

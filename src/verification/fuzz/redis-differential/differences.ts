@@ -110,7 +110,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Approximate trimming': {
-    text: 'XADD and XTRIM with `~` remove small entries in multiples of 100. If 100 entries exceed 4 KiB, the excess that remains is less than 4 KiB and less than a tenth of the threshold.',
+    text: 'XADD and XTRIM with `~` remove small entries in nodes of 100, whatever `stream-node-max-entries` is. If 100 entries exceed 4 KiB, the excess that remains is less than 4 KiB and less than a tenth of the threshold.',
   },
   'Later options': {
     text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8. Redis 7.2 refuses them.',
@@ -131,7 +131,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'Reading, acknowledging or claiming entries changes the key of a stream, so it makes a transaction that watches the key fail.',
   },
   'Internal details': {
-    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM reports 0 for the radix tree, and help texts are kvraft's own.",
+    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM estimates `radix-tree-keys` and reports 0 for `radix-tree-nodes`, and help texts are kvraft's own.",
     avoids: (name, args) =>
       name.endsWith('|help') ||
       // Redis allocates memory for this many ids, and can fail.
