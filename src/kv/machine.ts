@@ -61,7 +61,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly holdings: Holdings;
   /** Answers read-only Redis requests. */
-  readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'reportAccesses'>;
+  readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'scriptCount' | 'reportAccesses'>;
   readonly pubsub: PubSubView;
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */

@@ -134,7 +134,8 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
   );
 }
 
-function addRedis(to: PrometheusText, { redis: { clients, waiters, subscriptions } }: MeasuredParts): void {
+function addRedis(to: PrometheusText, { redis }: MeasuredParts): void {
+  const { clients, waiters, subscriptions, statistics } = redis;
   to.gauge('kvraft_redis_connections', 'Number of connections to Redis ports.', clients.connected.size);
   to.gauge('kvraft_redis_blocked_clients', 'Number of clients in a blocking Redis command.', waiters.count);
   to.gauge(
@@ -145,7 +146,7 @@ function addRedis(to: PrometheusText, { redis: { clients, waiters, subscriptions
   to.counters(
     'kvraft_redis_commands_total',
     'Number of Redis commands received.',
-    [...clients.calls].map(([command, { count }]) => [{ command }, count]),
+    [...statistics.commands].map(([command, { received }]) => [{ command }, received]),
   );
 }
 

@@ -10,6 +10,7 @@ export type KvService = Omit<Service, 'self'>;
 export type { StateBackup } from '../kv/backup.ts';
 export type { LeaderView } from '../replica/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
+export type { CommandStatistics } from './redis/statistics.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
 export { RateExceeded } from './access/request-rates.ts';

@@ -111,6 +111,12 @@ export class ReadView {
     return this.#source.machine.pubsub.events;
   }
 
+  /** The number of stored Lua scripts. */
+  get redisScriptCount(): number {
+    this.#admit(AUTHENTICATED);
+    return this.#source.machine.redis.scriptCount;
+  }
+
   /** The last changes of a key below version `before`, newest first. */
   history(key: string, before: number, limit: number): KeyChange[] {
     this.#admit({ type: 'keys', keys: [key] });

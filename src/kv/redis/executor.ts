@@ -23,6 +23,7 @@ import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
 import { Malformed, Writer } from './encoding.ts';
+import { scriptCount } from './lua/script-store.ts';
 import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
   type Blocked,
@@ -172,6 +173,10 @@ export class RedisExecutor {
     const { accesses } = db;
     if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null, accesses };
     return { reply, blocked: blockedOf(db, request), accesses };
+  }
+
+  get scriptCount(): number {
+    return scriptCount(this.#parts.state);
   }
 
   /** Describes the collection at a key of the store, for waking blocked clients. Null if there is none. */

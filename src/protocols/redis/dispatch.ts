@@ -86,11 +86,13 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
 
 /** Changes the client's state as far as later commands of the same group depend on it. */
 export function plan(client: RedisClient, args: Args | RespFault): Step {
+  client.planned = null;
   if (args instanceof RespFault) return planFault(client, args);
   const { transaction } = client;
   const command = lookUp(args, transaction !== null);
   if (command instanceof RedisError) return reject(client, args, command);
   client.lastCommand = command.name;
+  client.planned = client.setup.service.redis.statistics.countCommand(command.name);
   const own = isPortCommand(command) ? command : null;
   // The policy checks the login for a single data command.
   if ((own !== null || transaction !== null) && own?.needs !== 'nothing' && !client.principal.isAuthenticated)
@@ -100,7 +102,6 @@ export function plan(client: RedisClient, args: Args | RespFault): Step {
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
     return reject(client, args, error(`ERR Can't execute '${command.name}': ${allowed}`));
   }
-  client.setup.service.redis.clients.countCall(command.name);
   if (transaction !== null && own?.inMulti !== 'runs')
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
   if (!isPortCommand(command)) return planData(client, command, args);
@@ -118,6 +119,8 @@ function planFault(client: RedisClient, { message, isFatal }: RespFault): Step {
 
 /** A refused command makes the open transaction fail. */
 function reject(client: RedisClient, args: Args, refusal: RedisError): string {
+  if (client.planned !== null) client.planned.rejected++;
+  client.planned = null;
   if (client.transaction !== null) client.transaction.isAborted = true;
   if (option(args[0]) !== 'exec') return encodeReply(refusal, client.resp);
   endTransaction(client);

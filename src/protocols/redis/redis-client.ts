@@ -7,7 +7,7 @@ import { encodeReply, type RedisError, type Reply, type RespVersion } from '../.
 import type { WatchedKey } from '../../kv/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { ReadOutcome, ReadView } from '../../service/kv-service.ts';
+import type { CommandStatistics, ReadOutcome, ReadView } from '../../service/kv-service.ts';
 import type { ClientsRequest } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { ScanCursors } from './scan-cursors.ts';
@@ -95,6 +95,8 @@ export class RedisClient {
   readonly sinceMs: number;
   activeMs: number;
   lastCommand = 'NULL';
+  /** The statistics of the command that was planned last; null if it was unknown or rejected. */
+  planned: CommandStatistics | null = null;
   #name = '';
   libraryName = '';
   libraryVersion = '';

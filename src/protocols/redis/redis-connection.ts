@@ -9,7 +9,13 @@ import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { ReadOutcome, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type {
+  CommandStatistics,
+  ReadOutcome,
+  WriteOp,
+  WriteOutcome,
+  WriteResult,
+} from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
@@ -63,6 +69,10 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   /** The planned steps, of which those before `#next` have been answered. */
   #steps: Step[] = [];
   #next = 0;
+  /** The statistics of each step's command. */
+  readonly #commands: (CommandStatistics | null)[] = [];
+  /** When the steps were planned, or the blocked one was last woken. */
+  #startMs = 0;
   #stepsBytes = 0;
   /** The version of the store when the current group was submitted. */
   #submittedAt = 0;
@@ -182,6 +192,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     // An attempt in flight may take an element, which the client must then get.
     if (wait.isRetrying) wait.lastReply ??= reply;
     else {
+      this.#startMs = this.#setup.clock.monotonicMs();
       this.#endWait();
       this.#answer(reply);
       this.#resume();
@@ -303,13 +314,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       this.#needsInput = command === null;
       if (command === null) break;
       const step = plan(state, command);
+      this.#commands[steps.length] = state.planned;
       steps.push(step);
       if (typeof step === 'function') break;
       this.#stepsBytes += typeof step === 'string' ? step.length : step.bytes;
       if (typeof step !== 'string' && step.endsGroup) break;
     }
     if (steps.length === 0) return false;
-    state.activeMs = this.#setup.clock.monotonicMs();
+    state.activeMs = this.#startMs = this.#setup.clock.monotonicMs();
     this.#flow.clientActed();
     return true;
   }
@@ -328,8 +340,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   /** Sends the encoded reply of the next step, or closes the connection if it is null. */
   #answer(reply: string | Uint8Array | null, isPushed = false): void {
     const state = this.#state;
-    this.#next++;
+    const { service, clock } = this.#setup;
+    const command = this.#commands[this.#next++] ?? null;
     if (this.#hasEnded) return;
+    if (reply !== null)
+      service.redis.statistics.countReply(command, reply, clock.monotonicMs() - this.#startMs);
     if (reply !== null && (state.mutedCommands === 0 || isPushed)) this.#output.add(reply);
     if (state.mutedCommands > 0) state.mutedCommands--;
     if (reply === null || state.isQuitting) this.#end();
@@ -426,6 +441,9 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   #fail(failure: Result): void {
+    const command = this.#commands[this.#next];
+    if (command) command.rejected++;
+    this.#commands[this.#next] = null;
     this.#endWait();
     this.#complete(failure);
   }
@@ -445,6 +463,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
           : clock.setTimer(timeoutMs, () => principal.guard.run(() => this.unblock(false))),
       retry: () => {
         wait.isRetrying = true;
+        this.#startMs = clock.monotonicMs();
         this.#submit();
       },
     };

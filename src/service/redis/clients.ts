@@ -28,19 +28,11 @@ export interface ListedClient {
   unblock(withError: boolean): boolean;
 }
 
-/** The connections to all Redis ports of one server, and their statistics. */
+/** The connections to all Redis ports of one server. */
 export class RedisClients {
   readonly connected = new Set<ListedClient>();
   /** The number of connections since the server started. */
   accepted = 0;
-  /** The number of commands since the server started, by name. */
-  readonly calls = new Map<string, { count: number }>();
-
-  countCall(name: string): void {
-    const calls = this.calls.get(name);
-    if (calls === undefined) this.calls.set(name, { count: 1 });
-    else calls.count++;
-  }
 
   /** Returns one line for each client that the request has listed, closed or unblocked. */
   run({ action, ids, exceptId, type, user, address }: ClientsRequest): string[] {

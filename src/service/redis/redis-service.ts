@@ -4,6 +4,7 @@ import { countsCommand, eventsCommand } from '../../kv/redis/commands/pubsub.ts'
 import type { WriteOp, WriteOutcome } from '../requests.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { RedisClients } from './clients.ts';
+import { RedisStatistics } from './statistics.ts';
 import { Subscriptions } from './subscriptions.ts';
 import { Waiters } from './waiters.ts';
 
@@ -16,6 +17,7 @@ export type WriteAlone = (op: WriteOp, deadlineMs: number, done: (outcome: Write
 /** What all Redis ports of one server share: their clients, and those among them that wait for keys or messages. */
 export class RedisService {
   readonly clients = new RedisClients();
+  readonly statistics = new RedisStatistics();
   readonly waiters: Waiters;
   readonly subscriptions: Subscriptions;
   readonly #write: WriteAlone;

@@ -40,6 +40,14 @@ export class Waiters {
     return this.#queues.size;
   }
 
+  /** The number of keys with a waiter that fails if the key is deleted. */
+  get neededKeyCount(): number {
+    const keys = new Set<string>();
+    for (const waiter of this.#triedAt.keys())
+      if (waiter.needsKey) for (const key of waiter.keys) keys.add(key);
+    return keys.size;
+  }
+
   /**
    * Adds a waiter, or keeps its position if it is already waiting. Its command found nothing at some version after `triedAt`.
    * The waiter is not woken within this call.

@@ -11,6 +11,7 @@
 import { createHash } from 'node:crypto';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import type { Database } from '../database.ts';
+import type { RedisState } from '../state.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 const MIB = 1024 * 1024;
@@ -73,6 +74,12 @@ function entriesOf(db: Database, pool: Pool): string[] {
   db.work.charge(COST.key + COST.element * entries.length);
   return entries;
 }
+
+export const scriptCount = (state: RedisState): number =>
+  Object.keys(POOLS).reduce(
+    (sum, pool) => sum + (state.row(`script-pool/${pool}`)?.split(' ').length ?? 0),
+    0,
+  );
 
 function setEntries(db: Database, pool: Pool, entries: readonly string[]): void {
   setRow(db, `script-pool/${pool}`, entries.length === 0 ? undefined : entries.join(' '));

@@ -3,7 +3,7 @@ import { parseInteger } from '../../../kv/redis/numbers.ts';
 import { CHANNEL, normalizeEvents, PATTERN, SHARD_CHANNEL } from '../../../kv/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../kv/redis/reply.ts';
 import { DATABASES } from '../../../kv/redis/request.ts';
-import type { ReadView } from '../../../service/kv-service.ts';
+import type { CommandStatistics, ReadView } from '../../../service/kv-service.ts';
 import {
   REDIS_VERSION,
   type Answer,
@@ -26,8 +26,13 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
     maxclients: admission.connectionsMax,
     blocked_clients: service.redis.waiters.count,
     total_blocking_keys: service.redis.waiters.keyCount,
+    total_blocking_keys_on_nokey: service.redis.waiters.neededKeyCount,
   }),
-  Memory: () => ({ maxmemory: 0, maxmemory_policy: 'noeviction' }),
+  Memory: (_client, view) => ({
+    ...(view !== null && { number_of_cached_scripts: view.redisScriptCount }),
+    maxmemory: 0,
+    maxmemory_policy: 'noeviction',
+  }),
   Persistence: (_client, view) => ({
     loading: Number(view === null),
     rdb_bgsave_in_progress: 0,
@@ -35,10 +40,14 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
     aof_rewrite_in_progress: 0,
   }),
   Stats({ setup }) {
-    const { clients, subscriptions } = setup.service.redis;
+    const { clients, subscriptions, statistics } = setup.service.redis;
     return {
       total_connections_received: clients.accepted,
-      total_commands_processed: [...clients.calls.values()].reduce((sum, { count }) => sum + count, 0),
+      total_commands_processed: [...statistics.commands.values()].reduce(
+        (sum, each) => sum + callsOf(each),
+        0,
+      ),
+      total_error_replies: statistics.errorCount,
       evicted_keys: 0,
       pubsub_channels: subscriptions.topicCount(CHANNEL),
       pubsub_patterns: subscriptions.topicCount(PATTERN),
@@ -49,14 +58,30 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
   CPU: () => ({}),
   Commandstats: ({ setup }) =>
     Object.fromEntries(
-      [...setup.service.redis.clients.calls].map(([name, { count }]) => [
+      [...setup.service.redis.statistics.commands].map(([name, each]) => [
         `cmdstat_${name}`,
-        `calls=${count}`,
+        describeCalls(each),
+      ]),
+    ),
+  Errorstats: ({ setup }) =>
+    Object.fromEntries(
+      [...setup.service.redis.statistics.errors].map(([code, count]) => [
+        `errorstat_${code}`,
+        `count=${count}`,
       ]),
     ),
   Cluster: () => ({ cluster_enabled: 0 }),
   Keyspace: (_client, view) => (view === null ? {} : databaseSizes(view)),
 };
+
+const callsOf = ({ received, rejected }: CommandStatistics): number => received - rejected;
+
+function describeCalls(command: CommandStatistics): string {
+  const calls = callsOf(command);
+  const usec = Math.round(command.durationMs * 1_000);
+  const times = `usec=${usec},usec_per_call=${(usec / Math.max(1, calls)).toFixed(2)}`;
+  return `calls=${calls},${times},rejected_calls=${command.rejected},failed_calls=${command.failed}`;
+}
 
 /** Omits the databases that are empty, or that the user cannot read completely. */
 function databaseSizes(view: ReadView): Fields {
@@ -153,7 +178,7 @@ const configure =
 
 const resetStatistics = (client: RedisClient): Answer =>
   configure(client, (done) => {
-    client.setup.service.redis.clients.calls.clear();
+    client.setup.service.redis.statistics.reset();
     done(OK);
   });
 
