@@ -43,7 +43,13 @@ test('export, load and restore --prefix preserve collections', async (t) => {
   });
 
   await t.test('an export that stopped within a collection resumes at its start', async () => {
-    writeFileSync(`${other}.partial`, lines.slice(0, cut).join(''));
+    await ok('export', other);
+    writeFileSync(
+      `${other}.partial`,
+      readFileSync(other, 'utf8')
+        .split(/(?<=\n)/, cut)
+        .join(''),
+    );
     await ok('export', other, '--resume');
     const heads = (path: string) =>
       readFileSync(path, 'utf8').match(/^\{"key.*?,"(value|collection":"\w+","part":\d+)/gm);
@@ -95,6 +101,14 @@ test('export, load and restore --prefix preserve collections', async (t) => {
     await redis.flushall();
     await ok('restore', backup, '--prefix', 'r');
     assertSameContents(await contentsOf(redis), contents);
+  });
+
+  await t.test('a resumed export reports a collection that has changed since it was written', async () => {
+    await ok('export', `${other}.partial`, '--prefix', 'redis/0/large:');
+    await redis.lset('large:list', 0, 'changed');
+    const { code, stderr } = await run('export', other, '--resume');
+    assert.equal(code, 1);
+    assert.match(stderr, /1 collection changed during the export.*redis\/0\/large:list;/);
   });
 
   await t.test('an export reports a collection that changes meanwhile', async () => {

@@ -12,7 +12,7 @@ import { etcdExportOptions } from '../import/etcd/options.ts';
 import { KeyNames } from '../import/key-names.ts';
 import { consistency, staleOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
-import { ExportFile, type ExportTarget } from './export-file.ts';
+import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
 import { isHidden } from '../../base/own-keys.ts';
 import { createProgress, noProgress, type Progress } from './progress.ts';
@@ -128,18 +128,27 @@ async function exportAll(
   const range = client.range(query);
   const { send } = redisOf(client, signal);
   const changed = new KeyNames();
-  // From the first collection on, entries wait here, so that many small collections are read concurrently.
-  const waiting: Entry[] = [];
-  const writeWaiting = async (): Promise<void> => {
-    const entries = waiting.splice(0);
-    await writeEntries(entries, send, target);
-    const collections = entries.filter(({ collection }) => collection !== undefined);
+  const check = async (collections: readonly ExportedCollection[]): Promise<void> => {
     const now = await client.getMany(
       collections.map(({ keyBytes }) => keyBytes),
       { signal },
     );
     for (const [at, { keyBytes, version }] of collections.entries())
       if (now[at]?.version !== version) changed.add(keyBytes);
+  };
+  // The interrupted export has not reported its changed collections, and may not have checked the last ones.
+  if (target.partial !== null && target.lastKey !== null) {
+    const earlier: ExportedCollection[] = [];
+    for await (const collection of collectionsIn(target.partial))
+      if (earlier.push(collection) === WAITING_MAX) await check(earlier.splice(0));
+    await check(earlier);
+  }
+  // From the first collection on, entries wait here, so that many small collections are read concurrently.
+  const waiting: Entry[] = [];
+  const writeWaiting = async (): Promise<void> => {
+    const entries = waiting.splice(0);
+    await writeEntries(entries, send, target);
+    await check(entries.filter(({ collection }) => collection !== undefined));
   };
   for await (const entry of range) {
     // The progress markers of loads are meaningless in another cluster.

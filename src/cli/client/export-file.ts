@@ -1,9 +1,13 @@
 import { existsSync, statSync } from 'node:fs';
 import { open, rename, rm, truncate, type FileHandle } from 'node:fs/promises';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
+import type { Entry } from '../../client/index.ts';
 import { keyOf, operationOf, readLines } from './line-reader.ts';
 
 const BUFFER_BYTES = 256 * 1024;
+
+/** A collection in an export, with its version in the export's snapshot. */
+export type ExportedCollection = Pick<Entry, 'keyBytes' | 'version'>;
 
 /** The destination of an export. */
 export interface ExportTarget {
@@ -88,6 +92,16 @@ export class ExportFile implements ExportTarget {
     this.#lines = [];
     this.#bytes = 0;
     await this.#handle.appendFile(text);
+  }
+}
+
+/** The complete collections in the partial file of an export. */
+export async function* collectionsIn(partial: string): AsyncGenerator<ExportedCollection, undefined> {
+  for await (const line of readLines({ path: partial, name: partial }, 0, 1)) {
+    const operation = operationOf(line, partial);
+    if (operation?.op !== 'collection' || operation.hasMore) continue;
+    const { version } = JSON.parse(line.text) as ExportedCollection;
+    yield { keyBytes: Buffer.from(operation.key, 'latin1'), version };
   }
 }
 
