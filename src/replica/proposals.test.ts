@@ -84,6 +84,15 @@ test('a proposal times out as not applied if its send certainly failed, and as u
   assert.equal(errorOf(outcomes.get(2)).outcome, 'unknown');
 });
 
+test('proposals that time out before they are sent leave the queue', () => {
+  const { proposals } = setUp(0);
+  proposals.add(command, 2_000, () => undefined);
+  ids(proposals);
+  proposals.add(command, 1_000, () => undefined);
+  proposals.expire(1_000);
+  assert.deepEqual([proposals.hasUnsent, proposals.hasSent], [false, true]);
+});
+
 test('only sends that are old enough count as lost', () => {
   const { proposals } = setUp(1);
   ids(proposals, 100);

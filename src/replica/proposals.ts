@@ -219,6 +219,8 @@ export class Proposals<Result> {
         'a majority of the servers did not acknowledge the operation within the request timeout';
       this.#fail(pending, new KvraftError('TIMEOUT', message, { retryable: true }));
     }
+    // Without a leader, nothing else empties the queue.
+    if (this.hasUnsent) this.#unsent = this.#unsent.filter(this.isPending);
   }
 
   failAll(error: KvraftError): void {
