@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -22,6 +31,7 @@ interface Child {
 const MODULE = new URL('directory-lock.js', import.meta.url).href;
 const SCRIPT = `
   const { lockDirectory } = await import(process.argv[1]);
+  if (process.argv[3]) process.setuid(Number(process.argv[3]));
   const keep = setInterval(() => undefined, 1000);
   try {
     await lockDirectory(process.argv[2]);
@@ -32,8 +42,9 @@ const SCRIPT = `
   }`;
 
 /** Starts a process that takes the lock and holds it until it is killed. */
-async function child(directory: string): Promise<Child> {
-  const started = spawn(process.execPath, ['--input-type=module', '-e', SCRIPT, MODULE, directory]);
+async function child(directory: string, uid?: number): Promise<Child> {
+  const args = ['--input-type=module', '-e', SCRIPT, MODULE, directory, String(uid ?? '')];
+  const started = spawn(process.execPath, args);
   const [line] = (await once(started.stdout, 'data')) as [Buffer];
   return { process: started, outcome: line.toString().trim() };
 }
@@ -108,3 +119,26 @@ test('a directory whose path exceeds the socket path limit can be locked', async
   await assert.rejects(lockDirectory(directory), { code: 'DATA_LOCKED' });
   lock.release();
 });
+
+test(
+  "a mount point can be locked although it has root's lost+found, but not with another of root's directories",
+  { skip: process.getuid?.() !== 0 && 'only root can create the files of two users' },
+  async (context) => {
+    const uid = 54_321;
+    const directory = directoryOf(context);
+    mkdirSync(`${directory}/lost+found`, 0o700);
+    mkdirSync(`${directory}/log`);
+    writeFileSync(`${directory}/log/segment`, '');
+    chmodSync(`${directory}/log/segment`, 0o644);
+    for (const name of ['', 'log/segment']) chownSync(`${directory}/${name}`, uid, uid);
+    const refused = await child(directory, uid);
+    context.after(() => refused.process.kill('SIGKILL'));
+    assert.match(refused.outcome, /^INVALID_CONFIG .*not writable.*\/log'$/);
+
+    chownSync(`${directory}/log`, uid, uid);
+    const holder = await child(directory, uid);
+    context.after(() => holder.process.kill('SIGKILL'));
+    assert.equal(holder.outcome, 'locked');
+    assert.equal(statSync(`${directory}/log/segment`).mode & 0o777, 0o600);
+  },
+);

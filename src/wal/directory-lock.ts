@@ -78,12 +78,18 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 
 const shorter = (one: string, other: string): string => (other.length < one.length ? other : one);
 
+/** The paths in a directory, except the `lost+found` of a mount point, which belongs to root. */
+const pathsIn = (directory: string): string[] =>
+  fs.readdirSync(directory).flatMap((name) => (name === 'lost+found' ? [] : `${directory}/${name}`));
+
+const isDirectory = (path: string): boolean =>
+  fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+
 function makeWritable(directory: string): void {
   try {
     nodeVfs.makeDirectory(directory);
     // Subdirectories may belong to another user who ran the server before.
-    const within = fs.readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-    for (const path of [directory, ...within.map(({ name }) => `${directory}/${name}`)])
+    for (const path of [directory, ...pathsIn(directory).filter(isDirectory)])
       fs.accessSync(path, fs.constants.W_OK | fs.constants.X_OK);
   } catch (error) {
     throw refusedBySystem(`the data directory is not writable: ${messageOf(error)}`, error);
@@ -91,18 +97,17 @@ function makeWritable(directory: string): void {
 }
 
 /**
- * Removes group and other permissions from the directory and its contents, which earlier versions may have left open.
+ * Removes group and other permissions from a file, or a directory and its contents, which earlier versions may have left open.
  */
-function closeToOthers(directory: string): void {
-  const names = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' });
-  for (const path of [directory, ...names.map((name) => `${directory}/${name}`)]) {
-    try {
-      const { mode } = fs.statSync(path);
-      if ((mode & OTHERS) !== 0) fs.chmodSync(path, mode & PRIVATE_DIRECTORY);
-    } catch {
-      // The file belongs to another user, or the file system does not support permissions.
-    }
+function closeToOthers(path: string): void {
+  let stats: fs.Stats | undefined;
+  try {
+    stats = fs.statSync(path);
+    if ((stats.mode & OTHERS) !== 0) fs.chmodSync(path, stats.mode & PRIVATE_DIRECTORY);
+  } catch {
+    // The file belongs to another user, or the file system does not support permissions.
   }
+  if (stats?.isDirectory() === true) for (const each of pathsIn(path)) closeToOthers(each);
 }
 
 async function takeNumber(directory: string, root: string, own: string): Promise<number> {
