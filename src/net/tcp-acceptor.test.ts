@@ -2,37 +2,21 @@ import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
-import { silentLogger } from '../base/logger.ts';
-import { createPrng } from '../base/prng.ts';
-import { ReasonLog } from '../base/reason-log.ts';
 import { encodeHello } from './handshake.ts';
 import { Acceptor } from './tcp-acceptor.ts';
-import { newCounters } from './tcp-context.ts';
-import { identityOf, ManualClock } from './transport.test-support.ts';
+import { contextOf, identityOf, ManualClock } from './transport.test-support.ts';
 
 /** Delivers a peer's hello to an acceptor whose handler throws `error`. Returns the exceptions that were caught. */
 function greet(error: Error): unknown[] {
-  const clock = new ManualClock();
   const caught: unknown[] = [];
   const acceptor = new Acceptor({
-    context: {
-      clock,
-      prng: createPrng(1),
-      logger: silentLogger,
-      reasons: new ReasonLog(clock),
-      counters: newCounters(),
-      handler: {
-        identity: () => identityOf(0),
-        admit() {
-          throw error;
-        },
-        onMessage: () => undefined,
-        onConnected: () => undefined,
-        onDisconnected: () => undefined,
+    context: contextOf(
+      new ManualClock(),
+      () => assert.fail('an acceptor does not dial'),
+      () => {
+        throw error;
       },
-      dial: () => assert.fail('an acceptor does not dial'),
-      knows: () => true,
-    },
+    ),
     onAdmin: null,
     onException: (exception) => caught.push(exception),
     secret: null,

@@ -2,16 +2,19 @@ import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { packFrame } from '../base/frame.ts';
-import { silentLogger } from '../base/logger.ts';
-import { createPrng } from '../base/prng.ts';
-import { ReasonLog } from '../base/reason-log.ts';
 import { NO_MEMBER } from '../raft/types.ts';
 import { decodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
-import { newCounters } from './tcp-context.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import { dial, type Address } from './tcp-sockets.ts';
-import { holdLookups, identityOf, listenRaw, ManualClock, until } from './transport.test-support.ts';
+import {
+  contextOf,
+  holdLookups,
+  identityOf,
+  listenRaw,
+  ManualClock,
+  until,
+} from './transport.test-support.ts';
 
 const options = { timeout: 20_000 };
 
@@ -21,27 +24,12 @@ function makeLink(t: TestContext, address: Address, call: (address: Address) => 
   const sockets: Socket[] = [];
   const closed = new Set<Socket>();
   const reported: string[] = [];
-  const context = {
-    clock,
-    prng: createPrng(1),
-    logger: silentLogger,
-    reasons: new ReasonLog(clock),
-    counters: newCounters(),
-    handler: {
-      identity: () => identityOf(0),
-      admit: () => null,
-      onMessage: () => undefined,
-      onConnected: () => undefined,
-      onDisconnected: () => undefined,
-    },
-    dial: (to: Address) => {
-      const socket = call(to);
-      socket.once('close', () => closed.add(socket));
-      sockets.push(socket);
-      return socket;
-    },
-    knows: () => true,
-  };
+  const context = contextOf(clock, (to) => {
+    const socket = call(to);
+    socket.once('close', () => closed.add(socket));
+    sockets.push(socket);
+    return socket;
+  });
   const link = new OutgoingLink(
     context,
     { serverId: 1, channel: 'control', address },

@@ -4,14 +4,16 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import type { TestContext } from 'node:test';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { KvraftError } from '../base/errors.ts';
-import type { Logger } from '../base/logger.ts';
+import { silentLogger, type Logger } from '../base/logger.ts';
 import { createPrng } from '../base/prng.ts';
+import { ReasonLog } from '../base/reason-log.ts';
 import { memberId, serverOf, type MemberId } from '../raft/types.ts';
 import { FrameDecoder } from '../base/frame.ts';
 import type { Tls } from '../tls/tls.ts';
 import { RELEASE_1 } from '../base/releases.ts';
 import type { ClusterSecret } from './cluster-secret.ts';
 import { encodeHello, encodeWelcome } from './handshake.ts';
+import { newCounters, type TcpContext } from './tcp-context.ts';
 import type { OnAdmin } from './tcp-incoming.ts';
 import type { Address } from './tcp-sockets.ts';
 import { TcpTransport } from './tcp-transport.ts';
@@ -353,3 +355,25 @@ export const orderOf = (
           ? (message.entries[0]?.index ?? 0)
           : -1,
     );
+
+/** The context of server 0, for testing one part of a transport. */
+export const contextOf = (
+  clock: Clock,
+  dial: TcpContext['dial'],
+  admit: TransportHandler['admit'] = () => null,
+): TcpContext => ({
+  clock,
+  prng: createPrng(1),
+  logger: silentLogger,
+  reasons: new ReasonLog(clock),
+  counters: newCounters(),
+  handler: {
+    identity: () => identityOf(0),
+    admit,
+    onMessage: () => undefined,
+    onConnected: () => undefined,
+    onDisconnected: () => undefined,
+  },
+  dial,
+  knows: () => true,
+});
