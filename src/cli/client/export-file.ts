@@ -1,5 +1,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { open, rename, rm, truncate, type FileHandle } from 'node:fs/promises';
+import { bytesOf } from '../../base/byte-strings.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import type { Entry } from '../../client/index.ts';
 import { keyOf, operationOf, readLines } from './line-reader.ts';
@@ -60,7 +61,7 @@ export class ExportFile implements ExportTarget {
       const operation = operationOf(line, partial);
       // An incomplete collection is exported again.
       if (operation?.op === 'collection' && operation.hasMore) continue;
-      if (operation !== null) lastKey = Buffer.from(keyOf(operation), 'latin1');
+      if (operation !== null) lastKey = bytesOf(keyOf(operation));
       offset = line.endOffset;
     }
     await truncate(partial, offset);
@@ -101,7 +102,7 @@ export async function* collectionsIn(partial: string): AsyncGenerator<ExportedCo
     const operation = operationOf(line, partial);
     if (operation?.op !== 'collection' || operation.hasMore) continue;
     const { version } = JSON.parse(line.text) as ExportedCollection;
-    yield { keyBytes: Buffer.from(operation.key, 'latin1'), version };
+    yield { keyBytes: bytesOf(operation.key), version };
   }
 }
 

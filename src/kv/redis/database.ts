@@ -2,7 +2,7 @@
  * The keys as the commands of one Redis request see them: decoded once, checked against the user's permissions, and written back
  * through the transaction when the request ends. Commands name keys without their database's prefix.
  */
-import { textOf } from '../../base/byte-strings.ts';
+import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
@@ -152,7 +152,7 @@ export class Database {
 
   /** The error for a missing permission. Unlike all other text here, the user's name is Unicode. */
   denial(target: string): RedisError {
-    const user = textOf(Buffer.from(this.context.user));
+    const user = encodeUtf8(this.context.user);
     return new RedisError(`NOPERM User ${user} has no permissions to access ${target}`);
   }
 
