@@ -9,7 +9,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'word' };
 
-test("joining servers get the cluster's settings, and can start when authentication is required", async (context) => {
+test("joining servers get the cluster's settings, and can start when authentication is required", async () => {
   const auditLog = { file: 'audit.log', writes: ['secrets/'] };
   await using cluster = await ProcessCluster.create(1, { auditLog, publicMetrics: true });
   cluster.startAll();
@@ -41,8 +41,7 @@ test("joining servers get the cluster's settings, and can start when authenticat
       String(id),
       ...(target === null ? [] : ['--join', target]),
     );
-    context.after(() => program[Symbol.dispose]());
-    return program;
+    return cluster.adopt(program);
   };
   const urlOf = (id: number): string => `http://127.0.0.${id + 1}:${httpPort}`;
   const shownToAll = (id: number): Promise<unknown> =>

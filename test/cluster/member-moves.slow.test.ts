@@ -80,7 +80,7 @@ test('a cluster moves to other hosts under load, without failing a request or de
       output,
       /^throughout the move, the cluster has 3 voters and tolerates 1 failure\nserver \d is expected at 127/,
     );
-    runPrintedCommand(context, cluster, output, `moved-${id}`);
+    runPrintedCommand(cluster, output, `moved-${id}`);
     await until(`server ${id} has moved`, async () => {
       const members = await listMembers(...config);
       return members.some((member) => member.id === id && member.at?.host === host && member.votes);
@@ -106,7 +106,7 @@ test('a cluster moves to other hosts under load, without failing a request or de
   assert.equal(stdout.match(/^ +\d +(leader|follower)/gm)?.length, 3, stdout);
 });
 
-test('a read replica serves reads and never votes, and a server that was down finds the moved members', async (context) => {
+test('a read replica serves reads and never votes, and a server that was down finds the moved members', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -128,7 +128,7 @@ test('a read replica serves reads and never votes, and a server that was down fi
     output,
     /server 7 will be a read replica. As before, the cluster has 3 voters and tolerates 1 failure/,
   );
-  runPrintedCommand(context, cluster, output, 'copy');
+  runPrintedCommand(cluster, output, 'copy');
   const at = ['--servers', `127.0.0.7:${ClientPort}`];
   await until(
     'the read replica has all data',
@@ -143,7 +143,7 @@ test('a read replica serves reads and never votes, and a server that was down fi
   await cluster.kill('SIGTERM', down);
   for (const id of cluster.ids.filter((each) => each !== down)) {
     const move = await done('member', 'move', String(id), `127.0.0.${id + 2}`, ...at);
-    runPrintedCommand(context, cluster, move, `moved-${id}`);
+    runPrintedCommand(cluster, move, `moved-${id}`);
     await until(`the old server ${id} logs that it has moved`, async () =>
       cluster.logs.get(id)?.includes('this server has moved'),
     );

@@ -57,7 +57,7 @@ test('etcdctl authenticates as the user named in its client certificate', { skip
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('etcdctl adds, moves and removes members', { skip }, async (context) => {
+test('etcdctl adds, moves and removes members', { skip }, async () => {
   await using servers = await startKvraft(2);
   const { cluster, ports } = servers;
   const [port = 0] = ports;
@@ -79,9 +79,7 @@ test('etcdctl adds, moves and removes members', { skip }, async (context) => {
   const start = (path: string): Program => {
     const env = { KVRAFT_PATH: join(cluster.folder, path) };
     const args = ['server', '2', '--join', `127.0.0.1:${LogPort}`];
-    const program = commandIn({ cwd: cluster.folder, env }, ...args);
-    context.after(() => program[Symbol.dispose]());
-    return program;
+    return cluster.adopt(commandIn({ cwd: cluster.folder, env }, ...args));
   };
 
   const [first, second] = [`http://127.0.0.2:${LogPort}`, `http://127.0.0.3:${LogPort}`];
@@ -101,7 +99,7 @@ test('etcdctl adds, moves and removes members', { skip }, async (context) => {
   assert.equal(await ask(port, 'get greeting'), 'greeting\nhello\n');
 });
 
-test('etcdctl replaces a configured member at the same address', { skip }, async (context) => {
+test('etcdctl replaces a configured member at the same address', { skip }, async () => {
   await using servers = await startKvraft(3);
   const { cluster, ports } = servers;
   const [port = 0, replacedPort = 0] = ports;
@@ -116,8 +114,7 @@ test('etcdctl replaces a configured member at the same address', { skip }, async
   await ask(port, `member add kv-1 --peer-urls=${url}`);
   const env = { KVRAFT_PATH: join(cluster.folder, 'replacement') };
   const options = ['--join', `127.0.0.1:${cluster.address(0).LogPort}`];
-  const replacement = commandIn({ cwd: cluster.folder, env }, 'server', '1', ...options);
-  context.after(() => replacement[Symbol.dispose]());
+  cluster.adopt(commandIn({ cwd: cluster.folder, env }, 'server', '1', ...options));
   await isHealthy(replacedPort);
   await until('the member is a voter again', async () => (await ask(port, 'member list')) === before);
   assert.equal(await ask(replacedPort, 'get greeting'), 'greeting\nhello\n');

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { TestContext } from 'node:test';
 import { commandIn, kvraft, type Program } from './command.ts';
 import type { ProcessCluster } from './processes.ts';
 
@@ -24,14 +23,8 @@ export async function listMembers(...cluster: string[]): Promise<Listed[]> {
 }
 
 /** Starts a server with the command line that `kvraft member` printed, in its own data directory. */
-export function runPrintedCommand(
-  context: TestContext,
-  { folder }: Pick<ProcessCluster, 'folder'>,
-  output: string,
-  path: string,
-): Program {
+export function runPrintedCommand(cluster: ProcessCluster, output: string, path: string): Program {
   const [, line = ''] = /^ {2}kvraft (.*)$/m.exec(output) ?? [];
-  const program = commandIn({ cwd: folder, env: { KVRAFT_PATH: join(folder, path) } }, ...line.split(' '));
-  context.after(() => program[Symbol.dispose]());
-  return program;
+  const env = { KVRAFT_PATH: join(cluster.folder, path) };
+  return cluster.adopt(commandIn({ cwd: cluster.folder, env }, ...line.split(' ')));
 }

@@ -7,6 +7,7 @@ import { askAdmin } from '#dist/net/admin-client.js';
 import type { ClusterSecret } from '#dist/net/cluster-secret.js';
 import type { Tls } from '#dist/tls/tls.js';
 import type { ServerStatus } from '#dist/server/status.js';
+import type { Program } from './command.ts';
 import { freePorts } from './ports.ts';
 import { TextClient } from './text-client.ts';
 
@@ -62,6 +63,7 @@ export class ProcessCluster {
   readonly configFile: string;
   readonly servers: readonly ServerAddress[];
   readonly #children = new Map<number, ChildProcess>();
+  readonly #adopted: Program[] = [];
   /** The configuration files of servers that do not use the shared one. */
   readonly #configFiles = new Map<number, string>();
   /** The build directory of each server that does not run the current build. */
@@ -170,6 +172,12 @@ export class ProcessCluster {
     });
   }
 
+  /** Makes the cluster stop a program that writes to its directory, such as a joined server, before it removes the directory. */
+  adopt(program: Program): Program {
+    this.#adopted.push(program);
+    return program;
+  }
+
   startAll(): void {
     this.start(...this.ids);
   }
@@ -273,7 +281,9 @@ export class ProcessCluster {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    for (const program of this.#adopted) program[Symbol.dispose]();
     await this.kill('SIGKILL', ...this.running);
+    await Promise.all(this.#adopted.map((program) => program.ended()));
     rmSync(this.folder, { recursive: true, force: true });
   }
 }
