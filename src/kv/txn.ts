@@ -281,6 +281,10 @@ export class Txn {
     });
   }
 
+  leaseName(lease: number): bigint {
+    return this.#state.leases.nameOf(lease);
+  }
+
   isLeaseAlive(lease: number): boolean {
     return this.#state.leases.isAlive(lease, this.stampMs);
   }

@@ -78,7 +78,7 @@ const STEP_BYTES = 16;
 function transactionBytes({ conditions, ifHeld, otherwise }: Transaction): number {
   let bytes = STEP_BYTES * (conditions.length + ifHeld.length + otherwise.length);
   for (const { range, operand } of conditions)
-    bytes += rangeBytes(range) + (typeof operand === 'number' ? 0 : operand.length);
+    bytes += rangeBytes(range) + (typeof operand === 'object' ? operand.length : 0);
   for (const step of [...ifHeld, ...otherwise]) {
     if (step.step === 'put') bytes += step.key.length + (step.value?.length ?? 0);
     else if (step.step === 'transaction') bytes += transactionBytes(step.transaction);

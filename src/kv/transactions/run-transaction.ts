@@ -85,9 +85,9 @@ function holds(txn: Txn, condition: Comparison): boolean {
   const holdsForAll = txn.scan(condition.range, (key, record) => {
     count++;
     // Release 2 accepts any property of the list (such as `length`) as a choice, so logs may contain such a value.
-    return comparedBy.includes(condition.by) && satisfies(foundKey(key, record), condition);
+    return comparedBy.includes(condition.by) && satisfies(foundKey(key, record), condition, txn);
   });
-  return holdsForAll && (count > 0 || satisfies(null, condition));
+  return holdsForAll && (count > 0 || satisfies(null, condition, txn));
 }
 
 const foundKey = (key: string, record: Uint8Array): FoundKey => ({

@@ -34,17 +34,25 @@ export function selectKeys(
   return { found: isMore ? found.slice(0, limit) : found, isMore };
 }
 
-function compare(a: string | number | Uint8Array, b: string | number | Uint8Array): number {
+function compare<T extends string | number | bigint | Uint8Array>(a: T, b: T): number {
   if (typeof a === 'object') return Buffer.compare(a, b as Uint8Array);
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
 /** Whether a condition holds for one key of its range or, with null, for an empty range. */
-export function satisfies(found: FoundKey | null, { by, relation, operand }: Comparison): boolean {
+export function satisfies(
+  found: FoundKey | null,
+  { by, relation, operand }: Comparison,
+  names: { leaseName(lease: number): bigint },
+): boolean {
   if (found === null && by === 'value') return false;
   const value = found === null ? 0 : found[by];
   const order =
-    typeof value === 'number' ? value - (operand as number) : Buffer.compare(value, operand as Uint8Array);
+    typeof operand === 'bigint'
+      ? compare(value === 0 ? 0n : BigInt.asIntN(64, names.leaseName(value as number)), operand)
+      : typeof value === 'number'
+        ? value - (operand as number)
+        : Buffer.compare(value, operand as Uint8Array);
   switch (relation) {
     case 'equal':
       return order === 0;

@@ -23,6 +23,10 @@ const stored: readonly (readonly [Partial<Transaction>, hex: string])[] = [
     '939295c40161c402610004030795c40161c00302c401769090',
   ],
   [
+    { conditions: [{ range: all, by: 'lease', relation: 'less', operand: -2n }], omitsLarge: true },
+    '949195c40161c00402d3fffffffffffffffe9090c3',
+  ],
+  [
     {
       ifHeld: [
         {
@@ -71,4 +75,16 @@ test('a truncated or too deeply nested transaction decodes to null', () => {
   for (let i = 0; i < 60; i++)
     nested = { ...nothing, ifHeld: [{ step: 'transaction', transaction: nested }] };
   assert.equal(decodeTransaction(encodeTransaction(nested)), null);
+});
+
+test('a bigint operand is valid only as a lease name in a transaction of release 3', () => {
+  const isValid = (by: 'lease' | 'created', operand: bigint, more: Partial<Transaction>): boolean[] => {
+    const inner: Transaction = { ...nothing, conditions: [{ range: one, by, relation: 'less', operand }] };
+    const outer: Transaction = { ...nothing, otherwise: [{ step: 'transaction', transaction: inner }] };
+    return [inner, outer].map((each) => decodeTransaction(encodeTransaction({ ...each, ...more })) !== null);
+  };
+  assert.deepEqual(isValid('lease', 7n, { omitsLarge: true }), [true, true]);
+  assert.deepEqual(isValid('lease', 7n, {}), [false, false]);
+  assert.deepEqual(isValid('created', 7n, { omitsLarge: true }), [false, false]);
+  assert.deepEqual(isValid('lease', 2n ** 63n, { omitsLarge: true }), [false, false]);
 });

@@ -77,12 +77,18 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | null {
     if (!Array.isArray(fields)) return null;
     const omitsLarge = fields.length === 4 && fields[3] === true;
     const transaction = parse(omitsLarge ? fields.slice(0, 3) : fields, limits.transactionDepthMax);
-    return transaction !== null && omitsLarge ? { ...transaction, omitsLarge } : transaction;
+    if (transaction === null) return null;
+    if (omitsLarge) return { ...transaction, omitsLarge };
+    return comparesLeaseNames(transaction) ? null : transaction;
   } catch {
     // Invalid MessagePack, or a choice that cannot be converted to an index.
     return null;
   }
 }
+
+const comparesLeaseNames = ({ conditions, ifHeld, otherwise }: Transaction): boolean =>
+  conditions.some(({ operand }) => typeof operand === 'bigint') ||
+  [...ifHeld, ...otherwise].some((step) => step.step === 'transaction' && comparesLeaseNames(step.transaction));
 
 function parse(
   [conditions, ifHeld, otherwise, ...rest]: readonly unknown[],
@@ -123,8 +129,9 @@ function parseComparison(fields: readonly unknown[]): Comparison | null {
   const by = comparedBy[target as number];
   const holds = relations[relation as number];
   if (range === null || by === undefined || holds === undefined || fields.length !== 5) return null;
-  if (by === 'value' ? !isBytes(operand) : !isUint(operand)) return null;
-  return { range, by, relation: holds, operand: operand as number | Uint8Array };
+  const isLeaseName = by === 'lease' && typeof operand === 'bigint' && BigInt.asIntN(64, operand) === operand;
+  if (by === 'value' ? !isBytes(operand) : !isUint(operand) && !isLeaseName) return null;
+  return { range, by, relation: holds, operand: operand as Comparison['operand'] };
 }
 
 function parseStep([code, ...fields]: readonly unknown[], depth: number): TransactionStep | null {

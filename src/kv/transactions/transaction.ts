@@ -38,8 +38,11 @@ export interface Comparison {
   readonly range: KeyRange;
   readonly by: (typeof comparedBy)[number];
   readonly relation: (typeof relations)[number];
-  /** Bytes when comparing values, and a number otherwise. */
-  readonly operand: number | Uint8Array;
+  /**
+   * Bytes when comparing values, and a number otherwise. A bigint compares a lease by its name, as a signed 64-bit number. It is
+   * valid only in a transaction with `omitsLarge`, and so from release 3.
+   */
+  readonly operand: number | bigint | Uint8Array;
 }
 
 /** Selects which keys of a range to return, and in what order. */

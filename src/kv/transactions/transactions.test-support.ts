@@ -122,7 +122,7 @@ export function decide(all: readonly FoundKey[], transaction: Transaction): Held
     const found = all.filter(isIn(range)).map((each) => each[by]);
     if (found.length === 0 && by === 'value') return false;
     return (found.length === 0 ? [0] : found).every((value) => {
-      const order = orderOf(value, operand);
+      const order = orderOf(value, operand as number | Uint8Array);
       return { equal: order === 0, greater: order > 0, less: order < 0, 'not-equal': order !== 0 }[relation];
     });
   };

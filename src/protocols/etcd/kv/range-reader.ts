@@ -13,7 +13,7 @@ import type { Scan } from '../../../service/kv-service.ts';
 import type { Call } from '../calls.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { visibleScan, type VisibleScan } from './hidden-keys.ts';
-import { foundKeyOf } from './key-values.ts';
+import { foundKeyOf, type LeaseNames } from './key-values.ts';
 
 /** The time budget for one event-loop iteration. */
 const TURN_MS_MAX = 5;
@@ -182,7 +182,7 @@ export class RangeReader {
   }
 
   /** Evaluates a condition at one version. */
-  *holds(scan: Scan, condition: Comparison, at: number): Reading<boolean> {
+  *holds(scan: Scan, condition: Comparison, at: number, names: LeaseNames): Reading<boolean> {
     const { range, by } = condition;
     const query = {
       end: range.end,
@@ -194,13 +194,13 @@ export class RangeReader {
     let isEmpty = true;
     for (let start: string | null = range.start; start !== null;) {
       const page: RangePage = at === 0 ? NO_KEYS : scan.page({ ...query, start }, momentOf(scan, at));
-      if (!page.entries.every(({ key, record }) => satisfies(foundKeyOf(key, record), condition)))
+      if (!page.entries.every(({ key, record }) => satisfies(foundKeyOf(key, record), condition, names)))
         return false;
       isEmpty &&= page.entries.length === 0;
       start = page.next;
       yield;
     }
-    return !isEmpty || satisfies(null, condition);
+    return !isEmpty || satisfies(null, condition, names);
   }
 
   /** Discards the keys that can no longer be within the limit, except for one that shows that there are more. */

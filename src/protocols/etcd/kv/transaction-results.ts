@@ -91,8 +91,11 @@ export class ResultReader {
 
   *#choose({ conditions, ifHeld, otherwise }: Transaction, at: number): Reading<TransactionResult> {
     let held = true;
-    for (const condition of conditions)
-      held &&= yield* this.#reader.holds(this.#view.scan(condition.range, { isStep: true }), condition, at);
+    for (const condition of conditions) {
+      const scan = this.#view.scan(condition.range, { isStep: true });
+      held = yield* this.#reader.holds(scan, condition, at, this.#store);
+      if (!held) break;
+    }
     const results: StepResult[] = [];
     for (const step of held ? ifHeld : otherwise) {
       if (step.step !== 'transaction') results.push({ step: 'omitted', at });

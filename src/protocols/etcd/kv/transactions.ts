@@ -118,7 +118,7 @@ function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Compariso
         range,
         by: 'lease',
         relation: holds,
-        operand: leaseIn(store, compare.lease),
+        operand: store.release >= 3 ? compare.lease : leaseIn(store, compare.lease),
       };
   }
 }

@@ -16,6 +16,8 @@ export interface Case extends Mismatch {
   readonly user?: string | undefined;
   readonly results: readonly [etcd: Fields, kvraft: Fields];
   readonly compacted: bigint;
+  /** Whether the servers have chosen the id of any lease. */
+  readonly hasChosenLeaseIds: boolean;
 }
 
 type Rule = (mismatch: Case) => boolean;
@@ -155,7 +157,8 @@ export const differences = {
 
   'A key that a transaction deletes and puts again': 'sequence-run.ts skips what would crash etcd',
 
-  'Comparing lease ids': ({ path, request, results }) =>
+  'Lease ids that the server chooses': ({ path, request, results, hasChosenLeaseIds }) =>
+    hasChosenLeaseIds &&
     (path === '' || branchesOf(results[0]) !== branchesOf(results[1])) &&
     nested(request, 'compare').some(
       ({ target, result }) => target === 'LEASE' && (result === 'GREATER' || result === 'LESS'),

@@ -131,6 +131,7 @@ export class Session {
         ...mismatch,
         results: [etcd, kvraft],
         compacted: this.compacted,
+        hasChosenLeaseIds: this.translation.leases.size > 0,
       });
       if (difference === undefined) this.#report(label, mismatch);
       else this.tolerate(difference);

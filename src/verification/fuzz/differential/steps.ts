@@ -393,7 +393,7 @@ class Draw {
     };
     const targets = Object.keys(operands) as (keyof typeof operands)[];
     const target = this.#pick(targets);
-    // The order of lease ids is a listed difference, which ends the sequence.
+    // The order of the lease ids that a server chooses is a listed difference, which ends the sequence.
     const result = this.#mostly(['EQUAL', 'NOT_EQUAL'], ['GREATER', 'LESS'], target === 'LEASE' ? 0.05 : 0.5);
     return { ...this.#keys(0.2), target, result, ...operands[this.#mostly([target], targets, 0.05)]() };
   }

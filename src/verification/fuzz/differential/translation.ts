@@ -56,6 +56,10 @@ export class Aliases {
   readonly #toKvraft = new Map<Value, Value>();
   readonly #toEtcd = new Map<Value, Value>();
 
+  get size(): number {
+    return this.#toEtcd.size;
+  }
+
   add(etcd: Value, kvraft: Value): void {
     this.#toKvraft.delete(this.#toEtcd.get(kvraft) ?? etcd);
     this.#toKvraft.set(etcd, kvraft);
