@@ -4,6 +4,7 @@ import { checkState } from './check-state.ts';
 import { append, checkSaved, Client, expire, open, set, textOf } from './kv.test-support.ts';
 import type { MemoryStorage } from './memory-storage.ts';
 import type { Op } from './ops.ts';
+import { recordKey } from './records.ts';
 
 const flush: Op = { op: 'flush' };
 const records = (storage: MemoryStorage): number => [...storage.range({ start: 'k', end: 'l' })].length;
@@ -162,4 +163,28 @@ test('onChange fires for every change, whichever command caused it', () => {
   assert.deepEqual(reported, [2]);
   expire(machine, 100);
   assert.deepEqual(reported, [2, 3], 'a delayed flush is a change');
+});
+
+test('flushed records and deleted ranges share each purge, so that neither waits for the other', () => {
+  const opened = open({ purgedRecordsMax: 10, eagerKeysMax: 2 });
+  const { machine, storage } = opened;
+  machine.upgrade(3, 0);
+  const client = new Client(machine);
+  client.batch(0, [...keys(50), flush]);
+  const stored = (prefix: string): number =>
+    [...storage.range({ start: recordKey(prefix), end: recordKey(`${prefix}~`) })].length;
+  for (let round = 1; round <= 10; round++) {
+    const stampMs = 20 * round;
+    const range = { start: `z${100 + round}`, end: `z${101 + round}` };
+    const ifHeld = [{ step: 'delete', range, withPrevious: false } as const];
+    client.batch(stampMs, [
+      ...Array.from({ length: 12 }, (_, i) => set(range.start + i, '')),
+      { op: 'transaction', transaction: { conditions: [], ifHeld, otherwise: [], omitsLarge: true } },
+    ]);
+    const before = stored('z');
+    expire(machine, stampMs);
+    assert.equal(stored('k'), 50 - 5 * round);
+    assert.ok(stored('z') < before && stored('z') >= before - 5);
+    checkSaved(opened);
+  }
 });

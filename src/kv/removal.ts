@@ -166,13 +166,20 @@ export class Removal {
     this.#keys.removeGone(key, record);
   }
 
-  /** Removes deleted or flushed records, within the record and byte limits. A smaller batch is followed by a shorter pause. */
+  /**
+   * Removes deleted and flushed records, within the record and byte limits. If there are both, each kind gets half, because
+   * clients can delete ranges faster than their records are removed. A smaller batch is followed by a shorter pause.
+   */
   #purge(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions, recordsMax: number): void {
     const share = Math.min(1, recordsMax / purgedRecordsMax);
-    const budget = { keys: Math.min(recordsMax, purgedRecordsMax), bytes: share * purgedBytesMax };
     const [tombstone] = this.#keys.tombstones.list;
-    if (tombstone === undefined) this.#purgeFlushed(budget);
-    else this.#removeDeleted(tombstone, budget);
+    const kinds = tombstone !== undefined && this.#keys.flushedCount > 0 ? 2 : 1;
+    const budget = (): Budget => ({
+      keys: Math.min(recordsMax, purgedRecordsMax) / kinds,
+      bytes: (share * purgedBytesMax) / kinds,
+    });
+    if (this.#keys.flushedCount > 0) this.#purgeFlushed(budget());
+    if (tombstone !== undefined) this.#removeDeleted(tombstone, budget());
     this.#purgeDueMs = stampMs + Math.ceil(share * REMOVAL_INTERVAL_MS);
   }
 
