@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { KvraftError } from '../../../base/errors.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import { backendOf, bytesOf, openStore, serve } from '../etcd.test-support.ts';
 
@@ -98,4 +99,112 @@ test('a leader keeps its value when it locks the same name, and a lease when it 
   await client.ask(ELECTION, 'Proclaim', { leader: { ...leader, lease: 0n }, value: bytesOf('b') });
   const { kv } = await client.ask(ELECTION, 'Leader', { name });
   assert.equal((await client.ask(LEASE, 'LeaseTimeToLive', { ID: kv?.lease })).grantedTTL, 60);
+});
+
+/** Adds the means to delay a write, as a slow or disconnected server does. The candidate under test has lease 102. */
+async function openWithDelays(t: TestContext, method: 'Lock' | 'Campaign') {
+  const { client, store, candidates } = await open(t);
+  const { service } = store;
+  type Write = Parameters<typeof service.write>;
+  const exists = async (): Promise<boolean> => (await client.ask(KV, 'Range', { key: bytesOf('n/66') })).count === 1;
+  const start = () => {
+    const call = method === 'Lock' ? client.open(LOCK, method) : client.open(ELECTION, method);
+    call.send({ name, lease: 102n });
+    call.stream.end();
+    return {
+      won: async (): Promise<unknown> => call.until(({ length }) => length === 1),
+      async cancel(): Promise<void> {
+        call.stream.close();
+        await call.closed;
+        // The server handles the frames of a connection in order.
+        await exists();
+      },
+    };
+  };
+  const interceptWrite = (): Promise<Write> =>
+    new Promise((resolve) => {
+      const { mock } = t.mock.method(service, 'write', (...write: Write) => {
+        mock.restore();
+        resolve(write);
+      });
+    });
+  const apply = ([ops, deadlineMs, done, principal]: Write): Promise<void> =>
+    new Promise((resolve) => service.write(ops, deadlineMs, (outcome) => resolve(done(outcome)), principal));
+  /** Cancels a call that waits behind a holder, and returns its withdrawal. */
+  const cancelWaiter = async (): Promise<Write> => {
+    await client.ask(LOCK, 'Lock', { name, lease: 101n });
+    const waiter = start();
+    await candidates(2);
+    const withdrawal = interceptWrite();
+    await waiter.cancel();
+    return withdrawal;
+  };
+  /** Cancels a call before it has written its key, and returns that write. */
+  const cancelEarly = async (): Promise<Write> => {
+    const intercepted = interceptWrite();
+    const call = start();
+    const entry = await intercepted;
+    await call.cancel();
+    return entry;
+  };
+  const release = (): Promise<unknown> => client.ask(LOCK, 'Unlock', { key: bytesOf('n/65') });
+  return { candidates, exists, start, interceptWrite, apply, cancelWaiter, cancelEarly, release };
+}
+
+for (const method of ['Lock', 'Campaign'] as const) {
+  test(`a ${method} that is cancelled while its key is being written is withdrawn`, async (t) => {
+    const { cancelEarly, apply, start, release, exists } = await openWithDelays(t, method);
+    await apply(await cancelEarly());
+    // This write follows the withdrawal in the log.
+    await release();
+    assert.equal(await exists(), false);
+    await start().won();
+  });
+
+  test(`a cancelled ${method} is withdrawn even if it has become first in line`, async (t) => {
+    const { cancelWaiter, release, apply, exists } = await openWithDelays(t, method);
+    const withdrawal = await cancelWaiter();
+    await release();
+    await apply(withdrawal);
+    assert.equal(await exists(), false);
+  });
+
+  test(`a late withdrawal of a ${method} keeps the key with which a retry has won`, async (t) => {
+    const { cancelWaiter, release, start, apply, exists } = await openWithDelays(t, method);
+    const withdrawal = await cancelWaiter();
+    await release();
+    await start().won();
+    await apply(withdrawal);
+    assert.equal(await exists(), true);
+  });
+
+  test(`a cancelled ${method} that enters after its retry has won keeps the key`, async (t) => {
+    const { cancelEarly, start, apply, release, exists } = await openWithDelays(t, method);
+    const entry = await cancelEarly();
+    await start().won();
+    await apply(entry);
+    await release();
+    assert.equal(await exists(), true);
+  });
+
+  test(`a retry of a ${method} takes over the place in line, and is withdrawn when it is cancelled`, async (t) => {
+    const { cancelWaiter, start, candidates, interceptWrite, apply, exists } = await openWithDelays(t, method);
+    const withdrawal = await cancelWaiter();
+    const retry = start();
+    await candidates(3);
+    await apply(withdrawal);
+    assert.equal(await exists(), true);
+    const second = interceptWrite();
+    await retry.cancel();
+    await apply(await second);
+    assert.equal(await exists(), false);
+  });
+}
+
+test('a withdrawal that times out is repeated', async (t) => {
+  const { cancelWaiter, candidates, exists } = await openWithDelays(t, 'Lock');
+  const [, , done] = await cancelWaiter();
+  done({ ok: false, error: new KvraftError('TIMEOUT', 'no majority', { retryable: true }) });
+  await candidates(3);
+  assert.equal(await exists(), false);
 });

@@ -39,24 +39,34 @@ export interface CandidateKey {
   readonly revision: number;
 }
 
+/** A candidate's key as one call has written it. */
+interface Entry extends CandidateKey {
+  readonly name: string;
+  /** The revision of this call's write. It is above `revision` if the key existed before. */
+  readonly writtenAt: number;
+}
+
 /** A call that can wait indefinitely for other holders. */
 type Waiting = Asked & Pick<Call<never>, 'onAbandoned'>;
 
-type Entered = (candidateKey: CandidateKey, revision: number | undefined) => void;
+type Entered = (candidateKey: CandidateKey, revision: number) => void;
 type TxnDone = (response: Draft<TxnResponse>) => void;
 /** Receives the first key of a range, if there is one, and the revision at which it was read. */
 type RangeDone = (first: Kv | undefined, revision: number | undefined) => void;
 
 const OWN_LEASE_MS = 60_000;
+/** Clients often give up during an outage, so a withdrawal is repeated for at least a minute. */
+const WITHDRAWAL_PAUSE_MS = 500;
+const WITHDRAWALS_MAX = 120;
 
 /** The range of keys under a name. */
-const below = (name: string): RangeOptions => ({
+const below = (name: string): { key: Uint8Array; range_end: Uint8Array } => ({
   key: bytesOf(`${name}/`),
   range_end: bytesOf(prefixEnd(`${name}/`) ?? '\0'),
 });
 
 /**
- * Locks and elections, built from the same transactions as in etcd's client library so that the two
+ * Locks and elections, built from the same keys as in etcd's client library so that the two
  * interoperate. A candidate writes a key under the name, named after its lease, and wins once no other key
  * there is older. Each candidate watches only its predecessor's key, so a release wakes no others.
  */
@@ -74,10 +84,16 @@ export class Candidacy {
    * the candidate is withdrawn.
    */
   enter(candidate: Candidate, call: Waiting, done: Entered): void {
+    let isAbandoned = false;
+    call.onAbandoned = () => (isAbandoned = true);
+    const entered = (entry: Entry): void => {
+      if (isAbandoned) this.#withdraw(entry, call.principal);
+      else this.#wait(entry, call, () => done(entry, entry.writtenAt));
+    };
     // A candidate that cannot read the others is denied before it writes its key.
     const others = { type: 'range', range: rangeOf(`${candidate.name}/`), isStep: true } as const;
     ifAllowed(this.#backend, others, call, () =>
-      this.#withLease(candidate.lease, call, (lease) => this.#enter({ ...candidate, lease }, call, done)),
+      this.#withLease(candidate.lease, call, (lease) => this.#enter({ ...candidate, lease }, call, entered)),
     );
   }
 
@@ -119,35 +135,62 @@ export class Candidacy {
     });
   }
 
-  #enter({ name, lease, value }: Candidate, call: Waiting, done: Entered): void {
+  /** Creates the candidate's key. An existing key keeps its place in line, and is written again so that `#withdraw` notices this call. */
+  #enter({ name, lease, value }: Candidate, call: Asked, done: (entry: Entry) => void): void {
     const key = `${name}/${lease.toString(16)}`;
     const own = { key: bytesOf(key) };
+    const put = filled(PutRequest, { ...own, lease, ...(value !== null && { value }) });
+    const rewrite = value === null ? filled(PutRequest, { ...own, ignore_value: true, ignore_lease: true }) : put;
     const request = {
       compare: [filled(Compare, { ...own, target: 'CREATE', result: 'EQUAL' })],
-      success: [{ request_put: filled(PutRequest, { ...own, lease, ...(value !== null && { value }) }) }],
-      failure: [{ request_range: filled(RangeRequest, own) }],
+      success: [{ request_put: put }],
+      failure: [{ request_range: filled(RangeRequest, own) }, { request_put: rewrite }],
     };
-    const take = ({ succeeded, responses = [], header }: Draft<TxnResponse>): void => {
-      const wait = (candidateKey: CandidateKey): void =>
-        this.#wait(name, candidateKey, call, () => done(candidateKey, header?.revision));
-      if (succeeded === true) return wait({ key, lease, revision: header?.revision ?? 0 });
-      // The candidate's key exists from an earlier call.
-      const [known] = responses[0]?.response_range?.kvs ?? [];
-      const candidateKey = { key, lease, revision: known?.create_revision ?? 0 };
-      if (value === null || textOf(known?.value ?? value) === textOf(value)) wait(candidateKey);
-      else this.proclaim(candidateKey, value, call, () => wait(candidateKey));
+    const take = ({ responses = [], header }: Draft<TxnResponse>): void => {
+      const writtenAt = header?.revision ?? 0;
+      const [existing] = responses[0]?.response_range?.kvs ?? [];
+      done({ name, key, lease, revision: existing?.create_revision ?? writtenAt, writtenAt });
     };
     this.#kv.Txn(request, within<TxnResponse>(this.#backend, call, take));
   }
 
-  #wait(name: string, candidateKey: CandidateKey, call: Waiting, done: () => void): void {
+  /**
+   * Deletes the key of a call that has not won, unless another call may have won with it. The client may be retrying with the same
+   * lease on another server, and the writes of the two calls can be applied in any order. So the key stays if a later call has
+   * written it, or if it is first in line and an earlier call created it.
+   */
+  #withdraw(entry: Entry, principal: Asked['principal'], attempts = WITHDRAWALS_MAX): void {
+    const { name, revision, writtenAt } = entry;
+    const key = bytesOf(entry.key);
+    const removal = [{ request_delete_range: filled(DeleteRangeRequest, { key }) }];
+    const isFirst = filled(Compare, {
+      ...below(name),
+      ...{ target: 'CREATE', result: 'GREATER', create_revision: revision - 1 },
+    });
+    const unlessFirst = [{ request_txn: { compare: [isFirst], success: [], failure: removal } }];
+    const request = {
+      compare: [filled(Compare, { key, target: 'MOD', result: 'EQUAL', mod_revision: writtenAt })],
+      success: revision === writtenAt ? removal : unlessFirst,
+      failure: [],
+    };
+    const fail: Asked['fail'] = (error) => {
+      if (!(error instanceof KvraftError) || !error.retryable || error.code === 'STOPPED' || attempts === 1) return;
+      this.#backend.clock.setTimer(WITHDRAWAL_PAUSE_MS, () =>
+        principal.guard.run(() => this.#withdraw(entry, principal, attempts - 1)),
+      );
+    };
+    this.#kv.Txn(request, within<TxnResponse>(this.#backend, { principal, fail }, () => undefined));
+  }
+
+  #wait(entry: Entry, call: Waiting, done: () => void): void {
     let isOver = false;
     let stopWaiting = (): void => undefined;
     const { principal, deadlineMs } = call;
     const leave = (): void => {
+      if (isOver) return;
       isOver = true;
       stopWaiting();
-      this.resign(candidateKey, { principal, deadlineMs, fail: () => undefined }, () => undefined);
+      this.#withdraw(entry, principal);
     };
     call.onAbandoned = leave;
     const asked: Asked = {
@@ -158,8 +201,8 @@ export class Candidacy {
       },
     };
     const order = { sort_target: 'CREATE', sort_order: 'DESCEND', limit: 1, serializable: true } as const;
-    const before = { ...below(name), ...order, max_create_revision: candidateKey.revision - 1 };
-    const own = { key: bytesOf(candidateKey.key), serializable: true };
+    const before = { ...below(entry.name), ...order, max_create_revision: entry.revision - 1 };
+    const own = { key: bytesOf(entry.key), serializable: true };
     const look = (): void => {
       const { version } = this.#backend.service.store;
       this.#range(before, asked, (last) => {
@@ -171,8 +214,7 @@ export class Candidacy {
     const enter = (own: Kv | undefined): void => {
       if (isOver) return;
       isOver = true;
-      call.onAbandoned = () => undefined;
-      if (own?.create_revision === candidateKey.revision) done();
+      if (own?.create_revision === entry.revision) done();
       else call.fail(new EtcdError('unknown', 'mutex: session is expired'));
     };
     look();

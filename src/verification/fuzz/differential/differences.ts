@@ -240,6 +240,7 @@ export const differences = {
 
   'Attaching a key to a lease': 'sequence-run.ts skips the requests that etcd denies for this reason',
 
+  'A repeated lock or campaign': 'waiters.ts skips a call whose key exists',
   'Locks and elections': (each) => each.method === 'Campaign' && outcomes(each, OK, /session is expired/),
 
   Members: (each) =>

@@ -39,19 +39,19 @@ export class Waiters {
     this.#onResult = onResult;
   }
 
-  /** Sends a `Lock` or `Campaign`. Returns false if it was skipped, because its outcome would depend on timing. */
+  /** Sends a `Lock` or `Campaign`. Returns false if it was skipped, because of timing or a listed difference. */
   async enter(request: Request): Promise<boolean> {
     const session = this.#session;
     const key = candidateKeyOf(request);
     const queue = await this.#queueOf(request);
     if (this.#waiters.some((waiter) => waiter.key === key)) return false;
-    const own = queue.find((kv) => kv['key'] === key);
-    if (own?.['create_revision'] === queue[0]?.['create_revision']) {
+    if (queue.some((kv) => kv['key'] === key)) return false;
+    if (queue.length === 0) {
       await this.#onResult(request, await session.exchange(request));
       return true;
     }
     // With authentication, etcd lacks the permission to withdraw a waiter that has left.
-    if (own !== undefined || session.isAuthEnabled) return false;
+    if (session.isAuthEnabled) return false;
     const calls = both((side) => session.start(side, request));
     await Promise.all(both((side) => this.#until(side, key, (exists) => exists || calls[side].isOver)));
     if (calls.some(({ isOver }) => isOver)) await this.#finish(request, calls);
