@@ -20,7 +20,7 @@ export interface Call<Response> {
    */
   produce(make: () => Draft<Response>): void;
   fail(error: EtcdError | KvraftError): void;
-  /** Called when the client disconnects or cancels the call. Handlers that wait for something use it to clean up. */
+  /** Called when the client disconnects or cancels the call, or the server breaks it off. Handlers that wait for something use it to clean up. */
   onAbandoned: () => void;
 }
 

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import { after, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { generate } from 'selfsigned';
 import { WebSocket, type ClientOptions } from 'ws';
@@ -18,7 +19,7 @@ import { GuardedStore } from '../../service/access/guarded-store.test-support.ts
 import { openTls } from '../../tls/open-tls.ts';
 import { HttpHosts } from '../http/http-hosts.ts';
 import { etcdListener } from './etcd-listener.ts';
-import { backendOf, openStore, put } from './etcd.test-support.ts';
+import { backendOf, bytesOf, EtcdClient, openStore, put } from './etcd.test-support.ts';
 import { GrpcCounts } from './grpc/grpc-counts.ts';
 import { frameType, FrameWriter, PREFACE } from './wire/http2-frames.ts';
 
@@ -131,6 +132,29 @@ for (const withTls of [false, true]) {
     assert.equal(await watch.closed, 1_000);
   });
 }
+
+test('a shutdown ends the calls that wait for a lock or an election, and withdraws them', async (t) => {
+  const { port, store, stop } = await open(t);
+  const client = new EtcdClient(port);
+  t.after(() => client.close());
+  const name = bytesOf('n');
+  await client.ask('v3lockpb.Lock', 'Lock', { name });
+  const calls = [
+    client.ask('v3lockpb.Lock', 'Lock', { name }).catch(String),
+    client.ask('v3electionpb.Election', 'Campaign', { name }).catch(String),
+    ...['/v3/lock/lock', '/v3/election/campaign'].map((path) => {
+      const socket = connect(port, '127.0.0.1');
+      socket.write(post(path, 'Host: kv', '{"name":"bg=="}'));
+      return textOf(socket);
+    }),
+  ];
+  while (store.service.watch.count < calls.length) await sleep(1);
+  await stop();
+  for (const call of calls) assert.match((await call) as string, /etcdserver: server stopped/);
+  // This write follows the withdrawals in the log.
+  await put(store, 'other', '');
+  assert.deepEqual([store.service.watch.count, store.machine.keyCount], [0, 2]);
+});
 
 test('a WebSocket closes after an invalid or oversized message', async (t) => {
   const { webSocket } = await open(t);

@@ -131,11 +131,11 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   }
 
   abandoned(): void {
+    if (this.isOver) return;
     const receiver = this.#receiver;
-    const isWaited = !this.isOver;
     this.finish(grpcCode.cancelled);
     receiver?.abandoned();
-    if (isWaited) this.onAbandoned();
+    this.onAbandoned();
   }
 
   drained(): void {
@@ -149,9 +149,11 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
 
   /** Fails the call for a reason outside its handler, and notifies the handler. */
   breakOff(error: EtcdError | KvraftError): void {
+    if (this.isOver) return;
     const receiver = this.#receiver;
     this.fail(error);
     receiver?.abandoned();
+    this.onAbandoned();
   }
 
   /** Accepts a complete request that uses `bytes` of memory. */

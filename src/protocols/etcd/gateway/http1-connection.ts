@@ -68,10 +68,10 @@ class Http1Exchange implements HttpReply, CallHost {
     this.#principals = principals;
   }
 
-  /** Called on shutdown. Ends a streaming response. */
+  /** Called on shutdown. Ends a streaming response, or a wait for a lock. */
   stop(): void {
     this.#isStopping = true;
-    if (this.#call?.isStream === true) this.#call.breakOff(refusal('stopped'));
+    if (this.#call?.takesLong === true) this.#call.breakOff(refusal('stopped'));
   }
 
   // The `HttpReply` interface.

@@ -138,7 +138,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
   stop(): void {
     this.#isOpen = false;
     this.#session.close();
-    for (const call of this.#calls) if (call.isStream) call.breakOff(refusal('stopped'));
+    for (const call of this.#calls) if (call.takesLong) call.breakOff(refusal('stopped'));
     this.#settle();
   }
 
