@@ -5,7 +5,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { AccessChange } from '../../kv/access/access-change.ts';
 import type { ReadOutcome } from '../../replica/replicator.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { answerClient } from './dispatch.ts';
+import { answerClient, type ClientRow } from './dispatch.ts';
 import { adminRequests, type AdminHost } from './requests.ts';
 
 /** A server that applies the `missed` changes only when a read barrier makes it catch up. */
@@ -25,13 +25,21 @@ class LaggingServer extends GuardedStore {
     super.readBarrier(deadlineMs, done);
   }
 
+  /** Asks for the permission to defragment, as the user `app`. */
+  async defragment(): Promise<void> {
+    return this.#ask(adminRequests.authorize, { action: 'defragment' });
+  }
+
   /** Asks to remove a server, as the user `app`. */
   async remove(isTrial = false): Promise<unknown> {
+    const row = { ...adminRequests['cluster-change'], handle: () => [String(++this.handled)] };
+    return this.#ask(row, { change: { kind: 'remove', server: 1 }, isTrial });
+  }
+
+  #ask<Request, Response>(row: ClientRow<AdminHost, Request, Response>, request: Request): Promise<Response> {
     const principal = this.gate.principal();
     principal.enter(this.gate.byCertificate('app'));
-    const row = { ...adminRequests['cluster-change'], handle: () => [String(++this.handled)] };
     const host = { service: this.service, replica: this } as unknown as AdminHost;
-    const request = { change: { kind: 'remove', server: 1 }, isTrial } as const;
     return answerClient(row, host, request, { principal, deadlineMs: Infinity });
   }
 }
@@ -56,4 +64,13 @@ test('without a quorum, a dry run works and a membership change times out', asyn
   await server.remove(true);
   await assert.rejects(server.remove(), { code: 'TIMEOUT', outcome: 'not-applied' });
   assert.equal(server.handled, 1);
+});
+
+test('defragmentation needs no quorum, and is denied once the server has applied the loss of the permission', async () => {
+  const server = new LaggingServer();
+  server.hasQuorum = false;
+  await server.defragment();
+  server.hasQuorum = true;
+  server.change({ action: 'set-user', user: 'app', roles: ['app'] });
+  await assert.rejects(server.defragment(), { code: 'PERMISSION_DENIED' });
 });

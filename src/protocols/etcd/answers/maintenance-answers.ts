@@ -50,6 +50,7 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
       };
     }),
 
+    /** As in etcd, the local permissions decide: this changes no data, and must work when full disks have cost the quorum. */
     Defragment: asyncMethod(async (_request, call) => {
       await cluster.authorize('defragment', call);
       await cluster.defragment();
