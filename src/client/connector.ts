@@ -177,6 +177,7 @@ export class Connector implements LinkHandler {
   };
 
   #connectLater(delayMs: number): void {
+    this.#retryTimer?.cancel();
     this.#retryTimer = this.#options.clock.setTimer(delayMs, this.#connect);
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { makeToken } from '../base/token.ts';
 import { AccessScript, known } from '../kv/access/access-script.test-support.ts';
@@ -127,6 +128,37 @@ test('after a password change, calls fail immediately until the credentials are 
   cluster.setPassword('secret');
   cluster.scheduler.runFor(11_000);
   assert.equal(cluster.run(core, append).call.error, null);
+});
+
+test('a closed client leaves no timer after two of its connections were rejected', () => {
+  const cluster = new Guarded();
+  const { clock: real } = cluster.process;
+  const timers = new Set<object>();
+  const clock: Clock = {
+    monotonicMs: () => real.monotonicMs(),
+    wallMs: () => real.wallMs(),
+    defer: (callback) => real.defer(callback),
+    nextTurn: (callback) => real.nextTurn(callback),
+    setTimer(delayMs, callback) {
+      const timer = real.setTimer(delayMs, () => timers.delete(timer) && callback());
+      timers.add(timer);
+      return { cancel: () => void timers.delete(timer) };
+    },
+  };
+  // The client connects to a follower. Its second login, at the leader, takes longer.
+  let logins = 0;
+  const core = cluster.connected({
+    clock,
+    servers: cluster.addresses.slice(1, 2),
+    credentials: (done) => void cluster.scheduler.schedule(++logins === 2 ? 1_000 : 0, () => done(ada)),
+  });
+  cluster.scheduler.runFor(100);
+  cluster.setPassword('next');
+  assert.equal(cluster.run(core, append).call.error?.code, 'UNAUTHENTICATED');
+  cluster.scheduler.runFor(2_000);
+  core.close(() => undefined);
+  cluster.scheduler.runFor(100);
+  assert.deepEqual([logins, timers.size], [3, 0]);
 });
 
 test('a client logs in to every server that it connects to', () => {
