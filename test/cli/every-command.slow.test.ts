@@ -109,6 +109,27 @@ const inputOf = ({ input = '' }: Invocation, backup: string): string | Buffer =>
 
 const titleOf = ({ name, args }: Invocation): string => `kvraft ${name} ${args.slice(0, 40)}`;
 
+/** The shortest timeout of an administrative request is 800 ms, and cannot be configured. */
+const PAUSE_MS_MIN = 500;
+const ATTEMPTS_MAX = 4;
+
+/** Returns the faults that a check finds. A check that fails is repeated only if the machine paused while it ran. */
+async function faultsOf(check: () => Promise<string | null>): Promise<string[]> {
+  for (let attempt = 1; ; attempt++) {
+    let tickMs = performance.now();
+    let hasPaused = false;
+    const tick = (): boolean => {
+      const lastMs = tickMs;
+      tickMs = performance.now();
+      return (hasPaused ||= tickMs - lastMs >= PAUSE_MS_MIN);
+    };
+    const timer = setInterval(tick, 50);
+    const fault = await check().finally(() => clearInterval(timer));
+    if (fault === null) return [];
+    if (!tick() || attempt === ATTEMPTS_MAX) return [fault];
+  }
+}
+
 test('the table of invocations has every command, and none that does not exist', async () => {
   const names = new Set(invocations.map(({ name }) => name));
   assert.deepEqual([...names].sort(), [...(await allCommands()).keys()].sort());
@@ -131,7 +152,7 @@ test(
     const faults: string[] = [];
     await plain.cluster.leader();
     const more = { peer: plain.peer, token: '' };
-    for (const invocation of invocations) {
+    const check = async (invocation: Invocation): Promise<string | null> => {
       const { env = {}, until } = invocation;
       const args = argsOf(invocation, ['--config', values.config], more);
       const variables = Object.entries(env).map(([name, value]) => [name, fill(value, more)]);
@@ -153,9 +174,10 @@ test(
       const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
       const isDone =
         until === undefined ? code === 0 : until.test(output) && (code === 0 || signal === 'SIGTERM');
-      if (!isDone) faults.push(`${titleOf(invocation)} ended with ${code ?? signal}: ${output}`);
       if (invocation.name === 'token create') more.token = output.trim();
-    }
+      return isDone ? null : `${titleOf(invocation)} ended with ${code ?? signal}: ${output}`;
+    };
+    for (const invocation of invocations) faults.push(...(await faultsOf(() => check(invocation))));
     assert.deepEqual(faults, []);
   },
 );
@@ -185,13 +207,16 @@ async function assertRefused(
     ...env,
   });
   const faults: string[] = [];
-  const check = async (invocation: Invocation): Promise<void> => {
+  const faultOf = async (invocation: Invocation): Promise<string | null> => {
     const args = argsOf(invocation, location, { peer: server.peer, volume: directory });
     const { code, output } = await run(args, inputOf(invocation, backupOfOther));
     // A slow machine may cause a notice before the server answers.
     const said = output.replaceAll(/^.*(retrying|waiting for a leader).*\n/gm, '');
-    if (!codes.includes(code ?? 0) || !reason.test(said) || OUTAGE.test(said))
-      faults.push(`${titleOf(invocation)} ended with ${code}: ${said}`);
+    const isRefused = codes.includes(code ?? 0) && reason.test(said) && !OUTAGE.test(said);
+    return isRefused ? null : `${titleOf(invocation)} ended with ${code}: ${said}`;
+  };
+  const check = async (invocation: Invocation): Promise<void> => {
+    faults.push(...(await faultsOf(() => faultOf(invocation))));
   };
   const affected = invocations.filter(affects);
   assert.ok(affected.length > 0);

@@ -88,7 +88,9 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | null {
 
 const comparesLeaseNames = ({ conditions, ifHeld, otherwise }: Transaction): boolean =>
   conditions.some(({ operand }) => typeof operand === 'bigint') ||
-  [...ifHeld, ...otherwise].some((step) => step.step === 'transaction' && comparesLeaseNames(step.transaction));
+  [...ifHeld, ...otherwise].some(
+    (step) => step.step === 'transaction' && comparesLeaseNames(step.transaction),
+  );
 
 function parse(
   [conditions, ifHeld, otherwise, ...rest]: readonly unknown[],

@@ -106,7 +106,8 @@ async function openWithDelays(t: TestContext, method: 'Lock' | 'Campaign') {
   const { client, store, candidates } = await open(t);
   const { service } = store;
   type Write = Parameters<typeof service.write>;
-  const exists = async (): Promise<boolean> => (await client.ask(KV, 'Range', { key: bytesOf('n/66') })).count === 1;
+  const exists = async (): Promise<boolean> =>
+    (await client.ask(KV, 'Range', { key: bytesOf('n/66') })).count === 1;
   const start = () => {
     const call = method === 'Lock' ? client.open(LOCK, method) : client.open(ELECTION, method);
     call.send({ name, lease: 102n });
@@ -188,7 +189,10 @@ for (const method of ['Lock', 'Campaign'] as const) {
   });
 
   test(`a retry of a ${method} takes over the place in line, and is withdrawn when it is cancelled`, async (t) => {
-    const { cancelWaiter, start, candidates, interceptWrite, apply, exists } = await openWithDelays(t, method);
+    const { cancelWaiter, start, candidates, interceptWrite, apply, exists } = await openWithDelays(
+      t,
+      method,
+    );
     const withdrawal = await cancelWaiter();
     const retry = start();
     await candidates(3);

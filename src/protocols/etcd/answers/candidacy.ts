@@ -140,7 +140,8 @@ export class Candidacy {
     const key = `${name}/${lease.toString(16)}`;
     const own = { key: bytesOf(key) };
     const put = filled(PutRequest, { ...own, lease, ...(value !== null && { value }) });
-    const rewrite = value === null ? filled(PutRequest, { ...own, ignore_value: true, ignore_lease: true }) : put;
+    const rewrite =
+      value === null ? filled(PutRequest, { ...own, ignore_value: true, ignore_lease: true }) : put;
     const request = {
       compare: [filled(Compare, { ...own, target: 'CREATE', result: 'EQUAL' })],
       success: [{ request_put: put }],
@@ -174,12 +175,16 @@ export class Candidacy {
       failure: [],
     };
     const fail: Asked['fail'] = (error) => {
-      if (!(error instanceof KvraftError) || !error.retryable || error.code === 'STOPPED' || attempts === 1) return;
+      if (!(error instanceof KvraftError) || !error.retryable || error.code === 'STOPPED' || attempts === 1)
+        return;
       this.#backend.clock.setTimer(WITHDRAWAL_PAUSE_MS, () =>
         principal.guard.run(() => this.#withdraw(entry, principal, attempts - 1)),
       );
     };
-    this.#kv.Txn(request, within<TxnResponse>(this.#backend, { principal, fail }, () => undefined));
+    this.#kv.Txn(
+      request,
+      within<TxnResponse>(this.#backend, { principal, fail }, () => undefined),
+    );
   }
 
   #wait(entry: Entry, call: Waiting, done: () => void): void {
