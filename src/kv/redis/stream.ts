@@ -259,6 +259,11 @@ export class Stream {
     this.#groups.delete(group.name);
   }
 
+  consumerCount(group: Group): number {
+    const [from, to] = this.#consumerSpan(group);
+    return to - from;
+  }
+
   consumers(group: Group): Consumer[] {
     const consumers: Consumer[] = [];
     const { length } = prefixOf(group);

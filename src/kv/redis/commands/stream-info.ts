@@ -59,7 +59,7 @@ function groupsInfo(db: Database, [, , key]: Args): Reply {
   return stream.groups().map((group) =>
     fields({
       name: group.name,
-      consumers: stream.consumers(group).length,
+      consumers: stream.consumerCount(group),
       pending: stream.pendingCount(group),
       ...progressOf(stream, group),
     }),

@@ -20,6 +20,19 @@ test('the lag of a group counts only the entries that it can still read', () => 
   assert.equal(lag(), 0);
 });
 
+test('XINFO GROUPS counts consumers without reading them', () => {
+  const workMs = (consumers: number): number => {
+    const redis = new Redis();
+    const { machine } = redis.opened;
+    const creations = Array.from({ length: consumers }, (_, at) => `xgroup createconsumer s g c${at}`);
+    redis.block(['xgroup create s g 0 mkstream', ...creations]);
+    const before = machine.replayMs;
+    assert.equal(infoField(redis.call('xinfo', 'groups', 's'), 'consumers'), consumers);
+    return machine.replayMs - before;
+  };
+  assert.ok(workMs(4_000) < 4 * workMs(200));
+});
+
 test('approximate trimming keeps an excess of less than 100 entries and 4 KiB', () => {
   for (const [valueBytes, threshold, lengthMax] of [
     [1, 20, 119],
