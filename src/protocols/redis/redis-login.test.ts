@@ -79,3 +79,11 @@ test("only an administrator sees and closes other users' connections", async (t)
   await app.expect(['CLIENT KILL USER ada', ':0'], ['CLIENT KILL TYPE normal', ':0']);
   await ada.expect(['CLIENT LIST', /user=app/], ['CLIENT KILL USER app', ':1']);
 });
+
+test('a denial names the command that requires an administrator', async (t) => {
+  const { app } = await withUsers(t);
+  await app.expect(
+    ['CONFIG SET notify-keyspace-events K', /^-NOPERM .* run config\|set, which requires an administrator$/],
+    ['CONFIG RESETSTAT', /^-NOPERM .* run config\|resetstat, which requires an administrator$/],
+  );
+});

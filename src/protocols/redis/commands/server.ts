@@ -161,23 +161,24 @@ function setParameters(client: RedisClient, args: readonly string[]): Answer {
     else if (value.toLowerCase() !== String(fixed[name]))
       return failed(`in kvraft, its value is always '${fixed[name]}'`);
   }
-  return configure(client, (done) => {
+  return configure(client, 'config|set', (done) => {
     if (events === null) return done(OK);
     const { setup, principal, deadlineMs } = client;
     setup.service.redis.setEvents(events, deadlineMs, (failure) => principal.guard.run(done, failure ?? OK));
   });
 }
 
-/** Makes a change that requires an administrator. */
-const configure =
-  ({ setup, principal, deadlineMs }: RedisClient, change: (done: (result: Result) => void) => void): Answer =>
-  (done) =>
-    setup.service.authorize(principal, { type: 'admin', action: 'redis-config' }, deadlineMs, (denial) =>
+/** Makes a change that requires an administrator. `action` names the command in a denial and in the audit log. */
+function configure(client: RedisClient, action: string, change: (done: (result: Result) => void) => void): Answer {
+  const { setup, principal, deadlineMs } = client;
+  return (done) =>
+    setup.service.authorize(principal, { type: 'admin', action }, deadlineMs, (denial) =>
       denial === null ? change(done) : done(denial),
     );
+}
 
 const resetStatistics = (client: RedisClient): Answer =>
-  configure(client, (done) => {
+  configure(client, 'config|resetstat', (done) => {
     client.setup.service.redis.statistics.reset();
     done(OK);
   });
