@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { cachedDataVersionTag } from 'node:v8';
 import { createServer } from '#dist/index.js';
 import { REVEALING } from '#dist/kv/redis/lua/scripts.test-support.js';
+import { encodeReply } from '#dist/kv/redis/reply.js';
 import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import { Authority } from '#dist/tls/authority.test-support.js';
+import { openTls } from '#dist/tls/open-tls.js';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster } from '../support/processes.ts';
 
@@ -36,6 +42,54 @@ test('long scripts cause no election, and a restarted server computes the same s
   cluster.start(follower);
   await client.expect([`evalsha ${sha} 0`, ':4']);
   await cluster.converged();
+});
+
+/** A preloaded module that blocks its process whenever that hashes `<process id> <milliseconds>`. */
+const PAUSING_MODULE = `
+  const { prototype } = require('node:crypto').Hash;
+  const { update } = prototype;
+  prototype.update = function (data, ...rest) {
+    const [pid, ms] = String(data).split(' ');
+    if (pid === String(process.pid)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(ms));
+    return update.call(this, data, ...rest);
+  };`;
+
+/** Takes several election timeouts on one server, and almost no time on the others. The loop lets it send a heartbeat. */
+const SLOW_ON_ONE_SERVER = `
+  for _, ms in ipairs({100, 100, 4000}) do
+    redis.sha1hex(ARGV[1] .. ' ' .. ms)
+    for _ = 1, 1000000 do end
+  end
+  return redis.call('incr', 'runs')`;
+
+test('a long script causes no election with TLS, where the followers must repeat the heartbeat', async (t) => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
+  const authority = await Authority.create(cluster.folder);
+  const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
+  const tls = (cluster.tls = await openTls(files));
+  const timeouts = { electionTimeoutMs: 1_000, diskStallMsMax: 60_000 };
+  for (const id of cluster.ids) cluster.configure(id, { tls: files, ...timeouts });
+  const preloaded = join(cluster.folder, 'pause.cjs');
+  writeFileSync(preloaded, PAUSING_MODULE);
+  const { env } = process;
+  t.after(() => (process.env = env));
+  process.env = { ...env, NODE_OPTIONS: `--require ${JSON.stringify(preloaded)}` };
+  cluster.startAll();
+  const runOn = (server: number, slowPid = 0): Promise<string> => {
+    const socket = tls.connect({ host: '127.0.0.1', port: ports[server]! });
+    return text(socket.end(encodeReply(['eval', SLOW_ON_ONE_SERVER, '0', String(slowPid)], 2)));
+  };
+  // The first run loads Lua.
+  assert.equal(await runOn(await cluster.leader()), ':1\r\n');
+  const leader = await cluster.leader();
+  const { term } = await cluster.converged();
+
+  const startMs = performance.now();
+  assert.equal(await runOn(leader, cluster.pid(leader)), ':2\r\n');
+  assert.ok(performance.now() - startMs > 4_000, 'the leader was blocked');
+  await cluster.converged();
+  for (const id of cluster.ids) assert.equal((await cluster.status(id))?.term, term);
 });
 
 test('an embedded server runs scripts without changing the V8 flags of its program', async () => {
