@@ -1,6 +1,19 @@
+import type { Timer } from '../../base/clock.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
 import type { Answer } from './redis-client.ts';
+
+/** A blocking command that has found nothing yet. It is the first step of its connection. */
+export interface Wait extends Waiter {
+  readonly timer: Timer | null;
+  readonly timeoutReply: string;
+  /** True while the command is being executed again. */
+  isRetrying: boolean;
+  /** True if the last attempt was an early one (see `Waiter.retry`). */
+  isEarly: boolean;
+  /** The reply if that attempt finds nothing, because the wait has ended in the meantime. */
+  lastReply: string | null;
+}
 
 /** A command or MULTI block that the state machine executes. */
 export class DataRequest {

@@ -1,5 +1,4 @@
 import { textOf } from '../../base/byte-strings.ts';
-import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { Message } from '../../kv/redis/pubsub.ts';
@@ -18,10 +17,9 @@ import type {
 } from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
-import type { Waiter } from '../../service/redis/waiters.ts';
 import { describeClient } from './commands/connection.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
-import { DataRequest } from './data-request.ts';
+import { DataRequest, type Wait } from './data-request.ts';
 import { plan, type Step } from './dispatch.ts';
 import { readWith, RedisClient, type Answer, type RedisSetup, type Result } from './redis-client.ts';
 import { RespParser } from './wire/resp-parser.ts';
@@ -42,16 +40,6 @@ const TURN_MS_MAX = 2;
 
 const UNBLOCKED = '-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n';
 const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quota');
-
-/** A blocking command that has found nothing yet. It is the first step of the connection. */
-interface Wait extends Waiter {
-  readonly timer: Timer | null;
-  readonly timeoutReply: string;
-  /** True while the command is being executed again. */
-  isRetrying: boolean;
-  /** The reply if that attempt finds nothing, because the wait has ended in the meantime. */
-  lastReply: string | null;
-}
 
 /**
  * One Redis connection. Commands become steps, which complete strictly in order, and each step gives exactly one reply.
@@ -76,6 +64,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   #stepsBytes = 0;
   /** The version of the store when the current group was submitted. */
   #submittedAt = 0;
+  /** True if blocked clients follow the current group in its batch. They get their results first. */
+  #isFollowed = false;
   /** True while waiting for a callback that will continue with the next step. */
   #isBusy = false;
   #isRunning = false;
@@ -295,12 +285,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   /** True if a reply of this size can be built. Otherwise `drained` or `onCapacity` will follow. */
   #hasCapacity(replyBytes: number): boolean {
     if (this.#output.length >= longAnswerBytes) this.flush();
-    if (
-      this.#stream.unsentBytes > ANONYMOUS_BYTES_MAX &&
-      !this.principal.isAuthenticated &&
-      !this.#flow.isGone
-    )
-      return false;
+    const isBehind = this.#stream.unsentBytes > ANONYMOUS_BYTES_MAX;
+    if (isBehind && !this.principal.isAuthenticated && !this.#flow.isGone) return false;
     return this.#flow.hasCapacity(0, replyBytes);
   }
 
@@ -379,8 +365,9 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
     this.#isBusy = true;
     this.#submittedAt = service.store.version;
-    if (writes) service.write(ops, deadlineMs, this.#onWritten, this.principal);
-    else service.read(this.principal, deadlineMs, this.#onBarrier);
+    if (!writes) return service.read(this.principal, deadlineMs, this.#onBarrier);
+    service.write(ops, deadlineMs, this.#onWritten, this.principal);
+    this.#isFollowed = waiters.count > 0 && waiters.wakeAfter(ops);
   }
 
   readonly #onWritten = (outcome: WriteOutcome): void => {
@@ -391,14 +378,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       if (result instanceof KvraftError) this.#fail(result);
       else if (result === undefined || mustRepeat(result)) break;
       else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
-      else
-        this.#fail(
-          result.status === 'quota-exceeded'
-            ? OVER_QUOTA
-            : error(`ERR the command was not executed: ${result.status}`),
-        );
+      else if (result.status === 'quota-exceeded') this.#fail(OVER_QUOTA);
+      else this.#fail(error(`ERR the command was not executed: ${result.status}`));
     }
-    this.#run();
+    if (this.#isFollowed) this.#setup.clock.defer(() => this.principal.guard.run(() => this.#run()));
+    else this.#run();
   };
 
   readonly #onBarrier = (outcome: ReadOutcome): void => {
@@ -435,6 +419,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   #finish(step: DataRequest, reply: string | Uint8Array, blocked: Blocked | null): void {
     if (blocked !== null) return this.#block(step, blocked, asText(reply));
+    if (this.#wait?.isEarly === true && asText(reply).startsWith('-WRONGTYPE '))
+      return this.#block(step, { keys: this.#wait.keys, timeoutMs: 0 }, this.#wait.timeoutReply);
     this.#endWait();
     if (step.finish === null) this.#answer(reply);
     else this.#complete(step.finish(asText(reply)));
@@ -456,13 +442,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (lastReply !== null) return this.#finish(step, lastReply, null);
     if (this.#hasInputEnded) return this.#end();
     const wait: Wait = this.#wait ?? {
-      ...{ ...step.waitsFor, keys, principal, timeoutReply, isRetrying: false, lastReply: null },
+      ...{ ...step.waitsFor, keys, principal, timeoutReply, isRetrying: false, isEarly: false, lastReply: null },
       timer:
         timeoutMs === 0
           ? null
           : clock.setTimer(timeoutMs, () => principal.guard.run(() => this.unblock(false))),
-      retry: () => {
+      retry: (isEarly) => {
         wait.isRetrying = true;
+        wait.isEarly = isEarly;
         this.#startMs = clock.monotonicMs();
         this.#submit();
       },

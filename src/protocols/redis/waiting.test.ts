@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../base/limits.ts';
+import { RedisExecutor } from '../../kv/redis/executor.ts';
+import type { RedisRequest } from '../../kv/redis/request.ts';
 import { CLOSED, redisStage, type RawRedis, type RedisStage } from './redis.test-support.ts';
 
 /** Blocks one new client of server 0 for each command, in order. */
@@ -62,6 +64,55 @@ test('a read after a push sees that the blocked clients of its server were serve
   await (
     await stage.open()
   ).expect(['RPUSH a x', ':1'], endGroup, ['LLEN a', ':0'], endGroup, ['LLEN b', ':0'], ['LLEN c', ':1']);
+});
+
+test('a write through the server of a blocked client serves it in the same batch', async (t) => {
+  const stage = await redisStage(t);
+  const pusher = await stage.open();
+  const apply = t.mock.method(RedisExecutor.prototype, 'renewBudget');
+  const run = RedisExecutor.prototype.run; // oxlint-disable-line typescript/unbound-method -- called with its object
+  /** The log entry of each executed request. */
+  let entries: number[] = [];
+  t.mock.method(RedisExecutor.prototype, 'run', function noteEntry(this: RedisExecutor, request: RedisRequest) {
+    entries.push(apply.mock.callCount());
+    return run.call(this, request);
+  });
+  for (const [pop, push] of [
+    ['BRPOP l 0', 'LPUSH l one'],
+    ['BLMOVE l to LEFT LEFT 0', 'RPUSH l one'],
+    ['BZPOPMIN z 0', ['EVAL', 'return redis.call("zadd", KEYS[1], 0, "one")', '1', 'z']],
+  ] as const) {
+    const [blocked] = await block(stage, pop);
+    entries = [];
+    await pusher.expect([push, ':1']);
+    assert.match((await blocked?.next()) ?? '', / one/);
+    assert.deepEqual(entries, [entries[0], entries[0]], pop);
+  }
+});
+
+test('a blocked client keeps its position when a write adds nothing or another type', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  const [first, second, move] = await block(stage, 'BLPOP q 0', 'BLPOP q 0', 'BLMOVE from text LEFT LEFT 0');
+  await redis.expect([['EVAL', 'return 0', '1', 'q'], ':0']);
+  await redis.expect(['ZADD q 1 m', ':1']);
+  await redis.expect(['DEL q', ':1']);
+  await redis.expect(['RPUSH q a b', ':2'], ['BLPOP q 0.01', '*-1']);
+  assert.deepEqual([await first?.next(), await second?.next()], ['*2 $1 q $1 a', '*2 $1 q $1 b']);
+  // The type of a destination is an error, as in Redis.
+  await redis.expect(['SET text x', '+OK'], ['RPUSH from a', ':1']);
+  assert.match((await move?.next()) ?? '', /^-WRONGTYPE/);
+});
+
+test('a blocked client uses no rate quota when a write adds nothing', async (t) => {
+  const stage = await redisStage(t);
+  await (await stage.cluster.client()).quotas.set('redis/', { requests: 1_000 });
+  const redis = await stage.open();
+  await block(stage, 'BLPOP q 0');
+  const run = t.mock.method(RedisExecutor.prototype, 'run');
+  await redis.expect([['EVAL', 'return 0', '1', 'q'], ':0']);
+  await redis.expect(['SET other 1', '+OK']);
+  assert.equal(run.mock.callCount(), 2);
 });
 
 test('a push in the same batch as a pop that blocks is not missed', async (t) => {

@@ -3,7 +3,11 @@ import type { CollectionType } from '../../kv/records.ts';
 import type { RedisRequest } from '../../kv/redis/request.ts';
 import { namedKeys } from '../../kv/redis/table.ts';
 import type { Principal } from '../access/principal.ts';
+import type { WriteOp } from '../requests.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';
+
+/** The commands with which programs add to a queue. */
+const ADDING_COMMANDS = new Set(['lpush', 'rpush', 'zadd', 'eval', 'evalsha']);
 
 /** A blocking command that waits for one of its keys. */
 export interface Waiter {
@@ -13,8 +17,11 @@ export interface Waiter {
   readonly type: CollectionType;
   /** True if the command fails when its key is deleted, instead of waiting for a new one. */
   readonly needsKey: boolean;
-  /** Executes the command again. The caller must then call `wait` or `remove`, but not within this call. */
-  retry(): void;
+  /**
+   * Executes the command again. The caller must then call `wait` or `remove`, but not within this call. An early attempt
+   * does not know what its key will hold, so it must continue to wait if it finds another type.
+   */
+  retry(isEarly: boolean): void;
 }
 
 /**
@@ -94,6 +101,34 @@ export class Waiters {
     return found;
   }
 
+  /**
+   * Starts an early attempt of the first waiter on each key that these writes may fill. It joins their batch, which saves the waiter
+   * one round of replication. Call this after submitting the writes. Returns true if it has started an attempt.
+   */
+  wakeAfter(ops: readonly WriteOp[]): boolean {
+    const { redis, quotas } = this.#hub.machine;
+    // An attempt that finds nothing would use up a rate quota.
+    if (!quotas.isEmpty) return false;
+    let hasWoken = false;
+    for (const op of ops) {
+      if (op.op !== 'redis' || op.request === null) continue;
+      for (const { command, key } of namedKeys(op.request)) {
+        const [first] = this.#queues.get(key)?.waiters ?? [];
+        if (first === undefined || this.#triedAt.get(first) === null || !ADDING_COMMANDS.has(command)) continue;
+        // A waiter with several keys could overtake the waiters on its other keys.
+        if (first.keys.length > 1 || first.type === 'stream' || redis.peek(key) !== null) continue;
+        this.#retry(first, true);
+        hasWoken = true;
+      }
+    }
+    return hasWoken;
+  }
+
+  #retry(waiter: Waiter, isEarly: boolean): void {
+    this.#triedAt.set(waiter, null);
+    waiter.principal.guard.run(() => waiter.retry(isEarly));
+  }
+
   /** Returns true if a waiter's attempt to take an element is in flight. */
   readonly #serve = (key: string, waiters: ReadonlySet<Waiter>): boolean => {
     const found = this.#hub.machine.redis.peek(key);
@@ -106,9 +141,7 @@ export class Waiters {
       if (isUsable ? left <= 0 : !waiter.needsKey) continue;
       if (isUsable && triedAt !== null && found.version <= triedAt) continue;
       if (isUsable) left--;
-      if (triedAt === null) continue;
-      this.#triedAt.set(waiter, null);
-      waiter.principal.guard.run(() => waiter.retry());
+      if (triedAt !== null) this.#retry(waiter, false);
     }
     return left < available;
   };
