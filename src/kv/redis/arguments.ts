@@ -72,18 +72,3 @@ export function indexRange(start: number, stop: number, length: number): [from: 
   const to = Math.min(length, (stop < 0 ? length + stop : stop) + 1);
   return from < to ? [from, to] : [0, 0];
 }
-
-/** The arguments of LMPOP and ZMPOP, whose number of keys is at index `at`. `end` is the index among `ends`. */
-export function multiPop(
-  args: Args,
-  at: number,
-  ...ends: readonly string[]
-): { readonly keys: readonly string[]; readonly end: number; readonly count: number } {
-  const endAt = at + 1 + atLeast(1, args[at], 'numkeys should be greater than 0');
-  const end = choice(args[endAt], ...ends);
-  const keys = args.slice(at + 1, endAt);
-  if (args.length === endAt + 1) return { keys, end, count: 1 };
-  choice(args[endAt + 1], 'count');
-  const count = atLeast(1, args[endAt + 2], 'count should be greater than 0');
-  return args.length > endAt + 3 ? syntaxError() : { keys, end, count };
-}

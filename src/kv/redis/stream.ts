@@ -20,7 +20,7 @@ export type StreamId = bigint;
 
 export const PART_MAX = 2n ** 64n - 1n;
 export const ID_MAX = 2n ** 128n - 1n;
-export const INVALID_ID = 'Invalid stream ID specified as stream command argument';
+const INVALID_ID = 'Invalid stream ID specified as stream command argument';
 
 const ID = /^\+?(\d+)(?:-\+?(\d+))?$/;
 

@@ -45,23 +45,31 @@ const byName = new Map(
   ),
 );
 const subcommands = new Map(commands.filter(isSubcommand).map((row) => [row.name, row]));
-const containers = new Set([...subcommands.keys()].flatMap((name) => name.split('|', 1)));
+
+/** The names of the commands that have subcommands among these rows. */
+export const containersOf = (rows: readonly { readonly name: string }[]): ReadonlySet<string> =>
+  new Set(rows.flatMap(({ name }) => (name.includes('|') ? name.split('|', 1) : [])));
+
+const containers = containersOf(commands);
 
 /** Returns the row for a command, an error if its subcommand or number of arguments is wrong, or null if the name is unknown. */
 export function findCommand(args: readonly string[]): Command | RedisError | null {
   const name = args[0] ?? '';
   let command = byName.get(name) ?? byName.get(option(name));
   if (command === undefined) {
-    const [container, subcommand] = [option(name), args[1]];
+    const container = option(name);
     if (!containers.has(container)) return null;
-    if (subcommand === undefined) return arityError(container);
-    command = subcommands.get(`${container}|${option(subcommand)}`);
-    if (command === undefined)
-      return new RedisError(
-        `ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${container.toUpperCase()} HELP.`,
-      );
+    command = subcommands.get(`${container}|${option(args[1])}`);
+    if (command === undefined) return unknownSubcommand(container, args[1]);
   }
   return hasArity(command, args) ? command : arityError(command.name);
+}
+
+export function unknownSubcommand(container: string, name: string | undefined): RedisError {
+  if (name === undefined) return arityError(container);
+  return new RedisError(
+    `ERR unknown subcommand '${name.slice(0, 128)}'. Try ${container.toUpperCase()} HELP.`,
+  );
 }
 
 export function unknownCommand([name = '', ...args]: readonly string[]): RedisError {

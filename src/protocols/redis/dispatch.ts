@@ -4,7 +4,13 @@ import { arityError, databaseIndex, option } from '../../kv/redis/arguments.ts';
 import { hasArity, type Command } from '../../kv/redis/command.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../kv/redis/reply.ts';
 import { databasePrefix } from '../../kv/redis/request.ts';
-import { commands as dataCommands, findCommand, unknownCommand } from '../../kv/redis/table.ts';
+import {
+  commands as dataCommands,
+  containersOf,
+  findCommand,
+  unknownCommand,
+  unknownSubcommand,
+} from '../../kv/redis/table.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
 import { sentinelCommands } from './commands/sentinel.ts';
@@ -60,9 +66,7 @@ export const portCommands: readonly PortCommand[] = [
 ];
 
 const byName = new Map(portCommands.map((row) => [row.name, row]));
-const containers = new Set(
-  portCommands.flatMap(({ name }) => (name.includes('|') ? name.split('|', 1) : [])),
-);
+const containers = containersOf(portCommands);
 
 const isPortCommand = (command: Command | PortCommand): command is PortCommand => !('access' in command);
 
@@ -80,8 +84,7 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
   if (row !== undefined) return hasArity(row, args) ? row : arityError(row.name);
   const refusal = leftOut(args) ?? found;
   if (refusal !== null) return refusal;
-  if (!isSubcommand) return containers.has(name) ? arityError(name) : unknownCommand(args);
-  return error(`ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${name.toUpperCase()} HELP.`);
+  return containers.has(name) ? unknownSubcommand(name, subcommand) : unknownCommand(args);
 }
 
 /** Changes the client's state as far as later commands of the same group depend on it. */

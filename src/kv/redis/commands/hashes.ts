@@ -32,17 +32,8 @@ export const hashCommands: readonly Command[] = [
   write('hdel', -3, KEY, hdel),
   write('hincrby', 4, KEY, hincrby),
   write('hincrbyfloat', 4, KEY, hincrbyfloat),
-  read('hrandfield', -2, KEY, (db, args) =>
-    randomEntries(db, args, 'withvalues', () => hashAt(db, args[1]), String),
-  ),
-  read('hscan', -3, KEY, (db, args) =>
-    scanDictionary(
-      db,
-      args,
-      () => hashAt(db, args[1]),
-      (entries) => entries.flat(),
-    ),
-  ),
+  read('hrandfield', -2, KEY, (db, args) => randomEntries(db, args, 'hash')),
+  read('hscan', -3, KEY, (db, args) => scanDictionary(db, args, 'hash', (entries) => entries.flat())),
 ];
 
 export const hashAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'hash'));

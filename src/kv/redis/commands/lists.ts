@@ -1,20 +1,11 @@
 /** Commands for lists: trees whose keys are empty. */
-import {
-  arityError,
-  atLeast,
-  choice,
-  count,
-  fail,
-  indexRange,
-  integer,
-  multiPop,
-  option,
-} from '../arguments.ts';
+import { arityError, atLeast, choice, count, fail, indexRange, integer, option } from '../arguments.ts';
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
-import { blockingWrite, countedKeys, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { blockingWrite, KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { NULL_ARRAY, OK, type Reply } from '../reply.ts';
 import type { Tree } from '../tree.ts';
+import { blockingPopCommand, multiPopCommands } from './pops.ts';
 
 type End = 'l' | 'r';
 
@@ -28,15 +19,9 @@ export const listCommands: readonly Command[] = [
       (db, [, key, ...values]) => listAt(db, key).count && push(db, key, end, values),
     ),
     write(`${end}pop`, -2, KEY, (db, args) => popCommand(db, args, end)),
-    blockingWrite(`b${end}pop`, -3, keysAt(1, -2), (db, args) => blockingPop(db, args, end)),
+    blockingPopCommand(`b${end}pop`, end === 'l' ? 0 : 1, popAt),
   ]),
-  write(
-    'lmpop',
-    -4,
-    countedKeys(1),
-    (db, args) => popFirst(db, multiPop(args, 1, 'left', 'right')) ?? NULL_ARRAY,
-  ),
-  blockingWrite('blmpop', -5, countedKeys(2), blmpop),
+  ...multiPopCommands('lmpop', ['left', 'right'], popAt),
   write('lmove', 5, TWO_KEYS, (db, args) => move(db, args, endOf(args[3]), endOf(args[4]))),
   write('rpoplpush', 3, TWO_KEYS, (db, args) => move(db, args, 'r', 'l')),
   blockingWrite('blmove', 6, TWO_KEYS, (db, args) => blockingMove(db, args, endOf(args[3]), endOf(args[4]))),
@@ -90,25 +75,8 @@ function popCommand(db: Database, args: Args, end: End): Reply {
   return listAt(db, args[1]).count === 0 ? NULL_ARRAY : pop(db, args[1], end, wanted);
 }
 
-/** Pops from the first of the lists that exists. */
-function popFirst(
-  db: Database,
-  { keys, end, count }: ReturnType<typeof multiPop>,
-): [string, string[]] | null {
-  const key = keys.find((key) => listAt(db, key).count > 0);
-  return key === undefined ? null : [key, pop(db, key, end === 0 ? 'l' : 'r', count)];
-}
-
-function blockingPop(db: Database, args: Args, end: End): Reply {
-  const waitMs = timeoutMs(args.at(-1));
-  const keys = args.slice(1, -1);
-  return popFirst(db, { keys, end: end === 'l' ? 0 : 1, count: 1 })?.flat() ?? db.block(keys, waitMs);
-}
-
-function blmpop(db: Database, args: Args): Reply {
-  const request = multiPop(args, 2, 'left', 'right');
-  const waitMs = timeoutMs(args[1]);
-  return popFirst(db, request) ?? db.block(request.keys, waitMs);
+function popAt(db: Database, key: string, end: number, wanted: number): string[] {
+  return pop(db, key, end === 0 ? 'l' : 'r', wanted);
 }
 
 function move(db: Database, [, from, to]: Args, fromEnd: End, toEnd: End): string | null {

@@ -1,9 +1,10 @@
 /** What several types have in common: cursors and random samples. */
 import { fail, integer, option, signedCount, syntaxError, type Args } from '../arguments.ts';
-import type { Dictionary } from '../collection.ts';
+import { Dictionary } from '../collection.ts';
 import type { Database } from '../database.ts';
 import { matchesGlob } from '../glob.ts';
-import type { Reply } from '../reply.ts';
+import { double, type Reply } from '../reply.ts';
+import { decodeScore } from '../sorted-set.ts';
 import { COST } from '../work.ts';
 
 export interface ScanOptions {
@@ -41,23 +42,19 @@ export function matches(db: Database, pattern: string, text: string): boolean {
   return text === '' ? pattern === '' : matchesGlob(pattern, text, (steps) => db.work.charge(steps));
 }
 
-/** HSCAN, SSCAN and ZSCAN. `open` returns the key's dictionary, and `items` the reply's items for its entries. */
+/** HSCAN, SSCAN and ZSCAN. `items` returns the reply's items for the entries of a page. */
 export function scanDictionary(
   db: Database,
   args: Args,
-  open: () => Dictionary,
+  type: 'hash' | 'set' | 'zset',
   items: (entries: [string, string][], dictionary: Dictionary) => string[],
 ): Reply {
   const isValid = /^[+-]?\d+$|^$/.test(args[2]) && Math.abs(Number(args[2])) <= 2 ** 64;
   if (!isValid) fail('invalid cursor');
-  const dictionary = open();
+  const dictionary = new Dictionary(db.collection(args[1], type));
   if (dictionary.size === 0) return ['0', []];
-  const { type } = dictionary.collection;
-  const { pattern, count, hasValues } = scanOptions(
-    args,
-    3,
-    type === 'set' ? null : type === 'hash' ? 'novalues' : 'noscores',
-  );
+  const own = type === 'set' ? null : type === 'hash' ? 'novalues' : 'noscores';
+  const { pattern, count, hasValues } = scanOptions(args, 3, own);
   const { entries, cursor } = dictionary.page(Math.abs(Number(args[2])), count);
   const matching = entries.filter(([key]) => matches(db, pattern, key));
   const found = items(matching, dictionary);
@@ -80,14 +77,10 @@ export function sample(db: Database, dictionary: Dictionary, count: number): [st
   });
 }
 
-/** HRANDFIELD and ZRANDMEMBER. `keyword` asks for values too, and `valueOf` converts them. */
-export function randomEntries(
-  db: Database,
-  args: Args,
-  keyword: string,
-  open: () => Dictionary,
-  valueOf: (stored: string) => Reply,
-): Reply {
+/** HRANDFIELD and ZRANDMEMBER. */
+export function randomEntries(db: Database, args: Args, type: 'hash' | 'zset'): Reply {
+  const keyword = type === 'hash' ? 'withvalues' : 'withscores';
+  const open = (): Dictionary => new Dictionary(db.collection(args[1], type));
   if (args.length === 2) return sample(db, open(), 1)[0]?.[0] ?? null;
   const count = signedCount(args[2]);
   const withValues = args.length > 3;
@@ -97,7 +90,7 @@ export function randomEntries(
   if (!withValues) return entries.map(([key]) => key);
   return pairs(
     db,
-    entries.map(([key, value]) => [key, valueOf(value)]),
+    entries.map(([key, value]) => [key, type === 'hash' ? value : double(decodeScore(value))]),
   );
 }
 

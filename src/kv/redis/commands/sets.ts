@@ -22,12 +22,7 @@ export const setCommands: readonly Command[] = [
   write('spop', -2, KEY, spop),
   read('srandmember', -2, KEY, srandmember),
   read('sscan', -3, KEY, (db, args) =>
-    scanDictionary(
-      db,
-      args,
-      () => setAt(db, args[1]),
-      (entries, members) => membersOf(members, entries),
-    ),
+    scanDictionary(db, args, 'set', (entries, members) => membersOf(members, entries)),
   ),
   read('sintercard', -3, countedKeys(1), sintercard),
   ...Object.entries({ sinter: intersection, sunion: union, sdiff: difference }).flatMap(([name, combine]) => [

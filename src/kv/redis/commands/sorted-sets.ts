@@ -1,11 +1,12 @@
 /** Commands for one sorted set. Every kind of range is first converted to ranks, without visiting the members in it. */
-import { count, fail, float, indexRange, integer, multiPop, option, syntaxError } from '../arguments.ts';
-import { arityError, timeoutMs, type Args } from '../arguments.ts';
-import { blockingWrite, countedKeys, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { count, fail, float, indexRange, integer, option, syntaxError } from '../arguments.ts';
+import { arityError, type Args } from '../arguments.ts';
+import { KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { formatDouble, parseDouble } from '../numbers.ts';
 import { double, NULL_ARRAY, type Reply } from '../reply.ts';
 import { decodeScore, SortedSet, type Scored } from '../sorted-set.ts';
+import { blockingPopCommand, multiPopCommands } from './pops.ts';
 import { pairs, randomEntries, scanDictionary } from './scanning.ts';
 
 type By = 'rank' | 'score' | 'lex';
@@ -40,25 +41,11 @@ export const sortedSetCommands: readonly Command[] = [
   ),
   ...['min', 'max'].flatMap((name, end) => [
     write(`zpop${name}`, -2, KEY, (db, args) => zpop(db, args, end)),
-    blockingWrite(`bzpop${name}`, -3, keysAt(1, -2), (db, args) => bzpop(db, args, end)),
+    blockingPopCommand(`bzpop${name}`, end, popPairs),
   ]),
-  write(
-    'zmpop',
-    -4,
-    countedKeys(1),
-    (db, args) => popFirst(db, multiPop(args, 1, 'min', 'max')) ?? NULL_ARRAY,
-  ),
-  blockingWrite('bzmpop', -5, countedKeys(2), bzmpop),
-  read('zrandmember', -2, KEY, (db, args) =>
-    randomEntries(
-      db,
-      args,
-      'withscores',
-      () => sortedSetAt(db, args[1]).members,
-      (score) => double(decodeScore(score)),
-    ),
-  ),
-  read('zscan', -3, KEY, zscan),
+  ...multiPopCommands('zmpop', ['min', 'max'], popPairs),
+  read('zrandmember', -2, KEY, (db, args) => randomEntries(db, args, 'zset')),
+  read('zscan', -3, KEY, (db, args) => scanDictionary(db, args, 'zset', scannedItems)),
 ];
 
 export const sortedSetAt = (db: Database, key: string): SortedSet =>
@@ -245,37 +232,13 @@ function zpop(db: Database, args: Args, end: number): Reply {
   return scoredReply(db, pop(db, args[1], end, count(args[2])), true);
 }
 
-/** Pops from the first of the sorted sets that exists. */
-function popFirst(
-  db: Database,
-  { keys, end, count }: ReturnType<typeof multiPop>,
-): [string, Reply[][]] | null {
-  const key = keys.find((key) => sortedSetAt(db, key).size > 0);
-  return key === undefined ? null : [key, pop(db, key, end, count).map(withScore)];
+function popPairs(db: Database, key: string, end: number, wanted: number): Reply[] {
+  return pop(db, key, end, wanted).map(withScore);
 }
 
-function bzpop(db: Database, args: Args, end: number): Reply {
-  const waitMs = timeoutMs(args.at(-1));
-  const keys = args.slice(1, -1);
-  const popped = popFirst(db, { keys, end, count: 1 });
-  return popped === null ? db.block(keys, waitMs) : [popped[0], ...(popped[1][0] as Reply[])];
-}
-
-function bzmpop(db: Database, args: Args): Reply {
-  const request = multiPop(args, 2, 'min', 'max');
-  const waitMs = timeoutMs(args[1]);
-  return popFirst(db, request) ?? db.block(request.keys, waitMs);
-}
-
-function zscan(db: Database, args: Args): Reply {
-  return scanDictionary(
-    db,
-    args,
-    () => sortedSetAt(db, args[1]).members,
-    (entries) =>
-      entries
-        .map(([member, score]): Scored => [member, decodeScore(score)])
-        .sort(byScore)
-        .flatMap(([member, score]) => [member, formatDouble(score)]),
-  );
+function scannedItems(entries: readonly [member: string, score: string][]): string[] {
+  return entries
+    .map(([member, score]): Scored => [member, decodeScore(score)])
+    .sort(byScore)
+    .flatMap(([member, score]) => [member, formatDouble(score)]);
 }

@@ -1,7 +1,6 @@
 /** The `redis` table, through which a script runs commands. */
 import { RedisError, type Reply, type RespVersion } from '../reply.ts';
-import type { ChargedScripts } from '../work.ts';
-import { COST } from '../work.ts';
+import { COST, type ChargedScripts } from '../work.ts';
 import { formatArgument, pushError, pushReply } from './conversions.ts';
 import { beforeNul, type Library, type Lua, NUMBER, STRING, toLong } from './lua.ts';
 import { sha1Of } from './script-store.ts';

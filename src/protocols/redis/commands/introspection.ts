@@ -2,7 +2,7 @@
 import { option } from '../../../kv/redis/arguments.ts';
 import { hasArity, keysAt, keysOf, NO_KEYS, type Command } from '../../../kv/redis/command.ts';
 import { map, set, status, type RedisError, type Reply } from '../../../kv/redis/reply.ts';
-import { commandGroups } from '../../../kv/redis/table.ts';
+import { commandGroups, containersOf } from '../../../kv/redis/table.ts';
 import type { PortCommand } from '../redis-client.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 
@@ -97,12 +97,10 @@ const docsOf = ({ name, group, subcommands }: Description): Reply[] => [
 
 /** Creates `<container> HELP` for each container that lacks it among these commands. */
 export function helpCommands(rows: readonly { readonly name: string }[]): PortCommand[] {
-  const names = rows.map(({ name }) => name).filter((name) => name.includes('|'));
-  const containers = new Set(names.flatMap((name) => name.split('|', 1)));
-  return [...containers].flatMap((container) => {
-    const own = names
-      .filter((name) => name.startsWith(`${container}|`))
-      .map((name) => name.slice(container.length + 1));
+  return [...containersOf(rows)].flatMap((container) => {
+    const own = rows
+      .filter(({ name }) => name.startsWith(`${container}|`))
+      .map(({ name }) => name.slice(container.length + 1));
     const head = `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
     const lines = [head, ...[...own, 'help'].map((name) => name.toUpperCase())].map(status);
     return own.includes('help') ? [] : { name: `${container}|help`, arity: 2, run: () => lines };
