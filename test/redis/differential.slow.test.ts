@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { test } from 'node:test';
 import { createPrng } from '#dist/base/prng.js';
 import { SortedSet } from '#dist/kv/redis/sorted-set.js';
 import { commands } from '#dist/kv/redis/table.js';
+import { RawRedis, redisStage } from '#dist/protocols/redis/redis.test-support.js';
 import { fuzz } from '#dist/verification/fuzz/fuzz.js';
 import { drawSequence, RedisTester } from '#dist/verification/fuzz/redis-differential/tester.js';
 import { full } from '../support/full.ts';
 import { freePorts } from '../support/ports.ts';
+import { until } from '../support/processes.ts';
 import { programFile, whyWithout } from '../support/programs.ts';
 
 const skip = whyWithout('redis-server');
@@ -36,6 +39,29 @@ test(
 
 test('the port replies to random commands as Redis does', { skip }, async () => {
   await compare('port', 20);
+});
+
+test('each command of Redis is either supported, or refused with a reason', { skip }, async (t) => {
+  const [port = 0] = await freePorts(1);
+  const options = ['--bind', '127.0.0.1', '--port', String(port), '--save', ''];
+  const server = spawn(programFile('redis-server'), options, { stdio: 'ignore' });
+  t.after(() => server.kill('SIGKILL'));
+  const list = await until('Redis lists its commands', async () => {
+    using real = new RawRedis(port);
+    const reply = await real.call('COMMAND LIST');
+    return reply.startsWith('*') && reply;
+  });
+  const names = list.split(/ \$\d+ /).slice(1);
+  assert.ok(names.length > 300);
+  const redis = await (await redisStage(t)).open();
+  const unexplained: string[] = [];
+  for (const name of names) {
+    if ((await redis.call(['COMMAND', 'INFO', name])) !== '*1 $-1') continue;
+    const reply = await redis.call(name.split('|'));
+    // The help of a container is not listed.
+    if (!/ in kvraft: |cluster support disabled|Subcommands are/.test(reply)) unexplained.push(reply);
+  }
+  assert.deepEqual(unexplained, []);
 });
 
 test('the tester finds a planted bug, and shrinks it to a few commands', { skip }, async (t) => {

@@ -20,7 +20,7 @@ const reasons = new Map(
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
     'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof lastsave',
-    'the RDB format is not supported': 'dump restore migrate',
+    'the RDB format is not supported': 'dump restore restore-asking migrate',
     'use kvraft user and kvraft role': 'acl',
     'use kvraft slow-requests or the metrics': 'slowlog latency',
     'change the configuration file':
@@ -28,7 +28,7 @@ const reasons = new Map(
     'use kvraft member': 'sentinel|failover',
     'kvraft has no equivalent':
       'debug monitor shutdown swapdb lolwut object client|pause client|unpause command|getkeysandflags ' +
-      'memory|doctor memory|stats memory|malloc-stats memory|purge',
+      'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
 
