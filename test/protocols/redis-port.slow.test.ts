@@ -53,3 +53,21 @@ test('a primary and its backup share their Redis clients, channels and keys', as
   await cluster.inSync();
   await useTwoServers(ports, 'kvraft');
 });
+
+test('the metrics count Redis connections, blocked clients, subscriptions and commands', async () => {
+  const [redisPort = 0, httpPort = 0] = await freePorts(2);
+  await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort: redisPort, HttpPort: httpPort }));
+  cluster.startAll();
+  await cluster.leader();
+  using subscriber = new RawRedis(redisPort);
+  using worker = new RawRedis(redisPort);
+  await subscriber.expect(['SUBSCRIBE a', /:1$/], ['SUBSCRIBE b', /:2$/], ['PSUBSCRIBE c*', /:3$/]);
+  worker.send('BLPOP q 0');
+  const metrics = await until('the worker is blocked', async () => {
+    const text = await (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
+    return /^kvraft_redis_blocked_clients 1$/m.test(text) && text;
+  });
+  assert.match(metrics, /^kvraft_redis_connections 2$/m);
+  assert.match(metrics, /^kvraft_redis_subscriptions 3$/m);
+  assert.match(metrics, /^kvraft_redis_commands_total\{command="subscribe"\} 2$/m);
+});

@@ -97,6 +97,25 @@ test('a large database is flushed at once, and a block can go on to use it', () 
   checkSaved(redis.opened);
 });
 
+test('FLUSHDB and FLUSHALL delete only the keys of Redis databases, whatever their size', () => {
+  const others = ['a', 'redis', 'redis/0', 'redis/00', 'redis/1', 'redis/16/a', 'redis/channels/a', 'redis0'];
+  for (const size of [1, 2_000]) {
+    const redis = new Redis();
+    const fill = `mset ${numbers(size).join(' v ')} v`;
+    const sizes = (): Parsed => redis.block(['dbsize', 'select 1', 'dbsize', 'select 15', 'dbsize']);
+    for (const key of others) redis.client.do(redis.nowMs, set(key, 'kept'));
+    redis.block([fill, 'select 1', fill, 'select 15', fill]);
+    redis.block(['select 1', 'flushdb']);
+    assert.deepEqual(sizes(), [size, 'OK', 0, 'OK', size]);
+    redis.call('flushall');
+    assert.deepEqual(sizes(), [0, 'OK', 0, 'OK', 0]);
+    redis.settle();
+    const { machine } = redis.opened;
+    assert.deepEqual(others.filter((key) => machine.stored(key) !== undefined), others);
+    assert.equal(machine.keyCount, others.length);
+  }
+});
+
 test('an error keeps the other writes of a block, and an exceeded limit discards them all', () => {
   const redis = new Redis();
   const replies = redis.block(['set a 1', 'lpush a x', 'incr a']) as unknown[];
