@@ -56,7 +56,10 @@ test('a primary and its backup share their Redis clients, channels and keys', as
 
 test('the metrics count Redis connections, blocked clients, subscriptions and commands', async () => {
   const [redisPort = 0, httpPort = 0] = await freePorts(2);
-  await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort: redisPort, HttpPort: httpPort }));
+  await using cluster = await ProcessCluster.create(1, {}, () => ({
+    RedisPort: redisPort,
+    HttpPort: httpPort,
+  }));
   cluster.startAll();
   await cluster.leader();
   using subscriber = new RawRedis(redisPort);

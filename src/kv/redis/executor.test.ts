@@ -111,7 +111,10 @@ test('FLUSHDB and FLUSHALL delete only the keys of Redis databases, whatever the
     assert.deepEqual(sizes(), [0, 'OK', 0, 'OK', 0]);
     redis.settle();
     const { machine } = redis.opened;
-    assert.deepEqual(others.filter((key) => machine.stored(key) !== undefined), others);
+    assert.deepEqual(
+      others.filter((key) => machine.stored(key) !== undefined),
+      others,
+    );
     assert.equal(machine.keyCount, others.length);
   }
 });

@@ -442,7 +442,15 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (lastReply !== null) return this.#finish(step, lastReply, null);
     if (this.#hasInputEnded) return this.#end();
     const wait: Wait = this.#wait ?? {
-      ...{ ...step.waitsFor, keys, principal, timeoutReply, isRetrying: false, isEarly: false, lastReply: null },
+      ...{
+        ...step.waitsFor,
+        keys,
+        principal,
+        timeoutReply,
+        isRetrying: false,
+        isEarly: false,
+        lastReply: null,
+      },
       timer:
         timeoutMs === 0
           ? null

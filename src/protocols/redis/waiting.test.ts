@@ -73,10 +73,14 @@ test('a write through the server of a blocked client serves it in the same batch
   const run = RedisExecutor.prototype.run; // oxlint-disable-line typescript/unbound-method -- called with its object
   /** The log entry of each executed request. */
   let entries: number[] = [];
-  t.mock.method(RedisExecutor.prototype, 'run', function noteEntry(this: RedisExecutor, request: RedisRequest) {
-    entries.push(apply.mock.callCount());
-    return run.call(this, request);
-  });
+  t.mock.method(
+    RedisExecutor.prototype,
+    'run',
+    function noteEntry(this: RedisExecutor, request: RedisRequest) {
+      entries.push(apply.mock.callCount());
+      return run.call(this, request);
+    },
+  );
   for (const [pop, push] of [
     ['BRPOP l 0', 'LPUSH l one'],
     ['BLMOVE l to LEFT LEFT 0', 'RPUSH l one'],

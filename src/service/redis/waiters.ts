@@ -114,7 +114,8 @@ export class Waiters {
       if (op.op !== 'redis' || op.request === null) continue;
       for (const { command, key } of namedKeys(op.request)) {
         const [first] = this.#queues.get(key)?.waiters ?? [];
-        if (first === undefined || this.#triedAt.get(first) === null || !ADDING_COMMANDS.has(command)) continue;
+        if (first === undefined || this.#triedAt.get(first) === null || !ADDING_COMMANDS.has(command))
+          continue;
         // A waiter with several keys could overtake the waiters on its other keys.
         if (first.keys.length > 1 || first.type === 'stream' || redis.peek(key) !== null) continue;
         this.#retry(first, true);

@@ -169,7 +169,11 @@ function setParameters(client: RedisClient, args: readonly string[]): Answer {
 }
 
 /** Makes a change that requires an administrator. `action` names the command in a denial and in the audit log. */
-function configure(client: RedisClient, action: string, change: (done: (result: Result) => void) => void): Answer {
+function configure(
+  client: RedisClient,
+  action: string,
+  change: (done: (result: Result) => void) => void,
+): Answer {
   const { setup, principal, deadlineMs } = client;
   return (done) =>
     setup.service.authorize(principal, { type: 'admin', action }, deadlineMs, (denial) =>
