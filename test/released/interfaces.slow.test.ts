@@ -9,12 +9,6 @@ import { Subject } from './interfaces/subject.ts';
 
 const REQUEST_CHARS_MAX = 200;
 
-let subject: Subject;
-before(async () => {
-  subject = await Subject.start(THIS_BUILD);
-});
-after(() => subject[Symbol.asyncDispose]());
-
 function faultsOf({ request, answer }: Answered, today: unknown): string[] {
   const text = JSON.stringify(request);
   const asked = text.length > REQUEST_CHARS_MAX ? `${text.slice(0, REQUEST_CHARS_MAX)}…` : text;
@@ -27,6 +21,13 @@ function assertNone(faults: readonly string[], users: string): void {
 
 for (const release of releases) {
   describe(`programs written for release ${release} still work`, () => {
+    // Each release gets a new cluster, as its recording did: the status shows earlier requests, such as a backup.
+    let subject: Subject;
+    before(async () => {
+      subject = await Subject.start(THIS_BUILD);
+    });
+    after(() => subject[Symbol.asyncDispose]());
+
     test('types', () => assertNone(incompatibleTypes(release), 'TypeScript programs'));
 
     const recorded = readdirSync(recordOf(release)).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);

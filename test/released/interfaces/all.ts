@@ -1,4 +1,5 @@
 import { administration } from './administration.ts';
+import { collections } from './collections.ts';
 import { commandLine } from './command-line.ts';
 import { commands } from './commands.ts';
 import { configuration } from './configuration.ts';
@@ -14,6 +15,7 @@ import { memcachedProtocol } from './memcached-protocol.ts';
 import { monitorStatus } from './monitor-status.ts';
 import { openApi } from './openapi.ts';
 import { peerMessages } from './peer-messages.ts';
+import { redisResp2, redisResp3 } from './redis.ts';
 import { rpc } from './rpc.ts';
 import { textProtocol } from './text-protocol.ts';
 import { typedClient } from './typed-client.ts';
@@ -34,8 +36,11 @@ export const interfaces = [
   rpc,
   etcdGateway,
   etcdGrpc,
+  redisResp2,
+  redisResp3,
   typedClient,
   commands,
+  collections,
   users,
   administration,
   monitorStatus,

@@ -81,7 +81,9 @@ const calls: readonly Call[] = [
   { arguments: ['restore', 'backup.kvb'], compare: 'code' },
   { arguments: ['member', 'list', '--json', '--config', 'config.json'], compare: 'fields' },
   { arguments: ['explain', '--json', '--config', 'config.json'], compare: 'code' },
-  { arguments: ['probe', '0', '--config', 'config.json'], compare: 'code' },
+  { arguments: ['probe', '0', '--local', '--config', 'config.json'], compare: 'code' },
+  { arguments: ['load', 'input'], input: '[{"key":"consul/a","flags":5,"value":"YQ=="}]' },
+  { arguments: ['shell'], input: 'get consul/a --json\ndelete --prefix consul/\n' },
   { arguments: ['upgrade', '--check', '--config', 'config.json'], compare: 'code' },
   { arguments: ['upgrade', '--finish', '--config', 'config.json'], compare: 'code' },
 ];

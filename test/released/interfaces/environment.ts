@@ -28,6 +28,7 @@ export const environment: Interface<Environment> = {
       KVRAFT_TLS_KEY: '/key.pem',
       KVRAFT_TLS_CA: '/ca.pem',
       KVRAFT_TLS_CLIENT_CERT_AUTH: 'true',
+      KVRAFT_TLS_MODE: 'prefer',
     },
   ],
   async open({ build, cluster }) {

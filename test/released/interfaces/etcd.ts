@@ -2,6 +2,8 @@
 import { once } from 'node:events';
 import { connect, type IncomingHttpHeaders } from 'node:http2';
 import { buffer } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
+import { WebSocket } from 'ws';
 import { ask, metricsOf } from './http.ts';
 import { fieldsOf, shapeOf, type Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
@@ -12,6 +14,8 @@ export interface GatewayCall {
   readonly body?: object;
   /** Send the token of the last login. */
   readonly withToken?: true;
+  /** Send the request over a WebSocket, and read one response. */
+  readonly webSocket?: true;
   /** For a stream: disconnect after this many responses. */
   readonly responses?: number;
   /** Compare only the names of the JSON fields. */
@@ -31,6 +35,7 @@ const [one, two] = ['one', 'two'].map(base64);
 const all = { key: a, range_end: z };
 const fields = { compare: 'fields' } as const;
 const LEASE = 1_000;
+const LARGEST_ID = String(2n ** 63n - 1n);
 /** The key with which `LEASE` holds a lock or leads an election: the name, a slash and the lease ID in hexadecimal. */
 const ownerKey = (name: string): string => base64(`${name}/${LEASE.toString(16)}`);
 const leader = { name: base64('vote'), key: ownerKey('vote'), rev: '$rev', lease: LEASE };
@@ -86,11 +91,20 @@ const calls: readonly GatewayCall[] = [
   call('maintenance/defragment'),
   call('maintenance/snapshot', {}, { responses: 1, ...fields }),
   call('maintenance/transfer-leadership', { targetID: 99 }),
+  call('watch', { create_request: { key: a } }, { webSocket: true }),
+  call('lease/grant', { ID: LARGEST_ID, TTL: 300 }),
+  call('lease/revoke', { ID: LARGEST_ID }),
+  call('kv/put', { key: base64('k'.repeat(1_900)) }),
   { path: '/v3beta/kv/range', body: { key: a } },
   { path: '/version', ...fields },
   { path: '/health' },
   { path: '/livez' },
   { path: '/readyz' },
+  { path: '/livez/serializable_read' },
+  ...['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'].map((check) => ({
+    path: `/readyz/${check}`,
+  })),
+  { path: '/readyz?exclude=linearizable_read' },
   { path: '/metrics' },
 ];
 
@@ -104,9 +118,12 @@ export const etcdGateway: Interface<GatewayCall> = {
     const last = { rev: '', token: '' };
     return {
       async answer(request) {
-        const { path, body, withToken, responses, compare } = revisions.fill(request);
+        const { path, body, withToken, webSocket, responses, compare } = revisions.fill(request);
         const port = subject.port('etcd');
         if (path === '/metrics') return metricsOf((await ask(port, { path })).body);
+        const mask = (json: string): unknown =>
+          JSON.parse(json, (name, value: unknown) => maskField(name, value, revisions));
+        if (webSocket) return mask(await firstMessage(`ws://127.0.0.1:${port}${path}`, body));
         const response = await fetch(`http://127.0.0.1:${port}${path}`, {
           ...(body && { method: 'POST', body: JSON.stringify(body).replace('$rev', last.rev) }),
           headers: withToken ? { Authorization: last.token } : {},
@@ -116,14 +133,22 @@ export const etcdGateway: Interface<GatewayCall> = {
         last.token = /"token":"([^"]+)"/.exec(lines.join())?.[1] ?? last.token;
         const bodies = lines.map((line): unknown => {
           if (!line.startsWith('{')) return line;
-          if (compare === 'fields') return fieldsOf(JSON.parse(line));
-          return JSON.parse(line, (name, value: unknown) => maskField(name, value, revisions));
+          return compare === 'fields' ? fieldsOf(JSON.parse(line)) : mask(line);
         });
         return { status: response.status, bodies };
       },
     };
   },
 };
+
+async function firstMessage(url: string, request: unknown): Promise<string> {
+  const socket = new WebSocket(url);
+  await once(socket, 'open');
+  socket.send(JSON.stringify(request));
+  const [message] = (await once(socket, 'message')) as [Buffer];
+  socket.terminate();
+  return message.toString();
+}
 
 async function linesOf({ body }: Response, count = Infinity): Promise<string[]> {
   let text = '';
@@ -150,9 +175,12 @@ interface GrpcCall {
   readonly path: string;
   /** The protobuf message, in hexadecimal. */
   readonly message: string;
+  /** Additional metadata. With `grpc-encoding`, the message is sent compressed with gzip. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 const GRPC_PREFIX_BYTES = 5;
+const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 
 export const etcdGrpc: Interface<GrpcCall> = {
   name: 'etcd-grpc',
@@ -171,31 +199,39 @@ export const etcdGrpc: Interface<GrpcCall> = {
     { path: '/etcdserverpb.Maintenance/Alarm', message: '' },
     { path: '/v3electionpb.Election/Leader', message: '0a0161' },
     { path: '/etcdserverpb.KV/Unknown', message: '' },
+    { path: '/etcdserverpb.KV/Put', message: '0a0161120162', headers: { 'grpc-encoding': 'gzip' } },
+    { path: '/etcdserverpb.KV/Range', message: '0a01614801', headers: { hasleader: 'true' } },
+    { path: HEALTH_CHECK, message: '' },
   ],
   open(subject) {
     const session = connect(`http://127.0.0.1:${subject.port('etcd')}`);
     return {
-      async answer({ path, message }) {
+      async answer({ path, message, headers = {} }) {
+        const isCompressed = 'grpc-encoding' in headers;
+        const plain = Buffer.from(message, 'hex');
+        const payload = isCompressed ? gzipSync(plain) : plain;
         const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
-        prefix.writeUInt32BE(message.length / 2, 1);
+        prefix.writeUInt8(Number(isCompressed));
+        prefix.writeUInt32BE(payload.length, 1);
         const stream = session.request({
           ':method': 'POST',
           ':path': path,
           'content-type': 'application/grpc',
           te: 'trailers',
+          ...headers,
         });
         const metadata: IncomingHttpHeaders = {};
         for (const event of ['response', 'trailers'])
-          stream.on(event, (headers: object) => Object.assign(metadata, headers));
-        stream.end(Buffer.concat([prefix, Buffer.from(message, 'hex')]));
+          stream.on(event, (received: object) => Object.assign(metadata, received));
+        stream.end(Buffer.concat([prefix, payload]));
         const [body] = await Promise.all([buffer(stream), once(stream, 'close')]);
         const error = decodeURIComponent(String(metadata['grpc-message']));
-        // Every response starts with field 1, a header of less than 128 bytes whose values vary.
-        const headerEnd = GRPC_PREFIX_BYTES + 2 + (body[GRPC_PREFIX_BYTES + 1] ?? 0);
+        // Every etcd response starts with field 1, a header of less than 128 bytes whose values vary.
+        const headerBytes = path === HEALTH_CHECK ? 0 : 2 + (body[GRPC_PREFIX_BYTES + 1] ?? 0);
         return {
           status: metadata['grpc-status'],
           ...(isEtcdText(error) && { error }),
-          ...(body.length > 0 && { afterHeader: body.toString('hex', headerEnd) }),
+          ...(body.length > 0 && { afterHeader: body.toString('hex', GRPC_PREFIX_BYTES + headerBytes) }),
         };
       },
       close: () => session.close(),

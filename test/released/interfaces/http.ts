@@ -102,7 +102,7 @@ const requests: readonly Asked[] = [
   { path: '/v1/changes?prefix=greeting&from=#1&values=text&previous=true', events: 3 },
   { path: '/v1/changes?prefix=greeting&prefix=jobs/', headers: { 'Last-Event-ID': '#1' }, events: 2 },
   // Locks and leases.
-  post('/v1/locks/deploy', { ttl: '5m', value: 'holder' }),
+  post('/v1/locks/deploy', { ttl: '5m', value: 'holder' }, { 'Kvraft-Client-Name': 'mailer' }),
   post('/v1/locks/deploy', { wait: '50ms' }),
   { method: 'PUT', path: '/v1/locks/deploy?token=$token' },
   { method: 'PUT', path: at('fenced'), headers: { 'Kvraft-Fence': 'deploy;$token' }, body: 'a' },
@@ -134,7 +134,13 @@ const requests: readonly Asked[] = [
   { path: '/v1/keys?prefix=dir/&values=text&details=true' },
   { path: '/v1/keys?prefix=dir/&values=base64&delimiter=/' },
   { path: '/v1/keys?prefix=dir/&count=true' },
+  { path: '/v1/keys?prefix=dir&separators=/:&only=folders&countMax=10' },
+  { path: '/v1/keys?prefix=dir/&separators=/&only=keys&exact=true' },
   { method: 'DELETE', path: '/v1/keys?prefix=dir/' },
+  // Keys in the query.
+  { method: 'PUT', path: '/v1/keys/?key=..%2F%2Fa+b', body: 'a' },
+  { path: '/v1/keys/?key=..%2F%2Fa+b' },
+  { path: '/v1/history/?key=..%2F%2Fa+b&limit=1' },
   // The cluster.
   { path: '/v1/me' },
   { path: '/v1/cluster', compare: 'fields' },

@@ -18,6 +18,8 @@ const identity: PeerIdentity = {
   release: 2,
   needs: { release: 2, version: '0.2.0' },
 };
+/** A development build of a later release. */
+const draft: PeerIdentity = { ...identity, release: 4, draft: 1, needs: { release: 3, version: '0.3.0' } };
 const place = { host: 'a.example', logPort: 9000, clients: ['kvraft:8000', 'http:8100'], isReplicated: true };
 const offer = { keys: ['00112233445566aa'], nonce: Buffer.alloc(32, 7) };
 
@@ -43,6 +45,7 @@ export const peerMessages: Interface<Frame> = {
       },
       { hello: hex(encodeHello({ kind: 'admin' }, 3, offer)) },
       { answer: hex(encodeWelcome(identity)) },
+      { answer: hex(encodeWelcome(draft)) },
       { answer: hex(encodeRefusal('a reason')) },
       ...messageTypes.map((type) => {
         const messages = fc.sample(messageOfType(type), { seed: 1, numRuns: 100 });

@@ -19,7 +19,7 @@ const BACKUP = 17;
 const BACKUP_NEXT = 18;
 const HISTORY = 25;
 
-const batch = (number: number, ops: readonly Row[], atomic = false, fence: Row | null = null): Message => [
+export const batch = (number: number, ops: readonly Row[], atomic = false, fence: Row | null = null): Message => [
   BATCH,
   '$session',
   number,
@@ -127,6 +127,7 @@ const requests: readonly Message[] = [
   [99],
   [3, '$session'],
   [2, '$session'],
+  [28, { text: 'mailer' }],
 ];
 
 export const rpc: Interface<Message> = {

@@ -4,7 +4,7 @@ import { ProcessCluster, until } from '../../support/processes.ts';
 import { exchange } from './exchange.ts';
 
 /** The listeners that each server has in addition to its ClientPort. */
-const LISTENERS = ['raft-golang', 'redirect', 'redirect-legacy', 'rpc', 'memcached', 'http', 'etcd'];
+const LISTENERS = ['raft-golang', 'redirect', 'redirect-legacy', 'rpc', 'memcached', 'http', 'etcd', 'redis'];
 
 /** Both servers append to this audit log, in the directory of the cluster. */
 export const auditLog = { file: 'audit.log', writes: ['audited/'] };

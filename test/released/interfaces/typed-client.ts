@@ -8,11 +8,13 @@ export interface Call {
   readonly call: string;
   readonly with?: readonly unknown[];
   readonly take?: number;
-  /** Makes the call through another client, which has these credentials. */
+  /** Makes the call through another client, which has these options. */
   readonly as?: object;
 }
 
 const LONG = 'k'.repeat(300);
+/** Stands for an argument that is a function. */
+const FUNCTION = '$function';
 const fence = { lock: 'none', token: 1 };
 
 const calls: readonly Call[] = [
@@ -76,6 +78,12 @@ const calls: readonly Call[] = [
   { call: 'delete', with: ['user'] },
   { call: 'delete', with: ['hash'] },
   { call: 'delete', with: ['claimed'] },
+  { call: 'batch', with: [[{ op: 'increment', key: 'count', by: 2 }]] },
+  { call: 'watch', with: [{ key: 'hash', fromVersion: '#1' }], take: 1 },
+  { call: 'tryLock', with: ['job', { ttl: 300_000 }, FUNCTION] },
+  { call: 'register', with: ['service', 'a', { ttl: 300_000 }] },
+  { call: 'get', with: ['service'], as: { name: 'mailer' } },
+  { call: 'tryLock', with: ['service', { ttl: 300_000 }, FUNCTION] },
   { call: 'status' },
   { call: 'close' },
   { call: 'get', with: ['user'] },
@@ -95,7 +103,8 @@ export const typedClient: Interface<Call> = {
     const again = (options: object): Promise<Library.Client> => connect({ servers, ...options });
     return {
       async answer(request) {
-        const { call, with: values = [], take, as } = versions.fill(request);
+        const { call, with: given = [], take, as } = versions.fill(request);
+        const values = given.map((value) => (value === FUNCTION ? () => 'result' : value));
         try {
           await using other = as === undefined ? null : await again(as);
           const result =

@@ -1,28 +1,13 @@
 import { commands, type Call as CommandCall } from './commands.ts';
 import { base64, call, etcdGateway, type GatewayCall } from './etcd.ts';
 import { http, post, type Asked } from './http.ts';
-import type { Answering, Interface } from './interface.ts';
+import type { Interface } from './interface.ts';
+import { redisCalls } from './redis-commands.ts';
+import { redisResp2 } from './redis.ts';
 import { rpc, type Message } from './rpc.ts';
+import { openSteps, via, type Step } from './steps.ts';
 import { textProtocol } from './text-protocol.ts';
 import { typedClient, type Call } from './typed-client.ts';
-
-/** A request of another interface, with the name of that interface. */
-interface Step {
-  readonly via: string;
-  readonly request: unknown;
-}
-
-const protocols = [
-  typedClient,
-  http,
-  rpc,
-  textProtocol,
-  etcdGateway,
-  commands,
-] as readonly Interface<unknown>[];
-
-const via = <Request>({ name }: Interface<Request>, ...requests: readonly Request[]): Step[] =>
-  requests.map((request) => ({ via: name, request }));
 
 const root = { user: 'root', password: 'root-password' };
 const ada = { user: 'ada', password: 'ada-password' };
@@ -30,6 +15,7 @@ const basic = ({ user, password }: typeof ada): Record<string, string> => ({
   Authorization: `Basic ${base64(`${user}:${password}`)}`,
 });
 const text = (lines: string): Step[] => via(textProtocol, { dialect: 'kvraft', to: 'leader', text: lines });
+const redis = (lines: string): Step[] => via(redisResp2, ...redisCalls(lines));
 const command = (
   line: string,
   compare: 'json' | 'fields' | 'code',
@@ -58,6 +44,19 @@ const steps: readonly Step[] = [
   ),
   ...via<Asked>(http, { method: 'PUT', path: '/v1/keys/app/b', body: 'b' }, { path: '/metrics' }),
   ...text('set app/b 0 1\r\nb\r\n'),
+  ...via<Asked>(
+    http,
+    post('/v1/access', { op: 'set-quota', prefix: 'redis/', keys: 1 }),
+    post('/v1/access', { op: 'set-role', role: 'web', read: ['a%2F'], write: [], manage: [] }),
+    post('/v1/access', { op: 'set-user', user: 'web', roles: ['web'], when: 'absent' }),
+    post('/v1/access', { op: 'set-user', user: 'web', roles: [], when: 'absent' }),
+    { ...post('/v1/access', { op: 'create-token', user: 'web', ttl: 300 }), compare: 'fields' },
+    { path: '/v1/access', compare: 'fields' },
+    post('/v1/access', { op: 'remove-user', user: 'web' }),
+    post('/v1/access', { op: 'remove-role', role: 'web' }),
+  ),
+  ...redis('SET a a; SET b b'),
+  ...via(http, post('/v1/access', { op: 'remove-quota', prefix: 'redis/' })),
   ...via<GatewayCall>(
     etcdGateway,
     call('auth/enable'),
@@ -109,6 +108,9 @@ const steps: readonly Step[] = [
   ),
   ...text('get app/a\r\n'),
   ...text(`auth ${ada.user} ${ada.password}\r\nget app/a\r\nget secret\r\n`),
+  ...redis(`
+ada> GET a; ada> HELLO 3; ada> AUTH ${ada.user} ${ada.password}; ada> ACL WHOAMI; ada> GET a; ada> PUBLISH a a
+root> HELLO 3 AUTH ${root.user} ${root.password} SETNAME admin # fields; root> GET a; other> AUTH ${ada.user} wrong`),
   ...via<CommandCall>(
     commands,
     command('get secret --json', 'json', ada),
@@ -143,19 +145,5 @@ export const users: Interface<Step> = {
   name: 'users',
   users: 'clusters with authentication or quotas',
   requests: () => steps,
-  open(subject) {
-    const opened = new Map<string, Answering<unknown>>();
-    return {
-      async answer(step) {
-        const protocol = protocols.find(({ name }) => name === step.via);
-        if (protocol === undefined) throw new Error(`unknown interface ${step.via}`);
-        const answering = opened.get(step.via) ?? (await protocol.open(subject));
-        opened.set(step.via, answering);
-        return answering.answer(step.request);
-      },
-      async close() {
-        for (const answering of opened.values()) await answering.close?.();
-      },
-    };
-  },
+  open: openSteps,
 };

@@ -33,7 +33,8 @@ export class Versions {
     );
     return Object.fromEntries(
       fields.flatMap(([name, value]) => {
-        if (name === 'message') return [];
+        // Node.js keeps the state of an event emitter in fields that start with an underscore.
+        if (name === 'message' || name.startsWith('_')) return [];
         if (name === 'ago') return [[name, typeof value]];
         if (name === 'ttl' && typeof value === 'number') return [[name, roundTime(value, 100_000)]];
         if (name === 'version' && typeof value === 'number') return [[name, this.nameOf(value)]];
