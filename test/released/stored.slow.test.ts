@@ -5,7 +5,8 @@ import { basename, join } from 'node:path';
 import { after, test } from 'node:test';
 import { openReplica } from 'kvraft/raft';
 import { unpack } from './stored/archive.ts';
-import { checkKeys, checkLocks, checkSessions, checkWatch } from './stored/checks.ts';
+import { checkKeys, checkLocks, checkRemoval, checkSessions, checkWatch } from './stored/checks.ts';
+import { checkCollections, checkCopies } from './stored/collections.ts';
 import { checkBackup, checkFeatures } from './stored/features.ts';
 import { describeEntries, describeHistories } from './stored/files.ts';
 import { readFolders } from './stored/folders.ts';
@@ -38,6 +39,8 @@ for (const release of readdirSync(RELEASED)) {
       else if ('histories' in saved) assert.deepEqual(describeHistories(unpacked()), saved.histories);
       else if ('restored' in saved) await checkBackup(unpacked(), saved);
       else if ('observed' in saved) await checkFeatures(unpacked, saved);
+      else if ('served' in saved) await checkCollections(unpacked, saved);
+      else if ('copied' in saved) await checkCopies(unpacked, saved);
       else await checkFolders(unpacked, saved);
     });
   }
@@ -71,6 +74,7 @@ async function checkServers(root: string, { config, folders }: SavedFolders, key
     await using client = await cluster.client(port);
     await checkKeys(client, keys);
     await checkWatch(client, keys);
+    await checkRemoval(client, keys);
   }
   const [port = 0] = clientPorts;
   await checkSessions(port, keys);

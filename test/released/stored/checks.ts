@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Client, Entry } from 'kvraft';
+import { until } from '../../support/processes.ts';
 import { describeResult, type KeyState } from './keys.ts';
 import { NumberedBatches } from './rpc.ts';
 
@@ -25,6 +26,12 @@ export async function checkKeys(client: Client, state: KeyState): Promise<void> 
 }
 
 const bytesOf = (key: string): Uint8Array => new Uint8Array(Buffer.from(key, 'latin1'));
+
+/** Checks that the servers finish the deletions that were in progress. The status counts hidden keys until then. */
+export async function checkRemoval(client: Client, { records }: KeyState): Promise<void> {
+  const visible = records.filter(({ isGone }) => !isGone).length;
+  await until('the deleted keys are removed', async () => (await client.status()).keys === visible);
+}
 
 /** Checks that a watch can resume from the oldest retained change. */
 export async function checkWatch(client: Client, { changes }: KeyState): Promise<void> {

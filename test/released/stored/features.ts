@@ -71,11 +71,15 @@ export async function observe(client: Client): Promise<Observed> {
   };
 }
 
-/** The changes of the keys that were overwritten or deleted, and the value that a read at each version returns. */
-export async function observeHistory(client: Client, tenants: readonly Tenant[]): Promise<object> {
+/** The changes of the keys that were overwritten or deleted. */
+export const observeHistory = (client: Client, tenants: readonly Tenant[]): Promise<object> =>
+  observeChanges(client, tenants.flatMap(({ user }) => [`${user}/changed`, `${user}/deleted`, `${user}/sliced`]));
+
+/** The changes of these keys, and the value that a read at each version returns. */
+export async function observeChanges(client: Client, keys: readonly string[]): Promise<object> {
   const valueOf = (stored: StoredValue | null): unknown => stored && shown(stored.value);
   const changes: object[] = [];
-  for (const key of tenants.flatMap(({ user }) => [`${user}/changed`, `${user}/deleted`, `${user}/sliced`])) {
+  for (const key of keys) {
     for (const { version, type, value, previous } of await client.history(key)) {
       const read = valueOf(await client.get(key, { at: version }));
       changes.push({ key, version, type, value: valueOf(value), previous: valueOf(previous), read });
@@ -88,14 +92,18 @@ export async function observeHistory(client: Client, tenants: readonly Tenant[])
 export const postJson = (url: string, token: string, body: object): Promise<Response> =>
   fetch(url, { method: 'POST', headers: { Authorization: token }, body: JSON.stringify(body) });
 
+/** Checks that the log of each server in `root` replays to the state that the released servers had. */
+export async function checkReplay(root: string, { config, stateHash }: Pick<SavedFeatures, 'config' | 'stateHash'>): Promise<void> {
+  const { contents } = await readFolders(root, config.engine ?? 'raft');
+  const ofServers = contents.replicated.filter((state) => state.in[0]?.startsWith('server-'));
+  const hashes = ofServers.map((state) => 'stateHash' in state && state.stateHash);
+  assert.deepEqual(new Set(hashes), new Set([stateHash]), 'the log replays to the same state');
+}
+
 /** `unpacked` returns a new copy of the data directories. */
 export async function checkFeatures(unpacked: () => string, saved: SavedFeatures): Promise<void> {
   const { config, tenants } = saved;
-  const { contents } = await readFolders(unpacked(), config.engine ?? 'raft');
-  const ofServers = contents.replicated.filter((state) => state.in[0]?.startsWith('server-'));
-  const hashes = ofServers.map((state) => 'stateHash' in state && state.stateHash);
-  assert.deepEqual(new Set(hashes), new Set([saved.stateHash]), 'the log replays to the same state');
-
+  await checkReplay(unpacked(), saved);
   const ids = config.servers.map(({ Id }) => Id);
   await using cluster = await ServedFolders.start(unpacked(), config, ids);
   const checkData = async (): Promise<void> => {
@@ -161,10 +169,11 @@ async function checkLeases(cluster: ServedFolders, tenant: Tenant): Promise<void
   await putFenced(fencingToken);
   await assert.rejects(putFenced(fencingToken - 1), { code: 'FENCED' });
 
+  const { http, etcd } = cluster.ports(0);
   const headers = { Authorization: `Bearer ${token}` };
-  const revoked = await fetch(`${cluster.url('http')}/v1/leases/${lease}`, { method: 'DELETE', headers });
+  const revoked = await fetch(`http://127.0.0.1:${http}/v1/leases/${lease}`, { method: 'DELETE', headers });
   assert.ok(revoked.ok, await revoked.text());
-  const byEtcd = await postJson(`${cluster.url('etcd')}/v3/lease/revoke`, token, { ID: etcdLease });
+  const byEtcd = await postJson(`http://127.0.0.1:${etcd}/v3/lease/revoke`, token, { ID: etcdLease });
   assert.ok(byEtcd.ok, await byEtcd.text());
   assert.deepEqual(await client.getMany([`${user}/leased`, `${user}/etcd-leased`]), [null, null]);
 }

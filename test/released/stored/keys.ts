@@ -1,9 +1,10 @@
 import { parseSortableNumber } from '#dist/kv/binary.js';
-import { checkState } from '#dist/kv/check-state.js';
+import { checkState, checkValueFiles } from '#dist/kv/check-state.js';
 import type { ChangeEvent } from '#dist/kv/change-event.js';
 import { decodeLease, type Lease } from '#dist/kv/leases.js';
 import type { KvStateMachine } from '#dist/kv/machine.js';
 import { namespaces, prefixRange } from '#dist/kv/namespaces.js';
+import { savedTombstones } from '#dist/kv/range-tombstones.js';
 import { decodeRecord, mark, type RecordView } from '#dist/kv/records.js';
 import type { OpResult } from '#dist/kv/replies.js';
 import { loadSessions, type SavedSession } from '#dist/kv/session-storage.js';
@@ -27,6 +28,8 @@ export interface KeyState {
   /** The last session and lease IDs issued. IDs are never reused. */
   readonly lastSession: number;
   readonly lastLease: number;
+  /** The numbers of deleted ranges and collections whose records or pages are still stored. */
+  readonly pending: { readonly ranges: number; readonly collections: number };
 }
 
 interface StoredRecord extends RecordView {
@@ -35,14 +38,18 @@ interface StoredRecord extends RecordView {
   readonly isGone: boolean;
 }
 
-/** Reads a saved state, and throws if it is inconsistent. */
-export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs: number): KeyState {
-  const { stateHash, savedStateHash } = checkState(storage);
-  if (stateHash !== savedStateHash)
-    throw new Error(`the state hash is ${stateHash}, but ${savedStateHash} was saved`);
-  const { version, changesCompactedThrough, flushAtMs, lastSession, lastLease } = loadHeader(storage);
+/** Reads a saved state, and throws if it is inconsistent. The machine cannot be used afterwards. */
+export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: number): KeyState {
+  const { version, changesCompactedThrough, flushAtMs, lastSession, lastLease } = loadHeader(below);
   const changes = machine.changes(changesCompactedThrough + 1, Infinity);
   if (changes === 'compacted') throw new Error('the history lacks changes that the header lists as retained');
+  const keys = entriesOf(below, namespaces.record).map(([key]) => key);
+  const gone = new Set(keys.filter((key) => machine.get(key) === undefined));
+  // The checks open the history and the value files again, which closes them for the machine.
+  const { stateHash, savedStateHash } = checkState(below);
+  if (stateHash !== savedStateHash)
+    throw new Error(`the state hash is ${stateHash}, but ${savedStateHash} was saved`);
+  const storage = checkValueFiles(below);
   return {
     timeMs,
     stateHash,
@@ -50,7 +57,7 @@ export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs:
     records: entriesOf(storage, namespaces.record).map(([key, bytes]) => ({
       key,
       ...decodeRecord(bytes),
-      isGone: machine.get(key) === undefined,
+      isGone: gone.has(key),
     })),
     leases: entriesOf(storage, namespaces.lease).map(([id, bytes]) => {
       const lease = decodeLease(bytes);
@@ -62,6 +69,7 @@ export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs:
     flushAtMs,
     lastSession,
     lastLease,
+    pending: { ranges: savedTombstones(storage).length, collections: entriesOf(storage, namespaces.discarded).length },
   };
 }
 
@@ -77,12 +85,13 @@ export const describeKeys = (state: KeyState): object => ({
   flushAtMs: state.flushAtMs,
   lastSession: state.lastSession,
   lastLease: state.lastLease,
+  ...(state.pending.ranges + state.pending.collections > 0 && { pending: state.pending }),
   keys: listed(state.records, ({ key, isGone, ...record }) => ({
     key: shown(Buffer.from(key, 'latin1')),
     ...describeRecord(record),
     ...(isGone ? { isGone } : {}),
   })),
-  leases: listed(state.leases, ({ id, ttlMs, expiresAtMs }) => ({ id, ttlMs, expiresAtMs })),
+  leases: listed(state.leases, ({ id, ttlMs, expiresAtMs, hadGrace, clientName }) => ({ id, ttlMs, expiresAtMs, hadGrace, clientName })),
   sessions: listed(state.sessions, ({ id, lastActivityMs, lowest, replies }) => ({
     id,
     lastActivityMs,

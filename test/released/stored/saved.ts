@@ -1,3 +1,4 @@
+import type { SavedCollections, SavedCopies } from './collections.ts';
 import type { SavedBackup, SavedFeatures } from './features.ts';
 import type { ClusterContents } from './folders.ts';
 import type { SavedConfig } from './served.ts';
@@ -15,4 +16,4 @@ export interface SavedFolders extends ClusterContents, About {
 /** The JSON file that describes an archive of data directories, a backup, an export or histories. */
 export type Saved =
   | SavedFolders
-  | (About & (SavedFeatures | SavedBackup | { readonly entries: object } | { readonly histories: object }));
+  | (About & (SavedFeatures | SavedBackup | SavedCollections | SavedCopies | { readonly entries: object } | { readonly histories: object }));

@@ -15,6 +15,9 @@ export interface SavedConfig {
   readonly [name: string]: unknown;
 }
 
+/** The ports of one server. */
+export type Ports = Readonly<Record<'client' | 'http' | 'etcd' | 'redis', number>>;
+
 interface Running {
   stop(): Promise<void>;
 }
@@ -33,19 +36,20 @@ export class ServedFolders implements AsyncDisposable {
   /** Starts the servers in `ids`, which have a directory in `root`. The other configured servers stay down. */
   static async start(root: string, saved: SavedConfig, ids: readonly number[]): Promise<ServedFolders> {
     const { servers, monitors = [], ...more } = saved;
-    const ports = await freePorts(4 * servers.length + monitors.length);
+    const ports = await freePorts(5 * servers.length + monitors.length);
     const address = (name: string): object => ({ Hostname: '127.0.0.1', [name]: ports.pop() });
     const config = {
-      ...more,
-      path: root,
       heartbeatIntervalMs: 25,
       electionTimeoutMs: 250,
+      ...more,
+      path: root,
       servers: servers.map(({ Id }) => ({
         Id,
         ...address('ClientPort'),
         ...address('LogPort'),
         ...address('HttpPort'),
         ...address('EtcdPort'),
+        ...address('RedisPort'),
       })),
       monitors: monitors.map(({ Id }) => ({ Id, ...address('Port') })),
     };
@@ -64,10 +68,10 @@ export class ServedFolders implements AsyncDisposable {
     return own.map(({ clientPort }) => clientPort);
   }
 
-  /** The URL of the first server's HTTP or etcd port. */
-  url(protocol: 'http' | 'etcd'): string {
-    const listener = this.#config.servers[0]?.listeners.find((each) => each.protocol === protocol);
-    return `http://127.0.0.1:${listener?.port}`;
+  ports(id: number): Ports {
+    const server = this.#config.servers.find((each) => each.id === id);
+    const portOf = (protocol: string): number => server?.listeners.find((each) => each.protocol === protocol)?.port ?? 0;
+    return { client: server?.clientPort ?? 0, http: portOf('http'), etcd: portOf('etcd'), redis: portOf('redis') };
   }
 
   /** Connects to one server only, so that the client sees that server's state. */

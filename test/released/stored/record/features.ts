@@ -16,8 +16,7 @@ import { base64 } from '../../interfaces/etcd.ts';
 import { moduleOf } from '../../interfaces/interface.ts';
 import { pack } from '../archive.ts';
 import { ADMIN, BACKUP_FILE, observe, observeHistory, postJson, type Tenant } from '../features.ts';
-import { readFolders } from '../folders.ts';
-import { LONG_MS, savedConfig, saveJson, stateStored } from './save.ts';
+import { LONG_MS, packWithLog, savedConfig, saveJson, stateStored } from './save.ts';
 
 const MIB = 1024 * 1024;
 /** A command of more than 1.25 MiB goes through the log in slices. */
@@ -130,15 +129,7 @@ async function record(
   await Promise.all([cluster.kill('SIGKILL', ...cluster.ids), monitors?.killMonitors(0)]);
 
   const file = join(directory, `features-${monitors === null ? 'raft' : 'primary-backup'}`);
-  pack(join(cluster.folder, 'data'), `${file}.tar.br`);
-  const { contents } = await readFolders(
-    join(cluster.folder, 'data'),
-    monitors === null ? 'raft' : 'primary-backup',
-  );
-  for (const id of cluster.ids) {
-    const { stateIndex } = contents.folders[`server-${id}`] as { stateIndex: number };
-    assert.ok(stateIndex <= checkpointed, `server ${id} wrote a checkpoint too early; record again`);
-  }
+  await packWithLog(file, cluster, checkpointed);
   const about =
     'Users, roles, tokens, quotas, leases, history and sliced values, both in a checkpoint and in the log.';
   await saveJson(file, {

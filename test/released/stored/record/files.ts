@@ -33,7 +33,7 @@ export const recordHistories = (file: string): Promise<void> =>
   });
 
 /** Calls `write` with a temporary directory, and archives its contents. */
-async function inFolder(file: string, write: (folder: string) => Promise<void>): Promise<void> {
+export async function inFolder(file: string, write: (folder: string) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-record-'));
   try {
     await write(folder);

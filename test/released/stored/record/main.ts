@@ -5,6 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { recordClusterOfThree } from './cluster-of-three.ts';
+import { recordCollectionsPrimaryBackup, recordCollectionsRaft, recordCopies, recordPendingDeletions } from './collections.ts';
 import { recordExport, recordHistories } from './files.ts';
 import { recordFlushBegun, recordFlushedKeys, recordFlushHalfDone } from './flushes.ts';
 import { recordLibrary } from './library.ts';
@@ -20,6 +21,10 @@ const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   'snapshot-half-received': recordSnapshotHalfReceived,
   'snapshot-switched': recordSnapshotSwitched,
   'primary-backup': recordPrimaryBackup,
+  'collections-raft': recordCollectionsRaft,
+  'collections-primary-backup': recordCollectionsPrimaryBackup,
+  'pending-deletions': recordPendingDeletions,
+  copies: recordCopies,
   library: recordLibrary,
   export: recordExport,
   histories: recordHistories,

@@ -32,6 +32,17 @@ export async function saveCluster(
   return keys;
 }
 
+/** Archives the directories of a stopped cluster. Throws if a server wrote a checkpoint after this log index. */
+export async function packWithLog(file: string, cluster: ProcessCluster, checkpointed: number): Promise<void> {
+  const root = join(cluster.folder, 'data');
+  pack(root, `${file}.tar.br`);
+  const { contents } = await readFolders(root, savedConfig(cluster.configFile).engine ?? 'raft');
+  for (const id of cluster.ids) {
+    const { stateIndex } = contents.folders[`server-${id}`] as { stateIndex: number };
+    assert.ok(stateIndex <= checkpointed, `server ${id} wrote a checkpoint too early; record again`);
+  }
+}
+
 /** A cluster's configuration without its path, hosts and ports. */
 export function savedConfig(configFile: string): SavedConfig {
   const config = JSON.parse(readFileSync(configFile, 'utf8')) as SavedConfig;
