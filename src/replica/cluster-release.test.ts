@@ -254,17 +254,28 @@ test('a data directory of another draft is refused and left unchanged', () => {
   }
 });
 
-test('a data directory keeps its draft, whether the release came from the log or from the state', () => {
+/** Two servers whose directories got a release: one from the log, and one from the state. */
+function serversThatNeed(record: ReleaseRecord): TestServer[] {
   const fromLog = new TestServer(RELEASE);
-  fromLog.release.need(releaseNeededBy([entry(NEWEST)]));
+  fromLog.release.need(releaseNeededBy([entry(record)]));
   const fromState = new TestServer(RELEASE);
-  fromState.release.apply(NEWEST, 5);
+  fromState.release.apply(record, 5);
   fromState.release.need(releaseNeeded(fromState.store, []));
-  for (const server of [fromLog, fromState]) {
-    assert.equal(server.open().needs.draft ?? 0, DRAFT);
+  return [fromLog, fromState];
+}
+
+test('a data directory keeps its release, whether that came from the log or from the state', () => {
+  for (const server of serversThatNeed(NEWEST)) {
+    assert.deepEqual(server.open().needs, needFor(RELEASE));
     for (let older = 1; older < RELEASE; older++)
       assert.throws(() => server.open(older), { code: 'UNSUPPORTED_VERSION' });
   }
+});
+
+test('a data directory keeps its draft, whether that came from the log or from the state', () => {
+  const message = new RegExp(`holds data of draft ${DRAFT + 1} of release ${RELEASE},`);
+  for (const server of serversThatNeed({ ...NEWEST, draft: DRAFT + 1 }))
+    assert.throws(() => server.open(), { code: 'UNSUPPORTED_VERSION', message });
 });
 
 test('a peer of another draft is refused and does not count for an upgrade', () => {

@@ -13,7 +13,7 @@ import { kvraft } from '../support/command.ts';
 import { inProcess } from '../support/in-process.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, ProcessCluster } from '../support/processes.ts';
-import { releasedBuild, releasedVersions, whyNotBuildable } from '../support/released.ts';
+import { releasedBuild, earlierReleases, whyNotBuildable } from '../support/released.ts';
 import { root } from '../support/root.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -316,7 +316,7 @@ for (const [what, env, reason] of [
     }));
 }
 
-for (const { release, commit } of releasedVersions) {
+for (const { release, commit } of earlierReleases) {
   test(
     `every command that needs more than release ${release} says so`,
     { skip: whyNotBuildable(commit) },

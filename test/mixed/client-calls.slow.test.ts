@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { kvraftDriver } from '#dist/adapters/unstorage.js';
 import { connect } from '#dist/client/index.js';
 import { ProcessCluster, until } from '../support/processes.ts';
-import { releasedBuild, releasedVersions, whyNotBuildable } from '../support/released.ts';
+import { releasedBuild, earlierReleases, whyNotBuildable } from '../support/released.ts';
 
-for (const { release, commit } of releasedVersions) {
+for (const { release, commit } of earlierReleases) {
   test(
     `the client's newer calls work with a server of release ${release}`,
     { skip: whyNotBuildable(commit) },

@@ -7,7 +7,7 @@ import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 import { Program } from '../support/command.ts';
 import { full } from '../support/full.ts';
 import { executableOf } from '../support/processes.ts';
-import { releasedBuild, releasedVersions, whyNotBuildable } from '../support/released.ts';
+import { releasedBuild, earlierReleases, whyNotBuildable } from '../support/released.ts';
 import { root } from '../support/root.ts';
 
 const today = root;
@@ -44,7 +44,7 @@ async function stateHashes(build: string, cluster: MixedCluster): Promise<string
   );
 }
 
-for (const { from, engine } of releasedVersions.flatMap((from) =>
+for (const { from, engine } of earlierReleases.flatMap((from) =>
   engines.map((engine) => ({ from, engine })),
 )) {
   const skip = full ? whyNotBuildable(from.commit) : 'only in the full tests';

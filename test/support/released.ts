@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { lockDirectory, type DirectoryLock } from '#dist/wal/directory-lock.js';
 import { KvraftError } from '#dist/base/errors.js';
+import { RELEASE } from '#dist/base/releases.js';
 import { until } from './processes.ts';
 import { root } from './root.ts';
 
@@ -20,10 +21,13 @@ export interface Released {
 }
 
 /** Every final release, oldest first. */
-export const releasedVersions: readonly Released[] = [
+const finalReleases: readonly Released[] = [
   { release: 1, commit: RELEASE_1 },
   { release: 2, commit: RELEASE_2 },
 ];
+
+/** The releases that a cluster can upgrade from. This build's own release is left out, even if it is final. */
+export const earlierReleases = finalReleases.filter(({ release }) => release < RELEASE);
 
 const run = promisify(execFile);
 /** Builds are cached outside the checkout and shared by all of this user's checkouts. */

@@ -13,7 +13,12 @@ export const log: Interface<'server' | 'audit' | 'audit-fields'> = {
   open: (subject) => ({
     answer(name) {
       if (name === 'audit') return auditEntry(subject);
-      if (name === 'audit-fields') return fieldsOf(auditText(subject).match(/^.*\n/gm)?.map((line): unknown => JSON.parse(line)));
+      if (name === 'audit-fields')
+        return fieldsOf(
+          auditText(subject)
+            .match(/^.*\n/gm)
+            ?.map((line): unknown => JSON.parse(line)),
+        );
       // The first line may be truncated, and the last may be incomplete.
       const lines = (subject.cluster.logs.get(0) ?? '').match(/^\{.*\}$/gm) ?? [];
       const [first = {}, ...others] = lines.map((line) => JSON.parse(line) as object);

@@ -19,15 +19,12 @@ const BACKUP = 17;
 const BACKUP_NEXT = 18;
 const HISTORY = 25;
 
-export const batch = (number: number, ops: readonly Row[], atomic = false, fence: Row | null = null): Message => [
-  BATCH,
-  '$session',
-  number,
-  number,
-  atomic,
-  ops,
-  fence,
-];
+export const batch = (
+  number: number,
+  ops: readonly Row[],
+  atomic = false,
+  fence: Row | null = null,
+): Message => [BATCH, '$session', number, number, atomic, ops, fence];
 
 /** A `set` operation with default options. */
 const set = (key: string): Row => [1, key, 'x', 0, 0, 0];

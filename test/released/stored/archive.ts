@@ -17,9 +17,10 @@ export function pack(root: string, file: string): void {
     const plain = ['--owner=0', '--group=0', '--numeric-owner', '--mtime=@0', '--sort=name'];
     const archive = run('tar', ['--create', '--sparse', ...plain, '-C', sparse, ...readdirSync(sparse)]);
     const params = {
-[constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS,
-// Higher qualities are many times slower.
-[constants.BROTLI_PARAM_QUALITY]: 9 };
+      [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS,
+      // Higher qualities are many times slower.
+      [constants.BROTLI_PARAM_QUALITY]: 9,
+    };
     writeFileSync(file, brotliCompressSync(archive, { params }));
   } finally {
     rmSync(sparse, { recursive: true });

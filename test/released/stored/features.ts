@@ -73,7 +73,10 @@ export async function observe(client: Client): Promise<Observed> {
 
 /** The changes of the keys that were overwritten or deleted. */
 export const observeHistory = (client: Client, tenants: readonly Tenant[]): Promise<object> =>
-  observeChanges(client, tenants.flatMap(({ user }) => [`${user}/changed`, `${user}/deleted`, `${user}/sliced`]));
+  observeChanges(
+    client,
+    tenants.flatMap(({ user }) => [`${user}/changed`, `${user}/deleted`, `${user}/sliced`]),
+  );
 
 /** The changes of these keys, and the value that a read at each version returns. */
 export async function observeChanges(client: Client, keys: readonly string[]): Promise<object> {
@@ -93,7 +96,10 @@ export const postJson = (url: string, token: string, body: object): Promise<Resp
   fetch(url, { method: 'POST', headers: { Authorization: token }, body: JSON.stringify(body) });
 
 /** Checks that the log of each server in `root` replays to the state that the released servers had. */
-export async function checkReplay(root: string, { config, stateHash }: Pick<SavedFeatures, 'config' | 'stateHash'>): Promise<void> {
+export async function checkReplay(
+  root: string,
+  { config, stateHash }: Pick<SavedFeatures, 'config' | 'stateHash'>,
+): Promise<void> {
   const { contents } = await readFolders(root, config.engine ?? 'raft');
   const ofServers = contents.replicated.filter((state) => state.in[0]?.startsWith('server-'));
   const hashes = ofServers.map((state) => 'stateHash' in state && state.stateHash);

@@ -69,7 +69,10 @@ export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: n
     flushAtMs,
     lastSession,
     lastLease,
-    pending: { ranges: savedTombstones(storage).length, collections: entriesOf(storage, namespaces.discarded).length },
+    pending: {
+      ranges: savedTombstones(storage).length,
+      collections: entriesOf(storage, namespaces.discarded).length,
+    },
   };
 }
 
@@ -91,7 +94,13 @@ export const describeKeys = (state: KeyState): object => ({
     ...describeRecord(record),
     ...(isGone ? { isGone } : {}),
   })),
-  leases: listed(state.leases, ({ id, ttlMs, expiresAtMs, hadGrace, clientName }) => ({ id, ttlMs, expiresAtMs, hadGrace, clientName })),
+  leases: listed(state.leases, ({ id, ttlMs, expiresAtMs, hadGrace, clientName }) => ({
+    id,
+    ttlMs,
+    expiresAtMs,
+    hadGrace,
+    clientName,
+  })),
   sessions: listed(state.sessions, ({ id, lastActivityMs, lowest, replies }) => ({
     id,
     lastActivityMs,

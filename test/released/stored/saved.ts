@@ -16,4 +16,12 @@ export interface SavedFolders extends ClusterContents, About {
 /** The JSON file that describes an archive of data directories, a backup, an export or histories. */
 export type Saved =
   | SavedFolders
-  | (About & (SavedFeatures | SavedBackup | SavedCollections | SavedCopies | { readonly entries: object } | { readonly histories: object }));
+  | (About &
+      (
+        | SavedFeatures
+        | SavedBackup
+        | SavedCollections
+        | SavedCopies
+        | { readonly entries: object }
+        | { readonly histories: object }
+      ));

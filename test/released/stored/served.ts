@@ -70,8 +70,14 @@ export class ServedFolders implements AsyncDisposable {
 
   ports(id: number): Ports {
     const server = this.#config.servers.find((each) => each.id === id);
-    const portOf = (protocol: string): number => server?.listeners.find((each) => each.protocol === protocol)?.port ?? 0;
-    return { client: server?.clientPort ?? 0, http: portOf('http'), etcd: portOf('etcd'), redis: portOf('redis') };
+    const portOf = (protocol: string): number =>
+      server?.listeners.find((each) => each.protocol === protocol)?.port ?? 0;
+    return {
+      client: server?.clientPort ?? 0,
+      http: portOf('http'),
+      etcd: portOf('etcd'),
+      redis: portOf('redis'),
+    };
   }
 
   /** Connects to one server only, so that the client sees that server's state. */

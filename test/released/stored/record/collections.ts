@@ -76,12 +76,17 @@ async function putKeys(client: Client, prefix: string, count: number, options: o
  * Leaves values in a value file that only the history refers to, and then makes garbage collection move them
  * together with the current ones.
  */
-async function collectValues(cluster: ProcessCluster, client: Client, ports: readonly Ports[]): Promise<void> {
+async function collectValues(
+  cluster: ProcessCluster,
+  client: Client,
+  ports: readonly Ports[],
+): Promise<void> {
   const [first] = ports as [Ports];
   // The history does not keep the pages of a collection, so they are garbage as soon as it is deleted.
   using redis = new RedisConnection(first.redis);
   await run(redis, 'RPUSH', 'garbage', ...Array.from({ length: 20 }, () => large('garbage').toString()));
-  for (const name of ['replaced', 'deleted', 'kept']) await client.put(`checkpointed/values/${name}`, large(name));
+  for (const name of ['replaced', 'deleted', 'kept'])
+    await client.put(`checkpointed/values/${name}`, large(name));
   await client.put('logged/values/replaced', large('in a file'));
   await stateStored(cluster);
   await run(redis, 'DEL', 'garbage');
@@ -155,7 +160,8 @@ async function record(
   subscriber[Symbol.dispose]();
 
   await packWithLog(file, cluster, checkpointed);
-  const about = 'Redis keys and scripts, value files and large deletions, both in a checkpoint and in the log.';
+  const about =
+    'Redis keys and scripts, value files and large deletions, both in a checkpoint and in the log.';
   await saveJson(file, { about, config: savedConfig(cluster.configFile), phases, stateHash, served });
 }
 
@@ -226,7 +232,11 @@ export async function recordPendingDeletions(file: string): Promise<void> {
   await cluster.leader();
   using redis = new RedisConnection(ports.redis);
   // Let the clients connect first.
-  await Promise.all([run(redis, 'PING'), client.get('range/0'), callEtcd(ports, 'kv/range', { key: base64('a') })]);
+  await Promise.all([
+    run(redis, 'PING'),
+    client.get('range/0'),
+    callEtcd(ports, 'kv/range', { key: base64('a') }),
+  ]);
   // The responses could arrive too late, and the server may stop before it sends them.
   void Promise.allSettled([
     callEtcd(ports, 'lease/revoke', { ID: lease.id }),
@@ -236,9 +246,13 @@ export async function recordPendingDeletions(file: string): Promise<void> {
   while ((await client.getMany(['leased/0', 'range/0', 'redis/0/list 0'])).some((entry) => entry !== null));
   await client.put('range/999', 'made since');
   await cluster.kill('SIGTERM', 0);
-  const about = 'One server, stopped before it had removed a deleted range, the keys of a lease and collections.';
+  const about =
+    'One server, stopped before it had removed a deleted range, the keys of a lease and collections.';
   const { records, leases, pending } = await saveCluster(file, about, cluster);
   const hasLeased = records.some(({ key }) => key.startsWith('leased/'));
   assert.ok(hasLeased && pending.ranges > 0 && pending.collections > 0, 'a deletion finished; record again');
-  assert.ok(leases.some(({ hadGrace }) => hadGrace), 'no lease had a grace period; record again');
+  assert.ok(
+    leases.some(({ hadGrace }) => hadGrace),
+    'no lease had a grace period; record again',
+  );
 }

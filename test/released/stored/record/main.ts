@@ -5,7 +5,12 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { recordClusterOfThree } from './cluster-of-three.ts';
-import { recordCollectionsPrimaryBackup, recordCollectionsRaft, recordCopies, recordPendingDeletions } from './collections.ts';
+import {
+  recordCollectionsPrimaryBackup,
+  recordCollectionsRaft,
+  recordCopies,
+  recordPendingDeletions,
+} from './collections.ts';
 import { recordExport, recordHistories } from './files.ts';
 import { recordFlushBegun, recordFlushedKeys, recordFlushHalfDone } from './flushes.ts';
 import { recordLibrary } from './library.ts';

@@ -33,7 +33,11 @@ export async function saveCluster(
 }
 
 /** Archives the directories of a stopped cluster. Throws if a server wrote a checkpoint after this log index. */
-export async function packWithLog(file: string, cluster: ProcessCluster, checkpointed: number): Promise<void> {
+export async function packWithLog(
+  file: string,
+  cluster: ProcessCluster,
+  checkpointed: number,
+): Promise<void> {
   const root = join(cluster.folder, 'data');
   pack(root, `${file}.tar.br`);
   const { contents } = await readFolders(root, savedConfig(cluster.configFile).engine ?? 'raft');
