@@ -266,7 +266,8 @@ function serversThatNeed(record: ReleaseRecord): TestServer[] {
 
 test('a data directory keeps its release, whether that came from the log or from the state', () => {
   for (const server of serversThatNeed(NEWEST)) {
-    assert.deepEqual(server.open().needs, needFor(RELEASE));
+    const { release, draft = 0 } = server.open().needs;
+    assert.deepEqual([release, draft], [RELEASE, DRAFT]);
     for (let older = 1; older < RELEASE; older++)
       assert.throws(() => server.open(older), { code: 'UNSUPPORTED_VERSION' });
   }

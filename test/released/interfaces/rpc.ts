@@ -232,7 +232,7 @@ function maskReply(type: number, fields: Row, versions: Versions, given: Map<unk
     case DESCRIBE:
       return shapeOf(JSON.parse(first as string));
     default:
-      return fields;
+      return texts(fields);
   }
 }
 
