@@ -1,5 +1,5 @@
 /**
- * Records data with users, quotas, leases and history, on both engines, and a backup:
+ * Records data with users, quotas, leases and history, and a backup:
  * `node dist/test/released/stored/record/features.js <directory of the build> <release>`. The servers, the client and the
  * command line are all those of the given build.
  */
@@ -9,7 +9,6 @@ import { join } from 'node:path';
 import type * as Library from 'kvraft/client';
 import { Program } from '../../../support/command.ts';
 import { freePorts } from '../../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../../support/primary-backup.ts';
 import { executableOf, ProcessCluster } from '../../../support/processes.ts';
 import { root } from '../../../support/root.ts';
 import { base64 } from '../../interfaces/etcd.ts';
@@ -103,11 +102,7 @@ async function recordBackup(
 }
 
 /** The first tenant's data is in a checkpoint. The servers are killed before they checkpoint the second tenant's. */
-async function record(
-  cluster: ProcessCluster,
-  etcdPort: number,
-  monitors: PrimaryBackupCluster | null,
-): Promise<void> {
+async function record(cluster: ProcessCluster, etcdPort: number): Promise<void> {
   const servers = `127.0.0.1:${cluster.address(0).ClientPort}`;
   const etcd = `http://127.0.0.1:${etcdPort}`;
   const anonymous = await connect({ servers });
@@ -116,7 +111,7 @@ async function record(
   await admin.access.enable();
   await admin.put('touched', 'a', { ttl: LONG_MS });
   const tenants = [await addTenant(admin, servers, etcd, 'checkpointed')];
-  if (monitors === null) await recordBackup(cluster, admin, tenants);
+  await recordBackup(cluster, admin, tenants);
   await stateStored(cluster);
   const { lastApplied: checkpointed } = await cluster.converged();
   // An idle server writes a checkpoint, so keep the log busy with writes that change no version.
@@ -126,9 +121,9 @@ async function record(
   clearInterval(busy);
   await admin.touch('touched', LONG_MS);
   const { stateHash } = await cluster.converged();
-  await Promise.all([cluster.kill('SIGKILL', ...cluster.ids), monitors?.killMonitors(0)]);
+  await cluster.kill('SIGKILL', ...cluster.ids);
 
-  const file = join(directory, `features-${monitors === null ? 'raft' : 'primary-backup'}`);
+  const file = join(directory, 'features-raft');
   await packWithLog(file, cluster, checkpointed);
   const about =
     'Users, roles, tokens, quotas, leases, history and sliced values, both in a checkpoint and in the log.';
@@ -146,18 +141,11 @@ mkdirSync(directory, { recursive: true });
 const [etcdPort = 0] = await freePorts(1);
 const extraOf = (id: number): object => (id === 0 ? { EtcdPort: etcdPort } : {});
 {
-  await using cluster = await ProcessCluster.create(3, CONFIG, extraOf);
+  await using cluster = await ProcessCluster.create(2, CONFIG, extraOf);
   for (const id of cluster.ids) cluster.builds.set(id, build);
   cluster.startAll();
   await cluster.leader();
-  await record(cluster, etcdPort, null);
-}
-{
-  await using cluster = await PrimaryBackupCluster.create(2, 1, extraOf, CONFIG);
-  cluster.builds.set(0, build);
-  for (const id of cluster.servers.ids) cluster.servers.builds.set(id, build);
-  await cluster.startAll();
-  await record(cluster.servers, etcdPort, cluster);
+  await record(cluster, etcdPort);
 }
 // The clients are still trying to reconnect.
 process.exit();
