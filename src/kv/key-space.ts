@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { limits } from '../base/limits.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
+import type { StateKey } from '../store/store.ts';
 import { rangeOf } from './access/permissions.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from './change-event.ts';
@@ -14,6 +14,7 @@ import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import {
   hasHistory,
+  isCollection,
   nameTransaction,
   recordExpiresAtMs,
   recordKey,
@@ -24,6 +25,7 @@ import { REDIS_PREFIX } from './redis/request.ts';
 import type { RedisState } from './redis/state.ts';
 import type { StateHash } from './state-hash.ts';
 import { intersectionOf, onlyKeyOf, type KeyRange } from './transactions/transaction.ts';
+import type { ValueStorage } from './values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);
 
@@ -47,7 +49,7 @@ export interface KeySpaceState {
 type KeyChangeType = ChangeType | 'announcedDelete' | 'announcedExpire';
 
 interface KeySpaceParts {
-  readonly storage: StateStorage;
+  readonly storage: ValueStorage;
   readonly hash: StateHash;
   readonly changes: ChangeLog;
   readonly history: History;
@@ -68,7 +70,7 @@ interface KeySpaceParts {
  * Removing one is a change that takes a version and that watches see, unless it was flushed.
  */
 export class KeySpace {
-  readonly #storage: StateStorage;
+  readonly #storage: ValueStorage;
   readonly #hash: StateHash;
   readonly #changes: ChangeLog;
   readonly #history: History;
@@ -174,6 +176,17 @@ export class KeySpace {
   /** Returns the key's stored record, even if it is expired or flushed. See `StateStorage.get` for `forUpdate`. */
   stored(key: string, forUpdate = false): Uint8Array | undefined {
     return this.#storage.get(this.#recordKey(key), forUpdate);
+  }
+
+  /**
+   * Like `stored`, for a caller that needs only the record's header and length, or replaces or removes it next. A large
+   * value is then not read, unless a pin would need it. See `ValueStorage.getHead`.
+   */
+  header(key: string, forUpdate = false): Uint8Array | undefined {
+    if (this.#pinned.count > 0) return this.stored(key, forUpdate);
+    const record = this.#storage.getHead(this.#recordKey(key), forUpdate);
+    // The size and the id of a collection are in its value.
+    return record !== undefined && isCollection(record) ? this.stored(key, forUpdate) : record;
   }
 
   /** Returns the key's record even if it has expired, but not if it was flushed or deleted. */

@@ -158,7 +158,7 @@ export class Txn {
    */
   begin(mode: Exclude<Mode, 'single'>, keys: readonly string[], isGrouped: boolean): void {
     this.#reset();
-    for (const key of keys) this.removeIfExpired(key);
+    for (const key of keys) this.#keys.current(key, this.stampMs, this.#keys.header(key));
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
     this.recordOptions = { hasHistory: this.#release >= 2, isAtomic: isGrouped, allocate: permanentRecord };
@@ -166,10 +166,10 @@ export class Txn {
 
   /**
    * The fast path: begins a transaction that writes one key at most once, with one storage read and no lasting record. Returns
-   * false if the operation must be deferred. `isDiscarded`: no result refers to the old value, so the store may overwrite it.
+   * false if the operation must be deferred. `isDiscarded`: nothing needs the old value, so the store may skip or overwrite it.
    */
   beginSingle(key: string, isDiscarded: boolean): boolean {
-    const stored = this.#keys.stored(key, isDiscarded);
+    const stored = isDiscarded ? this.#keys.header(key, true) : this.#keys.stored(key);
     const cost = this.#budget.costOf(stored);
     if (!this.#budget.allows(cost)) return false;
     const record = this.#keys.current(key, this.stampMs, stored);

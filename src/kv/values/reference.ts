@@ -6,6 +6,9 @@
  *    12   offset      u32   of the value in that file
  *    16   bytes       u32   the length of the value
  *    20   checksum    u32   CRC-32 of the value
+ *    24   head        the first 56 bytes of the value, padded with zeros
+ *
+ * The head holds a record's header, which is all that a write needs of the record that it replaces.
  */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../base/errors.ts';
@@ -18,20 +21,37 @@ export interface Reference {
   readonly checksum: number;
 }
 
-export const REFERENCE_BYTES = 24;
+/** The size of a reference without its head. */
+export const LOCATION_BYTES = 24;
+const HEAD_BYTES = 56;
+export const REFERENCE_BYTES = LOCATION_BYTES + HEAD_BYTES;
 const AT = { file: 8, offset: 12, bytes: 16, checksum: 20 } as const;
 const MARKER = 0xffff_ffff;
 
 export const isReference = (stored: Uint8Array): boolean =>
   stored.length === REFERENCE_BYTES && readUint32(stored, 0) === MARKER && readUint32(stored, 4) === MARKER;
 
-export function encodeReference({ file, offset, bytes, checksum }: Reference): Uint8Array {
-  const stored = new Uint8Array(REFERENCE_BYTES).fill(0xff);
-  writeUint32(stored, AT.file, file);
-  writeUint32(stored, AT.offset, offset);
-  writeUint32(stored, AT.bytes, bytes);
-  writeUint32(stored, AT.checksum, checksum);
+export function encodeReference(reference: Reference, value: Uint8Array): Uint8Array {
+  const stored = Buffer.allocUnsafe(REFERENCE_BYTES);
+  writeUint32(stored, 0, MARKER);
+  writeUint32(stored, 4, MARKER);
+  writeLocation(stored, 0, reference);
+  for (let i = 0; i < HEAD_BYTES; i++) stored[LOCATION_BYTES + i] = i < value.length ? (value[i] as number) : 0;
   return stored;
+}
+
+/** Writes the fields between the marker and the head, for a reference that starts at `at`. */
+export function writeLocation(target: Uint8Array, at: number, { file, offset, bytes, checksum }: Reference): void {
+  writeUint32(target, at + AT.file, file);
+  writeUint32(target, at + AT.offset, offset);
+  writeUint32(target, at + AT.bytes, bytes);
+  writeUint32(target, at + AT.checksum, checksum);
+}
+
+/** Copies the head of a stored reference to the start of `target`, which has the value's length. */
+export function copyHead(stored: Uint8Array, target: Uint8Array): void {
+  const length = Math.min(HEAD_BYTES, target.length);
+  for (let i = 0; i < length; i++) target[i] = stored[LOCATION_BYTES + i] as number;
 }
 
 /** Decodes the reference that starts at `at`, ignoring its marker. */

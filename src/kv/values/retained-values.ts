@@ -2,7 +2,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { StateKey, StateStorage } from '../../store/store.ts';
 import { readUint53, writeUint53 } from '../binary.ts';
 import { namespaces } from '../namespaces.ts';
-import { decodeReference, encodeReference, type Reference, REFERENCE_BYTES } from './reference.ts';
+import { decodeReference, LOCATION_BYTES, type Reference, writeLocation } from './reference.ts';
 
 /** A row of this many slots fits in an LMDB page, without overflow pages. */
 const ROW_SLOTS = 64;
@@ -12,7 +12,7 @@ const rowKey = (id: number): StateKey =>
     .toString(16)
     .padStart(12, '0')}`;
 
-const offsetOf = (id: number): number => (id % ROW_SLOTS) * REFERENCE_BYTES;
+const offsetOf = (id: number): number => (id % ROW_SLOTS) * LOCATION_BYTES;
 
 export interface SavedQueue {
   /** The ids in the queue: from `first` up to, but excluding, `next`. */
@@ -31,11 +31,11 @@ export interface RetainedValue {
  * A queue of the references that the history needs, oldest first. A history entry cannot change, so it holds an id in
  * this queue, and garbage collection updates the reference here when it moves the value.
  *
- * A slot is a reference whose marker is replaced by the position (u64).
+ * A slot is a reference without its head, whose marker is replaced by the position (u64).
  */
 export class RetainedValues implements SavedQueue {
   readonly #storage: StateStorage;
-  readonly #row = new Uint8Array(ROW_SLOTS * REFERENCE_BYTES);
+  readonly #row = new Uint8Array(ROW_SLOTS * LOCATION_BYTES);
   first: number;
   next: number;
 
@@ -61,7 +61,7 @@ export class RetainedValues implements SavedQueue {
     const row = this.#row;
     if (id === this.next && id % ROW_SLOTS === 0) row.fill(0);
     else row.set(this.#read(key, true));
-    row.set(encodeReference(reference), offsetOf(id));
+    writeLocation(row, offsetOf(id), reference);
     writeUint53(row, offsetOf(id), position);
     this.#storage.put(key, row);
   }

@@ -19,6 +19,7 @@ import {
 import { MemoryStorage } from '../memory-storage.ts';
 import { fileName, isValueFile, REFERENCE_BYTES } from './reference.ts';
 import { getSaved } from './saved-values.ts';
+import { ValueFile } from './value-file.ts';
 import { ValueStorage } from './value-storage.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 10_000;
@@ -73,8 +74,12 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
         retained = retained.filter((each) => each.position >= start);
       } else {
         const old = model.get(action.key);
-        const id =
-          action.retains && old !== undefined ? storage.retain(action.key, bytes(old), position) : null;
+        const head = storage.getHead(action.key, true);
+        assert.equal(head?.length, old?.length);
+        assert.equal(text(head)?.slice(0, 56), old?.slice(0, 56));
+        const known = position % 2 === 0 ? head : old === undefined ? old : bytes(old);
+        const id = action.retains && known !== undefined ? storage.retain(action.key, known, position) : null;
+        assert.ok(!action.retains || id !== null || text(known) === old, 'a stand-in is never copied');
         if (id !== null) retained.push({ position, id, value: old ?? '' });
         if (action.bytes === null) {
           model.delete(action.key);
@@ -232,6 +237,22 @@ test('replacing a value that is in a file copies nothing, and the history still 
   machine.save();
   for (const name of names) client.do(2, remove(name));
   assert.equal(machine.nextDeadlineMs(), 0, 'the history has reached its size limit');
+});
+
+test('a put or delete reads no value file, and the history and pins still get the old value', (t) => {
+  const opened = filled(3);
+  const { machine, client } = opened;
+  const read = t.mock.method(ValueFile.prototype, 'read');
+  client.do(2, set('key-1', 'small'));
+  client.do(2, remove('key-2'));
+  assert.equal(read.mock.callCount(), 0);
+  for (const name of ['key-1', 'key-2']) assert.equal(text(machine.get(name, { at: 200 })?.value), large(name));
+
+  const pin = machine.pin();
+  client.do(3, set('key-3', 'small'));
+  const [entry] = pin.range({ start: 'key-3', end: null, limit: 1, bytesMax: Infinity }).entries;
+  assert.equal(text(entry?.record.value), large('key-3'));
+  checkSaved(opened);
 });
 
 test('the state hash and backups do not depend on where values are', () => {

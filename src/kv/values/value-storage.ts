@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts';
 import type { StateFiles } from '../../base/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../store/store.ts';
 import { Buffers } from '../history/entry-log.ts';
@@ -5,6 +6,7 @@ import { prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { chooseGarbage, copiedBytes, withinSpace } from './garbage.ts';
 import {
+  copyHead,
   damagedFile,
   decodeReference,
   encodeReference,
@@ -67,6 +69,8 @@ export class ValueStorage implements StateStorage {
   /** Caches the reference of the last key used, so that a read followed by a write takes one lookup. */
   #lastKey: StateKey | null = null;
   #lastReference: Reference | null = null;
+  /** The last result of `getHead` for a value in a file. Its memory is reused. */
+  #standIn = new Uint8Array(0);
   /** The collection in progress, which may span checkpoints. Each step yields its cost. */
   #collection: Iterator<number> | null = null;
   /** The collection work that the next checkpoint may still do, and the bytes separated for that checkpoint. */
@@ -95,6 +99,23 @@ export class ValueStorage implements StateStorage {
     if (!this.#mayRefer(key)) return stored;
     const reference = this.#remember(key, stored);
     return reference === null ? stored : this.#read(reference);
+  }
+
+  /**
+   * Like `get`, but reads no file. For a value in a file, it returns a stand-in that has the value's length and head
+   * (`reference.ts`), followed by zeros. `retain` accepts the stand-in for the value. It is valid until the next call.
+   */
+  getHead(key: StateKey, forUpdate: boolean): Uint8Array | undefined {
+    const stored = this.#storage.get(key, forUpdate);
+    const reference = this.#mayRefer(key) ? this.#remember(key, stored) : null;
+    if (stored === undefined || reference === null) return stored;
+    const { bytes } = reference;
+    if (this.#standIn.length !== bytes) {
+      const { buffer } = this.#standIn;
+      this.#standIn = bytes <= buffer.byteLength ? new Uint8Array(buffer, 0, bytes) : new Uint8Array(bytes);
+    }
+    copyHead(stored, this.#standIn);
+    return this.#standIn;
   }
 
   put(key: StateKey, value: Uint8Array): void {
@@ -127,9 +148,11 @@ export class ValueStorage implements StateStorage {
    * Returns null if that value is not in a file or differs from `value`; the history must then copy it.
    */
   retain(key: StateKey, value: Uint8Array, position: number): number | null {
-    if (value.length < this.#options.separatedBytesMin || !this.#mayRefer(key)) return null;
+    const isStandIn = value === this.#standIn;
+    if (!isStandIn && (value.length < this.#options.separatedBytesMin || !this.#mayRefer(key))) return null;
     const reference = this.#referenceOf(key);
-    if (reference === null || !refersTo(reference, value)) return null;
+    assert(!isStandIn || reference?.bytes === value.length, 'a stand-in is for the current value of its key');
+    if (reference === null || !(isStandIn || refersTo(reference, value))) return null;
     this.#fileOf(reference).usedBytes += reference.bytes;
     return this.#retained.push(position, reference);
   }
@@ -226,14 +249,18 @@ export class ValueStorage implements StateStorage {
   /** Verifies the files, the retained values and the counters of a saved state. Throws `STORE_DAMAGED`. */
   check(): void {
     const used = new Map<ValueFile, number>();
-    const count = (reference: Reference): void => {
+    const count = (reference: Reference): Uint8Array => {
       const file = this.#fileOf(reference);
-      file.read(reference);
       used.set(file, (used.get(file) ?? 0) + reference.bytes);
+      return file.read(reference);
     };
     for (const namespace of this.#namespaces) {
       for (const [, stored] of this.#storage.range(prefixRange(namespace)))
-        if (isReference(stored)) count(decodeReference(stored));
+        if (isReference(stored)) {
+          const reference = decodeReference(stored);
+          if (Buffer.compare(stored, encodeReference(reference, count(reference))) !== 0)
+            throw damagedFile(reference.file, `differs from its reference at byte ${reference.offset}`);
+        }
     }
     for (const { reference } of this.#retained.all()) count(reference);
     for (const file of this.#files.values()) {
@@ -292,7 +319,7 @@ export class ValueStorage implements StateStorage {
     const reference = this.#append(key, value);
     this.#hasReferences[key.charCodeAt(0)] = 1;
     this.#replaceReference(key, reference);
-    this.#storage.put(key, encodeReference(reference));
+    this.#storage.put(key, encodeReference(reference, value));
   }
 
   /** Writes a value for which the caller stores one reference. */
