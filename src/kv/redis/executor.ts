@@ -17,15 +17,18 @@ import {
   type CollectionType,
 } from '../records.ts';
 import { failed, type OpResult } from '../replies.ts';
+import { put } from '../run-op.ts';
 import type { Txn } from '../txn.ts';
 import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
+import { plainSetTtlMs } from './commands/strings.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
 import { Malformed, Writer } from './encoding.ts';
 import { scriptCount } from './lua/script-store.ts';
 import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from './reply.ts';
 import {
+  databasePrefix,
   type Blocked,
   type KeyAccess,
   type RedisRequest,
@@ -40,6 +43,8 @@ import { Aborted, COST, UNITS_PER_MS, Work } from './work.ts';
 const ENTRY_WORK_MAX = 10_000_000;
 
 const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
+
+const DONE: OpResult = { status: 'ok', version: 0, value: OK_BYTES, flags: 0 };
 
 const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
@@ -105,14 +110,18 @@ export class RedisExecutor {
       return runServerCommand(state.pubsub, commands[0], txn.stampMs)
         ? { status: 'ok', version: 0 }
         : failed('not-applied');
+    const epochMs = state.adoptEpoch(origin);
+    const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
+    const direct = this.#runAsPut(request, permissions);
+    if (direct !== null) return direct;
     this.#work.reset();
     const context: Context = {
       state,
       work: this.#work,
       stampMs: txn.stampMs,
-      epochMs: state.adoptEpoch(origin),
+      epochMs,
       valueBytesMax: txn.options.valueBytesMax,
-      permissions: access.isOn ? access.permissionsOf(origin.user) : null,
+      permissions,
       user: origin.user,
       seed: (txn.stampMs % 2 ** 21) * 2 ** 32 + ((keys.version * 65_599 + this.#entryWork) % 2 ** 32),
       record: this.#current,
@@ -199,6 +208,25 @@ export class RedisExecutor {
     this.#parts.txn.hideExpired();
     return this.#scanVisible(range, onHidden);
   };
+
+  /**
+   * The fast path: runs a plain SET as the store's own put, which halves its cost and does not read a large old value.
+   * Returns null for other requests, and if this one would be refused or cause a notification.
+   */
+  #runAsPut({ database, commands, watched }: RedisRequest, permissions: Permissions | null): OpResult | null {
+    const { txn, state } = this.#parts;
+    const args = commands[0] ?? [];
+    const ttlMs = watched === undefined && state.onEvent === null ? plainSetTtlMs(args) : null;
+    if (ttlMs === null) return null;
+    const [name, text] = [args[1] as string, args[2] as string];
+    const key = databasePrefix(database) + name;
+    const fits = key.length <= limits.keyBytesCeiling && Math.max(name.length, text.length) <= txn.options.valueBytesMax;
+    if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key)))) return null;
+    if (!txn.fitsReply(OK_BYTES.length) || !txn.beginSingle(key, true)) return failed('deferred');
+    this.#known[database]?.delete(name);
+    put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });
+    return txn.commit(DONE);
+  }
 
   #hasChanged({ key, version, existed }: WatchedKey): boolean {
     const record = this.#current(key);

@@ -113,6 +113,17 @@ function set(db: Database, key: string, value: string, { when, returnsOld, expir
   return returnsOld ? old : OK;
 }
 
+const SECONDS_OR_MS = /^[1-9]\d{0,8}$/;
+
+/** For a SET that is an ordinary put, returns its TTL in milliseconds, or 0 if it has none. Null for all other commands. */
+export function plainSetTtlMs(args: readonly string[]): number | null {
+  if (args[0] !== 'SET' && args[0] !== 'set') return null;
+  if (args.length === 3) return 0;
+  if (args.length !== 5 || !SECONDS_OR_MS.test(args[4] as string)) return null;
+  const unit = option(args[3]);
+  return unit === 'ex' ? 1_000 * Number(args[4]) : unit === 'px' ? Number(args[4]) : null;
+}
+
 function getdel(db: Database, [, key]: Args): Reply {
   const value = db.string(key) ?? null;
   db.delete(key, 'del');
