@@ -36,11 +36,11 @@ export class Work {
   /** The part of `used` that a cache has saved this server. It must not affect any result. */
   saved = 0;
   #pulseAt = PULSE_UNITS;
-  readonly #pulse: () => void;
+  /** Lets the server send a heartbeat that is due. `charge` calls it regularly; long work that is not charged must do so itself. */
+  readonly pulse: () => void;
 
-  /** `pulse` is called regularly, so that a leader can send heartbeats. */
   constructor(pulse: () => void) {
-    this.#pulse = pulse;
+    this.pulse = pulse;
   }
 
   /** Starts counting for the next request. */
@@ -62,7 +62,7 @@ export class Work {
         `ERR the request exceeds the work limit of ${limits.redisWorkMax} units and was not executed: split it into smaller ones`,
       );
     this.#pulseAt = Math.min(this.used + PULSE_UNITS, limits.redisWorkMax + 1);
-    this.#pulse();
+    this.pulse();
   }
 }
 

@@ -53,7 +53,7 @@ function add(db: Database, sha: string, text: string, pool: store.Pool): store.S
   db.work.charge(COST.hash + text.length);
   const { mode, source } = parseShebang(text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
-  luaEngine().check(
+  luaEngine(db.work.pulse).check(
     { sha, digest: script.digest, source: () => source },
     (work) => db.work.charge(work),
     db.context.state.chargedScripts,
@@ -124,7 +124,7 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
-  const reply = luaEngine().run(
+  const reply = luaEngine(db.work.pulse).run(
     { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
     args.slice(3, 3 + keyCount),
     args.slice(3 + keyCount),

@@ -13,7 +13,7 @@ import { api } from './sandbox.ts';
 import { DEEP_SCRIPTS, fixedCases, outcomeOf, randomCase, REVEALING } from './scripts.test-support.ts';
 import { baseLibrary } from './standard-library.ts';
 
-const wasm = readLuaModule();
+const wasm = readLuaModule(() => undefined);
 const engine = new LuaEngine(wasm);
 const replyOf = (source: string, ...args: string[]): string => outcomeOf(engine, { source, args }).reply;
 

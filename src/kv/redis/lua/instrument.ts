@@ -14,6 +14,7 @@ import { assert } from '../../../base/assert.ts';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 const PAGE_BYTES = 64 * KIB;
+const INSTRUCTIONS_PER_PULSE = 256;
 
 /** Addresses in the memory of the rewritten module, in ascending order. */
 export const layout = {
@@ -227,7 +228,7 @@ interface Signature {
   readonly result: number;
 }
 
-function instrumentFunction(index: number, body: Uint8Array, signature: Signature): Code {
+function instrumentFunction(index: number, body: Uint8Array, signature: Signature, pulse: () => void): Code {
   const header = new Reader(body);
   const locals = header.list(() => ({ length: header.leb(), type: header.byte() }));
   const firstTemporary = locals.reduce((sum, { length }) => sum + length, signature.parameterCount);
@@ -250,7 +251,8 @@ function instrumentFunction(index: number, body: Uint8Array, signature: Signatur
   const out: number[] = [];
   let nesting = 0;
   let isLeaf = true;
-  while (!reader.isDone) {
+  for (let done = 0; !reader.isDone; done++) {
+    if (done % INSTRUCTIONS_PER_PULSE === 0) pulse();
     const start = reader.at;
     const code = reader.byte();
     reader.skipOperands(code);
@@ -287,7 +289,8 @@ function extend(reader: Reader, entries: readonly Code[]): Code {
   return [...leb(reader.leb() + entries.length), ...reader.bytes.subarray(reader.at), ...entries.flat()];
 }
 
-export function instrument(original: Uint8Array): Uint8Array {
+/** Takes about 150 ms of processor time, and calls `pulse` regularly so that the server can send heartbeats. */
+export function instrument(original: Uint8Array, pulse: () => void): Uint8Array {
   const file = new Reader(original);
   const parts = [file.take(8)];
   let types: Signature[] = [];
@@ -323,7 +326,7 @@ export function instrument(original: Uint8Array): Uint8Array {
       const bodies = reader.list((index) => {
         const signature = signatures[index];
         assert(signature !== undefined, 'every function has a signature');
-        const code = instrumentFunction(IMPORT_COUNT + index, reader.take(reader.leb()), signature);
+        const code = instrumentFunction(IMPORT_COUNT + index, reader.take(reader.leb()), signature, pulse);
         return Uint8Array.from(sized(code));
       });
       bodies.push(Uint8Array.from(sized(CALL_INDIRECT)));

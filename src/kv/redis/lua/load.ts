@@ -1,6 +1,7 @@
 /** Loads Lua when the first script arrives. */
 import { createHash } from 'node:crypto';
 import { LuaEngine } from './engine.ts';
+import { instrument } from './instrument.ts';
 
 declare const WebAssembly: unknown;
 
@@ -10,24 +11,26 @@ const SHA256 = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610
 
 let engine: LuaEngine | undefined;
 
-export function readLuaModule(): Uint8Array {
+/** Returns the instrumented module. */
+export function readLuaModule(pulse: () => void): Uint8Array {
   // The browser lab bundles the state machine, and cannot resolve static imports of these modules.
   const { createRequire } = process.getBuiltinModule('node:module');
   const { readFileSync } = process.getBuiltinModule('node:fs');
   const wasm = readFileSync(createRequire(import.meta.url).resolve(FILE));
   if (createHash('sha256').update(wasm).digest('hex') !== SHA256)
     throw new Error(`${FILE} has the wrong checksum`);
-  return wasm;
+  return instrument(wasm, pulse);
 }
 
 /**
  * Returns the engine, which all state machines of a thread share. A failure is not an error reply but an
- * exception that stops the server, because the other servers do run the script.
+ * exception that stops the server, because the other servers do run the script. `pulse` is called regularly
+ * while Lua loads.
  */
-export function luaEngine(): LuaEngine {
+export function luaEngine(pulse: () => void): LuaEngine {
   try {
     // The build of the lab defines `WebAssembly` as undefined, which removes the engine from it.
-    engine ??= typeof WebAssembly === 'undefined' ? undefined : new LuaEngine(readLuaModule());
+    engine ??= typeof WebAssembly === 'undefined' ? undefined : new LuaEngine(readLuaModule(pulse));
   } catch (cause) {
     throw new Error(`cannot load Lua for a Redis script: ${(cause as Error).message}`, { cause });
   }

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { Aborted } from '../work.ts';
-import { DEPTH_MAX, EXIT_TOO_DEEP, instrument, layout, NAN_BYTES, STORE_REACH_BYTES } from './instrument.ts';
+import { DEPTH_MAX, EXIT_TOO_DEEP, layout, NAN_BYTES, STORE_REACH_BYTES } from './instrument.ts';
 
 type WasmFunction = (a?: number, b?: number, c?: number, d?: number) => number;
 
@@ -94,6 +94,7 @@ export abstract class Sandbox {
   #hostWork = 0;
   #charge: (work: number) => void = () => {};
 
+  /** `wasm` is the result of `instrument`. */
   constructor(wasm: Uint8Array) {
     const env = {
       exit: (code: number) => {
@@ -129,7 +130,7 @@ export abstract class Sandbox {
     const imports = new Proxy<Record<string, unknown>>(env, {
       get: (own, name: string) => own[name] ?? refuse,
     });
-    const module = new WebAssembly.Module(instrument(wasm));
+    const module = new WebAssembly.Module(wasm);
     const { exports } = new WebAssembly.Instance(module, { env: imports, wasi_snapshot_preview1: imports });
     this.#exports = exports;
     this.#functions = EXPORTED.map((name) => exports[name]);
