@@ -167,25 +167,53 @@ test('the requests of a batch see neither the changes of a failed one nor what a
 test('a plain SET has the same reply and effect as one in a MULTI block', () => {
   const key = fc.constantFrom('a', 'b', 'k'.repeat(1_892), 'k'.repeat(1_893));
   const value = fc.constantFrom('', 'x', 'x'.repeat(2_000), 'x'.repeat(2_001));
-  const expiry = fc.tuple(fc.constantFrom('EX', 'px', 'exat'), fc.constantFrom('1', '15', '0', '01', '999999999', '1e3'));
-  const command = fc.oneof(
-    { weight: 3, arbitrary: fc.tuple(key, value, fc.option(expiry, { freq: 2 })).map(([k, v, rest]) => ['SET', k, v, ...(rest ?? [])]) },
-    key.chain((k) => fc.constantFrom(['get', k], ['pttl', k], ['append', k, 'y'], ['rpush', k, ...numbers(200, 30)], ['dbsize'])),
+  const expiry = fc.tuple(
+    fc.constantFrom('EX', 'px', 'exat'),
+    fc.constantFrom('1', '15', '0', '01', '999999999', '1e3'),
   );
-  const property = fc.property(fc.array(fc.array(command, { minLength: 1, maxLength: 8 }), { maxLength: 6 }), (batches) => {
-    const [plain, blocks] = [new Redis({ valueBytesMax: 2_000 }), new Redis({ valueBytesMax: 2_000 })];
-    const stored = ({ opened }: Redis): unknown[] =>
-      [namespaces.record, namespaces.page].flatMap((each) => [...opened.storage.range(prefixRange(each))]);
-    for (const [at, commands] of batches.entries()) {
-      const nowMs = 1 + 10 * at;
-      const results = plain.client.batch(nowMs, commands.map((args) => plain.opOf({ commands: [args] })));
-      const expected = blocks.client.batch(nowMs, commands.map((args) => blocks.opOf({ commands: [args], watched: [] })));
-      assert.deepEqual(results.map((result) => [replyOf(result)]), expected.map(replyOf));
-      // The checkpoint moves the large values to files.
-      for (const { opened } of [plain, blocks]) checkSaved(opened);
-      assert.deepEqual(stored(plain), stored(blocks));
-    }
-  });
+  const command = fc.oneof(
+    {
+      weight: 3,
+      arbitrary: fc
+        .tuple(key, value, fc.option(expiry, { freq: 2 }))
+        .map(([k, v, rest]) => ['SET', k, v, ...(rest ?? [])]),
+    },
+    key.chain((k) =>
+      fc.constantFrom(
+        ['get', k],
+        ['pttl', k],
+        ['append', k, 'y'],
+        ['rpush', k, ...numbers(200, 30)],
+        ['dbsize'],
+      ),
+    ),
+  );
+  const property = fc.property(
+    fc.array(fc.array(command, { minLength: 1, maxLength: 8 }), { maxLength: 6 }),
+    (batches) => {
+      const [plain, blocks] = [new Redis({ valueBytesMax: 2_000 }), new Redis({ valueBytesMax: 2_000 })];
+      const stored = ({ opened }: Redis): unknown[] =>
+        [namespaces.record, namespaces.page].flatMap((each) => [...opened.storage.range(prefixRange(each))]);
+      for (const [at, commands] of batches.entries()) {
+        const nowMs = 1 + 10 * at;
+        const results = plain.client.batch(
+          nowMs,
+          commands.map((args) => plain.opOf({ commands: [args] })),
+        );
+        const expected = blocks.client.batch(
+          nowMs,
+          commands.map((args) => blocks.opOf({ commands: [args], watched: [] })),
+        );
+        assert.deepEqual(
+          results.map((result) => [replyOf(result)]),
+          expected.map(replyOf),
+        );
+        // The checkpoint moves the large values to files.
+        for (const { opened } of [plain, blocks]) checkSaved(opened);
+        assert.deepEqual(stored(plain), stored(blocks));
+      }
+    },
+  );
   fc.assert(property, { seed: 47, numRuns: 100 });
 });
 

@@ -220,8 +220,10 @@ export class RedisExecutor {
     if (ttlMs === null) return null;
     const [name, text] = [args[1] as string, args[2] as string];
     const key = databasePrefix(database) + name;
-    const fits = key.length <= limits.keyBytesCeiling && Math.max(name.length, text.length) <= txn.options.valueBytesMax;
-    if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key)))) return null;
+    const fits =
+      key.length <= limits.keyBytesCeiling && Math.max(name.length, text.length) <= txn.options.valueBytesMax;
+    if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key))))
+      return null;
     if (!txn.fitsReply(OK_BYTES.length) || !txn.beginSingle(key, true)) return failed('deferred');
     this.#known[database]?.delete(name);
     put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });

@@ -36,12 +36,17 @@ export function encodeReference(reference: Reference, value: Uint8Array): Uint8A
   writeUint32(stored, 0, MARKER);
   writeUint32(stored, 4, MARKER);
   writeLocation(stored, 0, reference);
-  for (let i = 0; i < HEAD_BYTES; i++) stored[LOCATION_BYTES + i] = i < value.length ? (value[i] as number) : 0;
+  for (let i = 0; i < HEAD_BYTES; i++)
+    stored[LOCATION_BYTES + i] = i < value.length ? (value[i] as number) : 0;
   return stored;
 }
 
 /** Writes the fields between the marker and the head, for a reference that starts at `at`. */
-export function writeLocation(target: Uint8Array, at: number, { file, offset, bytes, checksum }: Reference): void {
+export function writeLocation(
+  target: Uint8Array,
+  at: number,
+  { file, offset, bytes, checksum }: Reference,
+): void {
   writeUint32(target, at + AT.file, file);
   writeUint32(target, at + AT.offset, offset);
   writeUint32(target, at + AT.bytes, bytes);

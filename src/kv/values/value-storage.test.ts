@@ -246,7 +246,8 @@ test('a put or delete reads no value file, and the history and pins still get th
   client.do(2, set('key-1', 'small'));
   client.do(2, remove('key-2'));
   assert.equal(read.mock.callCount(), 0);
-  for (const name of ['key-1', 'key-2']) assert.equal(text(machine.get(name, { at: 200 })?.value), large(name));
+  for (const name of ['key-1', 'key-2'])
+    assert.equal(text(machine.get(name, { at: 200 })?.value), large(name));
 
   const pin = machine.pin();
   client.do(3, set('key-3', 'small'));
