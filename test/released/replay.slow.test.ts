@@ -1,4 +1,4 @@
-/** Logs of releases 1 and 2 must replay to the same replies, records and state hashes as in the build of release 2. */
+/** The logs of every release must replay to the same replies, records and state hashes as in a released build. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '#dist/base/prng.js';
@@ -8,7 +8,7 @@ import { table } from '#dist/kv/operations.js';
 import type { Op } from '#dist/kv/ops.js';
 import { oneKey, type Comparison, type TransactionStep } from '#dist/kv/transactions/transaction.js';
 import { allOf, everything } from '#dist/kv/transactions/transactions.test-support.js';
-import { RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { finalReleases, RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
 import { drawOptions, RandomLog } from './replay/random-log.ts';
 import { loadReleased, Twins, type Released } from './replay/twins.ts';
 
@@ -16,16 +16,18 @@ const skip = whyNotBuildable(RELEASE_2);
 const SEEDS = 100;
 const ENTRIES = 150;
 
-const load = async (): Promise<Released> => loadReleased(await releasedBuild(RELEASE_2));
+const load = async (release = 2, commit = RELEASE_2): Promise<Released> =>
+  loadReleased(release, await releasedBuild(commit));
 
-/** Of four logs, one stays at release 1, one upgrades halfway, and two start at release 2. */
+/** Of four logs, one stays at the release before that of the build, one upgrades halfway, and two start at the build's. */
 function replay(released: Released, seed: number): Twins {
   const twins = new Twins(released, drawOptions(createPrng(-seed)));
   const log = new RandomLog(seed, twins);
   const upgradeAt = [Infinity, ENTRIES / 2, 0, 0][seed % 4];
+  if (released.release > 2) log.upgrade(released.release - 1);
   for (let entry = 0; entry < ENTRIES; entry++) {
     try {
-      if (entry === upgradeAt) log.upgrade(2);
+      if (entry === upgradeAt) log.upgrade(released.release);
       log.advance();
     } catch (cause) {
       throw new Error(`seed ${seed} differs at entry ${entry}`, { cause });
@@ -35,15 +37,19 @@ function replay(released: Released, seed: number): Twins {
   return twins;
 }
 
-test('random logs of releases 1 and 2 replay as in the released build', { skip }, async () => {
-  const released = await load();
+for (const { release, commit } of finalReleases.slice(1)) {
+  const name = `random logs of releases ${release - 1} and ${release} replay as in the released build`;
+  test(name, { skip: whyNotBuildable(commit) }, async () => replayAll(await load(release, commit)));
+}
+
+function replayAll(released: Released): void {
   const seen = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) for (const kind of replay(released, seed).seen) seen.add(kind);
 
   const limits = ['deferred', 'too-large', 'quota-exceeded', 'reply-too-large', 'lease-not-found'];
   const required = [
     ...table
-      .filter(({ release }) => release <= 2)
+      .filter(({ release }) => release <= released.release)
       .flatMap(({ name, hasKey }) =>
         (hasKey ? ['plain', 'atomic'] : ['plain']).map(
           (kind) => `${kind} ${name} ${name === 'delete' ? 'deleted' : 'ok'}`,
@@ -66,7 +72,7 @@ test('random logs of releases 1 and 2 replay as in the released build', { skip }
     [],
     'the logs reach every operation and limit',
   );
-});
+}
 
 test('the comparison detects a machine whose rewrite budget differs', { skip }, async () => {
   const released = await load();

@@ -21,7 +21,7 @@ export interface Released {
 }
 
 /** Every final release, oldest first. */
-const finalReleases: readonly Released[] = [
+export const finalReleases: readonly Released[] = [
   { release: 1, commit: RELEASE_1 },
   { release: 2, commit: RELEASE_2 },
 ];

@@ -4,9 +4,11 @@ import type { AccessChange } from '#dist/kv/access/access-change.js';
 import { encodeCommand, SERVER } from '#dist/kv/commands.js';
 import { EXPIRED } from '#dist/kv/fields.js';
 import { drawOp, type Draws } from '#dist/verification/generators/op-draws.js';
+import { RedisCommands } from '#dist/verification/generators/redis-commands.js';
 import { table } from '#dist/kv/operations.js';
 import type { BatchCommand, Op } from '#dist/kv/ops.js';
 import type { KvOptions } from '#dist/kv/options.js';
+import type { RedisRequest } from '#dist/kv/redis/request.js';
 import { comparedBy, oneKey, relations } from '#dist/kv/transactions/transaction.js';
 import type {
   Comparison,
@@ -37,6 +39,7 @@ export class RandomLog {
   readonly #prng: Prng;
   readonly #twins: Twins;
   readonly #draws: Draws;
+  readonly #redis: RedisCommands | null;
   #stampMs = 0;
   #session = 0;
   #number = 0;
@@ -47,12 +50,13 @@ export class RandomLog {
     const prng = createPrng(seed);
     this.#prng = prng;
     this.#twins = twins;
+    this.#redis = twins.release < 3 ? null : new RedisCommands(prng, { memberBytes: prng.below(90) });
     this.#draws = {
       key: () => this.#pick(KEYS),
       value: () => this.#value(),
       change: () => this.#change(),
-      redis: () => null,
-      // Too new for a released build, so both must reject the batch.
+      redis: () => this.#redisRequest(),
+      // Too new for release 2, where both builds must reject the batch.
       clientName: () => (prng.chance(0.1) ? 'mailer' : ''),
       transaction: () => (prng.chance(0.02) ? null : this.#transaction(2)),
       flags: () => prng.below(3),
@@ -121,11 +125,20 @@ export class RandomLog {
       return { op: 'set', key, value, flags: 0, ttlMs: this.#pick([0, 0, 30]), when: 'always' };
     }
     // A few operations are too new for the cluster version, but none is too new for the released build.
-    const release = prng.chance(0.01) ? 2 : this.#twins.machine.release;
+    const release = prng.chance(0.01) ? this.#twins.release : this.#twins.machine.release;
     const rows = table.filter((row) => row.release <= release && (row.hasKey || !isAtomic));
-    const transactions = rows.filter(({ name }) => name === 'transaction');
-    const row = this.#pick(transactions.length > 0 && prng.chance(0.3) ? transactions : rows);
+    const large = rows.filter(({ name }) => name === 'transaction' || name === 'redis');
+    const row = this.#pick(large.length > 0 && prng.chance(0.3 * large.length) ? large : rows);
     return row.name === 'flush' && prng.chance(0.8) ? this.#op(isAtomic) : drawOp(prng, row, this.#draws);
+  }
+
+  #redisRequest(): RedisRequest | null {
+    const redis = this.#redis;
+    if (redis === null) return null;
+    const origin = { user: '', epochMs: 1_800_000_000_000, isLeader: true };
+    const request = { database: 0, resp: this.#pick([2, 3]), origin };
+    if (this.#prng.chance(0.85)) return { ...request, commands: [redis.next()] };
+    return { ...request, commands: [...redis.growth().slice(0, 20), redis.next()], watched: [] };
   }
 
   #change(): AccessChange | null {

@@ -14,17 +14,19 @@ import { decodeResult } from '#dist/kv/transactions/transaction-codec.js';
 
 /** The parts of a released build that are compared. Their signatures have not changed. */
 export interface Released {
+  readonly release: number;
   readonly open: (options: Partial<KvOptions>, storage?: MemoryStorage) => Opened;
   readonly encodeResults: typeof encodeResults;
 }
 
-export async function loadReleased(build: string): Promise<Released> {
+export async function loadReleased(release: number, build: string): Promise<Released> {
   const load = async <Module>(name: string): Promise<Module> =>
     (await import(pathToFileURL(join(build, 'dist', 'kv', name)).href)) as Module;
   const machines = await load<{ KvStateMachine: typeof KvStateMachine }>('machine.js');
   const storages = await load<{ MemoryStorage: typeof MemoryStorage }>('memory-storage.js');
   const replies = await load<Pick<Released, 'encodeResults'>>('replies.js');
   return {
+    release,
     encodeResults: replies.encodeResults,
     open(options, storage = new storages.MemoryStorage()) {
       const machine = new machines.KvStateMachine(storage, options);
@@ -52,6 +54,11 @@ export class Twins {
     this.#options = options;
     this.#old = released.open(options);
     this.#today = open(options);
+  }
+
+  /** The release of the released build. */
+  get release(): number {
+    return this.#released.release;
   }
 
   get machine(): KvStateMachine {
