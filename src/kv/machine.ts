@@ -138,11 +138,11 @@ export class KvStateMachine implements StateMachine<Reply> {
    * Returns the key as of the last applied entry. See `ExpiryIndex` for why reads ignore log time. Throws
    * `COMPACTED` if `at` is a compacted version.
    */
-  get(key: string, { at, withHistory = false }: ReadOptions = NOW): RecordView | undefined {
+  get(key: string, options: ReadOptions = NOW): RecordView | undefined {
     this.readCount++;
-    const record = this.#keysAt(at).visible(key);
+    const record = this.#keysAt(options).visible(key);
     if (record === undefined) return undefined;
-    return withHistory ? decodeWithHistory(record) : decodeRecord(record);
+    return options.withHistory === true ? decodeWithHistory(record) : decodeRecord(record);
   }
 
   /** Like `get`, but also returns an expired key that has not been removed yet, to show what an operation wrote. */
@@ -152,8 +152,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   /** Returns a page of keys as of the last applied entry. Throws like `get`. */
-  range(query: RangeQuery, { at }: Pick<ReadOptions, 'at'> = NOW): RangePage {
-    return this.#keysAt(at).range(query);
+  range(query: RangeQuery, options: Omit<ReadOptions, 'withHistory'> = NOW): RangePage {
+    return this.#keysAt(options).range(query);
   }
 
   /** True if the history of keys is kept, as it is from release 2 on. */
@@ -402,13 +402,15 @@ export class KvStateMachine implements StateMachine<Reply> {
     return { status: 'compacted', version: this.oldestVersion };
   }
 
-  /** Returns the keys at a past version, or the current keys if `version` is undefined. */
-  #keysAt(version: number | undefined): Pick<KeySpace, 'visible' | 'range'> {
-    if (version === undefined || (version === this.version && !this.#parts.history.isOn))
-      return this.#parts.keys;
-    const refusal = versionError(version, this);
+  /** Returns the keys at a past version, or the current keys if `at` is undefined. */
+  #keysAt({ at, ignoresCompaction }: ReadOptions): Pick<KeySpace, 'visible' | 'range'> {
+    const { keys, history, past } = this.#parts;
+    if (at === undefined || (at === this.version && !history.isOn)) return keys;
+    const isKept =
+      ignoresCompaction === true && history.isOn && at + 1 >= history.firstChange && at <= this.version;
+    const refusal = isKept ? null : versionError(at, this);
     if (refusal !== null) throw refusal;
-    return new OldKeys(this.#parts.past, this.#parts.history.after(version));
+    return new OldKeys(past, history.after(at));
   }
 
   /** With authentication enabled, only its owner may use a session. */

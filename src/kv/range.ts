@@ -4,6 +4,8 @@ import { decodeRecord, decodeWithHistory, historyOf, valueBytes } from './record
 export interface ReadOptions {
   /** Read the keys as they were right after this version. If absent, read the current keys. */
   readonly at?: number;
+  /** Also accept a compacted `at`, as long as the history still holds the changes after it. */
+  readonly ignoresCompaction?: boolean;
   /** Include the record's `history`. */
   readonly withHistory?: boolean;
 }

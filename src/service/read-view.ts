@@ -235,7 +235,7 @@ export class Scan {
   }
 
   /** Throws `COMPACTED` if `at` is no longer in the history. */
-  page(query: RangeQuery, options?: Pick<ReadOptions, 'at'>): RangePage {
+  page(query: RangeQuery, options?: Omit<ReadOptions, 'withHistory'>): RangePage {
     assert(this.#contains(query), 'a scan stays within the admitted range');
     this.#wasFiltered ||= !this.isComplete;
     const read = (part: RangeQuery): RangePage =>

@@ -2,16 +2,23 @@
  * Hides the progress records of loads and imports from etcd's range reads and watches, so that a program finds the same
  * keys as it did in etcd. A range that starts among those records still shows them.
  */
-import { prefixEnd } from '../../../kv/range.ts';
+import { prefixEnd, type ReadOptions } from '../../../kv/range.ts';
 import type { KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import { isHidden, LOAD_PREFIX } from '../../../base/own-keys.ts';
 
-export type VisibleScan = Pick<Scan, 'version' | 'get' | 'page' | 'knownCount' | 'cacheCount'>;
+type VisibleScan = Pick<Scan, 'version' | 'get' | 'page' | 'knownCount' | 'cacheCount'>;
 
 const HIDDEN_END = prefixEnd(LOAD_PREFIX) as string;
 const COUNTED = { limit: 1_000, bytesMax: 1024 * 1024, keysOnly: true };
+
+/**
+ * The read options for a version. A read of the current version needs no history. As in etcd, a compaction only refuses new
+ * requests (`stateAt`). The first write after a restore also reads a state that counts as compacted.
+ */
+export const momentOf = (scan: VisibleScan, at: number): ReadOptions =>
+  at === scan.version ? {} : { at, ignoresCompaction: true };
 
 const hasHidden = ({ start, end }: KeyRange): boolean =>
   start < LOAD_PREFIX && (end === null || end > LOAD_PREFIX);
@@ -25,7 +32,7 @@ function withoutHidden(scan: Scan, range: KeyRange): VisibleScan {
   const hiddenCount = (at: number): number => {
     let count = 0;
     for (let start: string | null = LOAD_PREFIX; start !== null;) {
-      const page = scan.page({ start, end, ...COUNTED }, at === scan.version ? {} : { at });
+      const page = scan.page({ start, end, ...COUNTED }, momentOf(scan, at));
       count += page.entries.length;
       start = page.next;
     }

@@ -84,7 +84,12 @@ export class KvBench {
   }
 
   upgrade(release: number): void {
-    for (const { machine } of [this.opened, this.#twin]) machine.upgrade(release, this.stampMs);
+    this.onBoth(({ machine }) => machine.upgrade(release, this.stampMs));
+  }
+
+  /** Changes both state machines directly. */
+  onBoth(change: (opened: Opened) => void): void {
+    for (const opened of [this.opened, this.#twin]) change(opened);
   }
 
   /** Checks the saved state, reloads it as after a snapshot, and restarts the second state machine from it. */

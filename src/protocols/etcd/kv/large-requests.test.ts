@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytes, set } from '../../../kv/kv.test-support.ts';
+import { bytes, run, set, type Opened } from '../../../kv/kv.test-support.ts';
 import type { SetOp } from '../../../kv/ops.ts';
 import { RANGE_TOMBSTONES_MAX } from '../../../kv/range-tombstones.ts';
 import { boundsOf, KvBench, textOf } from './kv-bench.test-support.ts';
@@ -215,6 +215,37 @@ test('the first revision can be read and watched until a compaction', () => {
   assert.throws(() => bench.ask('Range', { ...K, revision: 1 }), /compacted/);
   assert.throws(() => bench.ask('Compact', { revision: 2 }), /compacted/);
   assert.deepEqual([bench.ask('Range', { ...K, revision: 2 }).count, isWatched()], [1, false]);
+});
+
+test('the first write of a new history gets its large results', () => {
+  const beginnings = {
+    'as after a restore': ({ machine }: Opened) =>
+      run(machine, { command: 'raise-versions', above: 2 ** 40 }, 1_000),
+    'after an upgrade': ({ machine }: Opened) => [2, 3].forEach((release) => machine.upgrade(release, 1_000)),
+  };
+  for (const [name, begin] of Object.entries(beginnings)) {
+    const bench = new KvBench({}, name === 'after an upgrade' ? 1 : 3);
+    fill(bench, 3_000);
+    bench.onBoth(begin);
+    const { deleted, prev_kvs } = bench.ask('DeleteRange', { ...K, prev_kv: true });
+    assert.deepEqual([deleted, prev_kvs.length], [3_000, 3_000], name);
+  }
+});
+
+test('a compaction does not fail the requests that are being answered', () => {
+  const bench = new KvBench();
+  fill(bench, 9_000);
+  const range = bench.start('Range', K);
+  bench.settle(() => bench.memory.bytes > 0);
+  const removal = bench.start('DeleteRange', { ...K, prev_kv: true });
+  const { revision } = bench;
+  bench.settle(() => bench.revision > revision);
+  bench.onBoth(({ machine }) => run(machine, { command: 'compact', version: machine.version }, 1_000));
+  assert.deepEqual([range.outcomes, removal.outcomes], [[], []]);
+  bench.settle();
+  assert.deepEqual([range.errors, removal.errors], [[], []]);
+  assert.deepEqual([range.outcomes[0]?.kvs.length, removal.outcomes[0]?.prev_kvs.length], [9_000, 9_000]);
+  assert.throws(() => bench.ask('Range', { ...K, revision }), /compacted/);
 });
 
 test('a compaction inside a transaction keeps the state before it', () => {

@@ -12,7 +12,7 @@ import {
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Call } from '../calls.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
-import { visibleScan, type VisibleScan } from './hidden-keys.ts';
+import { momentOf, visibleScan } from './hidden-keys.ts';
 import { foundKeyOf, type LeaseNames } from './key-values.ts';
 
 /** The time budget for one event-loop iteration. */
@@ -45,10 +45,6 @@ export class ResponseMemory {
     this.bytesMax = bytesMax;
   }
 }
-
-/** The read options for a version. A read of the current version needs no history. */
-const momentOf = (scan: VisibleScan, at: number): { readonly at?: number } =>
-  at === scan.version ? {} : { at };
 
 /** The fast path for a single key, which needs no scan. The value is valid only in this iteration. */
 export function readKey(scan: Scan, key: string, selection: Selection, at: number): Found {
