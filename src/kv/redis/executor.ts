@@ -210,7 +210,7 @@ export class RedisExecutor {
   };
 
   /**
-   * The fast path: runs a plain SET as the store's own put, which halves its cost and does not read a large old value.
+   * The fast path: runs a plain SET as the store's own put, which saves a fifth of its cost and does not read a large old value.
    * Returns null for other requests, and if this one would be refused or cause a notification.
    */
   #runAsPut({ database, commands, watched }: RedisRequest, permissions: Permissions | null): OpResult | null {
