@@ -11,7 +11,7 @@ export const RELEASE = 3;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 23;
+export const DRAFT: number = 0;
 
 /** A release, or one draft of it. */
 export interface ReleaseDraft {
