@@ -232,7 +232,8 @@ async function countJobs(system: System): Promise<{ acknowledged: number; lost: 
   const { sentinelPorts, ports, primary, links } = system;
   const load = createRequire(join(platforms, 'package.json'));
   const { Queue, Worker } = load('bullmq') as BullMq;
-  const connection = new (load('ioredis') as { Redis: typeof Redis }).Redis({
+  const ioredis = load('ioredis') as { Redis: typeof Redis };
+  const connection = new ioredis.Redis({
     name: MASTER_NAME,
     sentinels: sentinelPorts.map((port) => ({ host: HOST, port })),
     // Leave the former primary as soon as a Sentinel announces the failover.
