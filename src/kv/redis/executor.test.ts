@@ -4,7 +4,6 @@ import * as fc from 'fast-check';
 import { heldAt } from '../backup.test-support.ts';
 import { StateBackup } from '../backup.ts';
 import { append, cas, checkSaved, open, remove, run, set, textOf } from '../kv.test-support.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
 import type { Op } from '../ops.ts';
 import { collectionOfPage } from './pages.ts';
 import {
@@ -192,8 +191,6 @@ test('a plain SET has the same reply and effect as one in a MULTI block', () => 
     fc.array(fc.array(command, { minLength: 1, maxLength: 8 }), { maxLength: 6 }),
     (batches) => {
       const [plain, blocks] = [new Redis({ valueBytesMax: 2_000 }), new Redis({ valueBytesMax: 2_000 })];
-      const stored = ({ opened }: Redis): unknown[] =>
-        [namespaces.record, namespaces.page].flatMap((each) => [...opened.storage.range(prefixRange(each))]);
       for (const [at, commands] of batches.entries()) {
         const nowMs = 1 + 10 * at;
         const results = plain.client.batch(
@@ -210,7 +207,7 @@ test('a plain SET has the same reply and effect as one in a MULTI block', () => 
         );
         // The checkpoint moves the large values to files.
         for (const { opened } of [plain, blocks]) checkSaved(opened);
-        assert.deepEqual(stored(plain), stored(blocks));
+        assert.deepEqual(plain.stored, blocks.stored);
       }
     },
   );

@@ -54,6 +54,13 @@ export class Redis {
     }
   }
 
+  /** All stored records and pages. */
+  get stored(): unknown[] {
+    return [namespaces.record, namespaces.page].flatMap((each) => [
+      ...this.opened.storage.range(prefixRange(each)),
+    ]);
+  }
+
   get pageCount(): number {
     return [...this.opened.storage.range(prefixRange(namespaces.page))].length;
   }
@@ -78,8 +85,6 @@ export function replyOf({ status, value }: OpResult): Parsed {
 /** Checks that each batch has the same results, records and pages as its operations have one by one. */
 export function assertSameInBatches(batches: readonly (readonly Op[])[], options?: Partial<KvOptions>): void {
   const [together, apart] = [new Redis(options), new Redis(options)];
-  const stored = ({ opened }: Redis): unknown[] =>
-    [namespaces.record, namespaces.page].flatMap((each) => [...opened.storage.range(prefixRange(each))]);
   for (const [at, ops] of batches.entries()) {
     const nowMs = 1 + 10 * at;
     const results: OpResult[] = [];
@@ -89,7 +94,7 @@ export function assertSameInBatches(batches: readonly (readonly Op[])[], options
     }
     for (const [index, op] of ops.entries())
       assert.deepEqual(results[index], apart.client.do(nowMs, op), JSON.stringify(op).slice(0, 500));
-    assert.deepEqual(stored(together), stored(apart));
+    assert.deepEqual(together.stored, apart.stored);
   }
   checkSaved(together.opened);
 }
