@@ -5,6 +5,7 @@ import { type BatchCommand, type Fence, type KeyOp, type Op, isKeyOp } from './o
 import { recordVersion } from './records.ts';
 import { failed, type OpResult } from './replies.ts';
 import type { Txn } from './txn.ts';
+import { handlerOf } from './handlers.ts';
 
 const DEFERRED = failed('deferred');
 const DONE: OpResult = { status: 'ok', version: 0 };
@@ -37,7 +38,7 @@ function runPlain(txn: Txn, ops: readonly Op[]): OpResult[] {
 }
 
 function runAlone(txn: Txn, op: Op): OpResult {
-  const { run } = rowOf(op);
+  const run = handlerOf(op);
   // An operation without a single key begins and commits its own transaction if it writes keys.
   if (!isKeyOp(op)) return run(txn, op);
   const isDiscarded = op.op === 'delete' || (op.op === 'set' && op.when === 'always');
@@ -50,8 +51,7 @@ function runAtomic(txn: Txn, ops: readonly KeyOp[]): OpResult[] {
   txn.begin('steps', keys, true);
   const results: OpResult[] = [];
   for (const op of ops) {
-    const { run, rewrites } = rowOf(op);
-    const result = txn.step(op, run, rewrites);
+    const result = txn.step(op, handlerOf(op), rowOf(op).rewrites);
     if (result.status === 'deferred') return txn.abort(ops.map(() => DEFERRED));
     results.push(result);
   }

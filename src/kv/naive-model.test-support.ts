@@ -3,10 +3,9 @@
  * indexes, encodings or limits. Randomized tests compare the real machine against it.
  */
 import { fnv1a } from '../base/fnv1a.ts';
-import type { QuotaLimits } from './access/access-change.ts';
+import type { QuotaLimits, Usage } from './access/access-change.ts';
 import { bytes } from './kv.test-support.ts';
 import type { Fence, KeyOp, Op } from './ops.ts';
-import type { Usage } from './quotas.ts';
 import type { OpResult } from './replies.ts';
 import type { FoundKey, Transaction } from './transactions/transaction.ts';
 import { decodeResult, encodeResult, OWN_VERSION } from './transactions/transaction-codec.ts';

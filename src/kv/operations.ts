@@ -1,11 +1,10 @@
 /**
- * The table of operations: the encoding, traits and function of each. The state machine, protocols, client, simulator and fuzzers
+ * The table of operations: the encoding and traits of each. The state machine, protocols, client, simulator and fuzzers
  * all read it, so a new operation starts with a row here.
  */
 import { KvraftError } from '../base/errors.ts';
 import { versionFor } from '../base/releases.ts';
-import { decodeAccessChange, encodeAccessChange } from './access/access-change.ts';
-import type { PermissionLevel } from './access/permissions.ts';
+import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access/access-change.ts';
 import {
   boolean,
   clientName,
@@ -30,11 +29,7 @@ import {
 } from './fields.ts';
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
-import type { OpResult } from './replies.ts';
-import * as functions from './run-op.ts';
-import { runTransaction } from './transactions/run-transaction.ts';
 import { decodeTransaction, encodeTransaction } from './transactions/transaction-codec.ts';
-import type { Txn } from './txn.ts';
 
 export type OpName = Op['op'];
 
@@ -62,7 +57,6 @@ export interface Traits {
 }
 
 interface Row<O extends Op> extends Traits {
-  readonly run: (txn: Txn, op: O) => OpResult;
   readonly hasKey: O extends { readonly key: string } ? true : false;
   /** The fields in log order. New fields go at the end and must be optional. */
   readonly fields: {
@@ -76,7 +70,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   set: {
     code: 1,
     release: 1,
-    run: functions.runSet,
     fields: {
       value,
       flags,
@@ -94,7 +87,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   cas: {
     code: 2,
     release: 1,
-    run: functions.runCas,
     fields: {
       value,
       flags,
@@ -113,7 +105,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   delete: {
     code: 3,
     release: 1,
-    run: functions.runDelete,
     fields: { version: usually(version, 0) },
     hasKey: true,
     right: 'write',
@@ -125,7 +116,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   append: {
     code: 4,
     release: 1,
-    run: functions.runAppend,
     fields: {
       value,
       when: usually(oneOf('always', 'present'), 'always'),
@@ -141,7 +131,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   prepend: {
     code: 5,
     release: 1,
-    run: functions.runAppend,
     fields: {
       value,
       when: usually(oneOf('always', 'present'), 'always'),
@@ -157,7 +146,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   increment: {
     code: 6,
     release: 1,
-    run: functions.runIncrement,
     fields: {
       by: number,
       down: boolean,
@@ -177,7 +165,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   touch: {
     code: 7,
     release: 1,
-    run: functions.runTouch,
     fields: { ttlMs: ttl },
     hasKey: true,
     right: 'write',
@@ -189,7 +176,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'put-hash': {
     code: 8,
     release: 1,
-    run: functions.runPutHash,
     fields: { value },
     hasKey: true,
     right: 'write',
@@ -201,7 +187,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   check: {
     code: 9,
     release: 1,
-    run: functions.runCheck,
     fields: { version: orNull(version) },
     hasKey: true,
     right: 'read',
@@ -213,7 +198,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   flush: {
     code: 10,
     release: 1,
-    run: functions.runFlush,
     fields: { delayMs: optional(duration, 0) },
     hasKey: false,
     right: 'manage',
@@ -225,7 +209,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-grant': {
     code: 11,
     release: 1,
-    run: functions.runLeaseGrant,
     fields: { ttlMs: duration, owner: optional(version, 0), clientName: optional(clientName, '') },
     hasKey: false,
     right: 'write',
@@ -237,7 +220,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-keep-alive': {
     code: 12,
     release: 1,
-    run: functions.runLeaseKeepAlive,
     fields: { lease },
     hasKey: false,
     right: 'write',
@@ -250,7 +232,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-revoke': {
     code: 13,
     release: 1,
-    run: functions.runLeaseRevoke,
     fields: { lease },
     hasKey: false,
     right: 'write',
@@ -262,7 +243,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   getset: {
     code: 14,
     release: 2,
-    run: functions.runGetset,
     fields: { value },
     hasKey: true,
     right: 'write',
@@ -274,7 +254,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   access: {
     code: 15,
     release: 2,
-    run: functions.runAccess,
     fields: { change: embedded('change', encodeAccessChange, decodeAccessChange) },
     hasKey: false,
     right: 'manage',
@@ -286,7 +265,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-open': {
     code: 16,
     release: 2,
-    run: functions.runLeaseGrant,
     fields: {
       ttlMs: duration,
       name: number,
@@ -303,7 +281,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   transaction: {
     code: 17,
     release: 2,
-    run: runTransaction,
     fields: { transaction: embedded('transaction', encodeTransaction, decodeTransaction) },
     hasKey: false,
     right: 'write',
@@ -315,7 +292,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   redis: {
     code: 18,
     release: 3,
-    run: functions.runRedis,
     fields: { request: embedded('redis', encodeRequest, decodeRequest) },
     hasKey: false,
     right: 'write',
@@ -327,7 +303,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   visit: {
     code: 20,
     release: 1,
-    run: functions.runVisit,
     fields: { ttlMs: orNull(ttl), vivifyTtlMs: orNull(ttl), recacheMs: orNull(span) },
     hasKey: true,
     right: 'write',
@@ -339,7 +314,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   invalidate: {
     code: 21,
     release: 1,
-    run: functions.runInvalidate,
     fields: { version, ttlMs: orNull(ttl) },
     hasKey: true,
     right: 'write',
@@ -355,15 +329,12 @@ export type NamedField = Field<unknown> & { readonly name: string };
 /** A row with its fields as a list, for code that handles all operations generically. */
 export interface AnyRow extends Traits {
   readonly name: OpName;
-  /** Accepts only operations of this row's type. */
-  readonly run: (txn: Txn, op: Op) => OpResult;
   readonly fields: readonly NamedField[];
 }
 
 export const table: readonly AnyRow[] = Object.entries(rows).map(([name, row]) => ({
   ...row,
   name: name as OpName,
-  run: row.run as AnyRow['run'],
   fields: Object.entries<Field<unknown>>(row.fields).map(([name, field]) => ({ name, ...field })),
 }));
 

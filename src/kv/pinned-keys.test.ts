@@ -5,10 +5,9 @@ import { bytes, Client, expire, open, set } from './kv.test-support.ts';
 import type { KvStateMachine } from './machine.ts';
 import { MemoryStorage } from './memory-storage.ts';
 import { allOps } from './op-arbitraries.test-support.ts';
-import type { KeyPin } from './pinned-keys.ts';
-import { PinnedKeys } from './pinned-keys.ts';
+import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import type { RangePage, RangeQuery } from './range.ts';
-import { prefixEnd } from './range.ts';
+import { prefixEnd } from './transactions/transaction.ts';
 
 const all: RangeQuery = { start: '', end: null, limit: 1_000, bytesMax: 1e9 };
 

@@ -12,19 +12,14 @@ import {
   encodeAccessChange,
   type QuotaChange,
   type QuotaLimits,
+  type ShownQuota,
+  type Usage,
 } from './access/access-change.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
-import { prefixEnd } from './range.ts';
+import { prefixEnd, includesRange, type KeyRange } from './transactions/transaction.ts';
 import { contentBytes, recordKey, recordVersion } from './records.ts';
 import type { OpStatus } from './replies.ts';
-import { includesRange, type KeyRange } from './transactions/transaction.ts';
-
-/** The number of keys and the total size of keys and values. Expired keys count until they are removed. */
-export interface Usage {
-  readonly keys: number;
-  readonly bytes: number;
-}
 
 /** A quota and its usage. */
 export interface Quota {
@@ -45,14 +40,6 @@ export interface RecordChange {
   readonly key: string;
   readonly old: Uint8Array | undefined;
   readonly record: Uint8Array | undefined;
-}
-
-export interface ShownQuota {
-  readonly prefix: string;
-  readonly limits: QuotaLimits;
-  readonly used: Usage;
-  /** True once all keys that existed before the quota have been counted. */
-  readonly isCounted: boolean;
 }
 
 /** The pause after counting each batch, in log time, which lets other requests run. */

@@ -1,5 +1,11 @@
-import type { KeyHistory, RecordView } from './records.ts';
-import { decodeRecord, decodeWithHistory, historyOf, valueBytes } from './records.ts';
+import {
+  type KeyHistory,
+  type RecordView,
+  decodeRecord,
+  decodeWithHistory,
+  historyOf,
+  valueBytes,
+} from './records.ts';
 
 export interface ReadOptions {
   /** Read the keys as they were right after this version. If absent, read the current keys. */
@@ -59,14 +65,6 @@ const NO_VALUE = new Uint8Array(0);
 function factsOf(record: Uint8Array): KeyFacts {
   const { created, changes } = historyOf(record);
   return { created, changes, bytes: valueBytes(record) };
-}
-
-/** Returns the exclusive end of the range of keys with this prefix, or null if it has no upper bound. */
-export function prefixEnd(prefix: string): string | null {
-  let length = prefix.length;
-  while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--;
-  if (length === 0) return null;
-  return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1);
 }
 
 /**

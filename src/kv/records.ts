@@ -23,11 +23,12 @@
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  */
 import { crc32 } from 'node:zlib';
-import { collectionTypes, type CollectionType } from '../base/collections/commands.ts';
+import type { CollectionType } from '../base/collections/commands.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey } from '../store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
 import { namespaces } from './namespaces.ts';
+import { marksOfType, TYPE_BITS, typeOfMarks } from './type-marks.ts';
 
 const MARKS = 23;
 const FLAGS = 24;
@@ -42,8 +43,6 @@ const FORM = { short: 0x40, long: 0x80 } as const;
 const FORM_BITS = FORM.short | FORM.long;
 
 export type { CollectionType };
-const TYPE_SHIFT = 2;
-const TYPE_BITS = 7 << TYPE_SHIFT;
 
 /** The offsets of the fields with which the value of every collection starts. */
 export const COLLECTION = { length: 0, bytes: 8, id: 16, headerBytes: 24 } as const;
@@ -132,7 +131,7 @@ export function encodeRecord(
   const { value } = view;
   const record = makeRecord(view, value.length, crc32(value), old, recordOptions);
   record.set(value, record.length - value.length);
-  if (view.type !== undefined) addMarks(record, (collectionTypes.indexOf(view.type) + 1) << TYPE_SHIFT);
+  if (view.type !== undefined) addMarks(record, marksOfType(view.type));
   return record;
 }
 
@@ -253,9 +252,6 @@ export const rawValue = (record: Uint8Array): Uint8Array => record.subarray(head
 
 /** The bits of the marks that give the type; 0 for a string. */
 export const typeMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & TYPE_BITS;
-
-export const typeOfMarks = (marks: number): CollectionType | undefined =>
-  (marks & TYPE_BITS) === 0 ? undefined : collectionTypes[((marks & TYPE_BITS) >> TYPE_SHIFT) - 1];
 
 export const isCollection = (record: Uint8Array): boolean => typeMarks(record) !== 0;
 

@@ -1,5 +1,5 @@
 /**
- * What each operation does: a function of a transaction and the operation, named in its row of `operations.ts`. A function that
+ * What each operation does: a function of a transaction and the operation, listed in `handlers.ts`. A function that
  * fails must return before it writes. The transaction enforces quotas, budgets and reply limits.
  */
 import { fnv1a } from '../base/fnv1a.ts';

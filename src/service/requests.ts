@@ -1,7 +1,6 @@
 /** The requests that protocols pass to the service, and their results. */
 import type { KvraftError } from '../base/errors.ts';
-import type { KeyRange } from '../kv/access/access-change.ts';
-import type { PermissionLevel } from '../kv/access/permissions.ts';
+import type { KeyRange, PermissionLevel } from '../kv/access/access-change.ts';
 import type { Fence, Op } from '../kv/ops.ts';
 import type { CollectionType } from '../kv/records.ts';
 import type { RedisRequest } from '../kv/redis/request.ts';

@@ -1,5 +1,4 @@
-import type { ShownQuota } from '../kv/quotas.ts';
-import type { Grants } from '../kv/access/access-change.ts';
+import type { ShownQuota, Grants } from '../kv/access/access-change.ts';
 
 export type { RangeGrant } from '../kv/access/access-change.ts';
 

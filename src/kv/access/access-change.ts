@@ -250,3 +250,20 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
 const checks = new Map<string, Check>(
   Object.entries(fieldsOf).map(([action, fields]) => [action, hasFields({ action: () => true, ...fields })]),
 );
+
+/** A kind of permission. `manage` includes `write`, and `write` on a prefix includes `read`. */
+export type PermissionLevel = 'read' | 'write' | 'manage';
+
+/** The number of keys and the total size of keys and values. Expired keys count until they are removed. */
+export interface Usage {
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+export interface ShownQuota {
+  readonly prefix: string;
+  readonly limits: QuotaLimits;
+  readonly used: Usage;
+  /** True once all keys that existed before the quota have been counted. */
+  readonly isCounted: boolean;
+}

@@ -1,8 +1,5 @@
-import { prefixEnd } from '../range.ts';
-import type { Grants, KeyRange } from './access-change.ts';
-
-/** A kind of permission. `manage` includes `write`, and `write` on a prefix includes `read`. */
-export type PermissionLevel = 'read' | 'write' | 'manage';
+import { prefixEnd } from '../transactions/transaction.ts';
+import type { Grants, KeyRange, PermissionLevel } from './access-change.ts';
 
 /** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
 export class Permissions {

@@ -151,3 +151,11 @@ export function* touchedBy({ conditions, ifHeld, otherwise }: Transaction): Gene
   }
   return undefined;
 }
+
+/** Returns the exclusive end of the range of keys with this prefix, or null if it has no upper bound. */
+export function prefixEnd(prefix: string): string | null {
+  let length = prefix.length;
+  while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--;
+  if (length === 0) return null;
+  return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1);
+}

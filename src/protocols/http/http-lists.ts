@@ -1,6 +1,6 @@
 import { KvraftError } from '../../base/errors.ts';
-import { prefixEnd, type RangeEntry } from '../../kv/range.ts';
-import type { KeyRange } from '../../kv/transactions/transaction.ts';
+import type { RangeEntry } from '../../kv/range.ts';
+import { prefixEnd, type KeyRange } from '../../kv/transactions/transaction.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { PacedWork } from '../../listeners/paced-work.ts';
 import type { Scan, WriteOutcome } from '../../service/kv-service.ts';

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Permissions } from '../../kv/access/permissions.ts';
 import type { LeasedKey } from '../../kv/holdings.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
-import { prefixEnd } from '../../kv/range.ts';
+import { prefixEnd } from '../../kv/transactions/transaction.ts';
 import type { RecordView } from '../../kv/records.ts';
 
 /** Entries that a scan reads in one turn of the event loop. */

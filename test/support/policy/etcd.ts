@@ -5,7 +5,7 @@ import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '#dist/protocols/et
 import { fromJson, toJson } from '#dist/protocols/etcd/wire/json.js';
 import { decodeMessage, encodeMessage } from '#dist/protocols/etcd/wire/protobuf.js';
 import { services, type Method, type Services } from '#dist/protocols/etcd/wire/services.js';
-import { prefixEnd } from '#dist/kv/range.js';
+import { prefixEnd } from '#dist/kv/transactions/transaction.js';
 import {
   baseName,
   entry,

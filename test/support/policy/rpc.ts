@@ -4,9 +4,8 @@ import { FrameDecoder } from '#dist/base/frame.js';
 import { unpack } from '#dist/base/msgpack.js';
 import type { AccessChange } from '#dist/kv/access/access-change.js';
 import type { Op } from '#dist/kv/ops.js';
-import { prefixEnd } from '#dist/kv/range.js';
+import { prefixEnd, oneKey } from '#dist/kv/transactions/transaction.js';
 import type { OpResult } from '#dist/kv/replies.js';
-import { oneKey } from '#dist/kv/transactions/transaction.js';
 import {
   allClientFeatures,
   encodeHello,

@@ -2,8 +2,8 @@
  * Hides the progress records of loads and imports from etcd's range reads and watches, so that a program finds the same
  * keys as it did in etcd. A range that starts among those records still shows them.
  */
-import { prefixEnd, type ReadOptions } from '../../../kv/range.ts';
-import type { KeyRange } from '../../../kv/transactions/transaction.ts';
+import type { ReadOptions } from '../../../kv/range.ts';
+import { prefixEnd, type KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import { isHidden, LOAD_PREFIX } from '../../../base/own-keys.ts';

@@ -15,7 +15,7 @@ import { parseServers, serverFields, type RpcServerAddress } from './rpc-handsha
 import { rpcLimits } from './rpc-limits.ts';
 
 export type { AccessPage } from '../../../wire/access-page.ts';
-export { typeOfMarks } from '../../../kv/records.ts';
+export { typeOfMarks } from '../../../kv/type-marks.ts';
 export type { OpResult } from '../../../kv/replies.ts';
 
 const OK = 0;

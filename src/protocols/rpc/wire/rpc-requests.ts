@@ -23,7 +23,7 @@ export { excessOf, type AccessChange, type UserChange } from '../../../kv/access
 export { countOp } from '../../../kv/counting.ts';
 export { isUrgent, readsBack, tooNew } from '../../../kv/operations.ts';
 export type { Op } from '../../../kv/ops.ts';
-export { prefixEnd } from '../../../kv/range.ts';
+export { prefixEnd } from '../../../kv/transactions/transaction.ts';
 export { requestBytes } from '../../../kv/redis/request.ts';
 
 export interface BatchRequest {

@@ -1,5 +1,4 @@
-import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
-import type { PermissionLevel } from '../../../kv/access/permissions.ts';
+import type { AccessChange, Grants, PermissionLevel } from '../../../kv/access/access-change.ts';
 
 /** How a client authenticates. */
 export type Login =

@@ -1,0 +1,12 @@
+/** The bits of a key's marks that give the type of a Redis collection, in records and in RPC replies. */
+import { collectionTypes, type CollectionType } from '../base/collections/commands.ts';
+
+const TYPE_SHIFT = 2;
+export const TYPE_BITS = 7 << TYPE_SHIFT;
+
+export const marksOfType = (type: CollectionType): number =>
+  (collectionTypes.indexOf(type) + 1) << TYPE_SHIFT;
+
+/** Undefined for a string. */
+export const typeOfMarks = (marks: number): CollectionType | undefined =>
+  (marks & TYPE_BITS) === 0 ? undefined : collectionTypes[((marks & TYPE_BITS) >> TYPE_SHIFT) - 1];
