@@ -1,138 +1,4 @@
-// Lint rules, including the allowed direction of imports.
-
-/**
- * The directories that each directory of `src/` may import from; parentheses allow only types. The longest
- * matching name applies. Unlisted directories, such as `cli`, may import anything that does not import them.
- */
-const uses = {
-  'web/ui': [],
-  'web/console': ['web/ui', 'base'],
-  base: [],
-  tls: ['base'],
-  raft: ['base'],
-  'primary-backup': ['base', 'raft', '(store)'],
-  kv: ['base', '(store)'],
-  wal: ['base', 'raft'],
-  store: ['base', 'raft', 'wal'],
-  net: ['base', 'tls', 'raft', 'primary-backup'],
-  replica: ['base', 'raft', 'primary-backup', 'wal', 'store', 'net'],
-  wire: ['base', 'kv'],
-  'protocols/*/wire': ['base', 'kv', 'wire'],
-  service: ['base', 'kv', 'replica', 'wire'],
-  listeners: ['base', 'tls', 'kv', 'wire', 'service'],
-  protocols: ['base', 'tls', 'kv', 'wire', 'service', 'listeners'],
-  client: ['base', 'tls', 'wire', 'protocols/rpc/wire'],
-  server: [
-    'base',
-    'tls',
-    'raft',
-    'kv',
-    'wal',
-    'store',
-    'net',
-    'replica',
-    'wire',
-    'service',
-    'listeners',
-    'protocols',
-  ],
-  embedded: ['base', 'wire', 'service', 'listeners', 'protocols', 'client', 'server'],
-  library: ['base', 'tls', 'raft', 'wal', 'store', 'net', 'replica', 'client', 'server'],
-  adapters: ['base', 'client', 'protocols/rpc/wire'],
-  testing: [
-    'base',
-    'kv',
-    'service',
-    'listeners',
-    'protocols',
-    'client',
-    'verification/sim',
-    'verification/linearizability',
-  ],
-  'verification/invariants': ['base', 'raft', 'primary-backup'],
-  'verification/linearizability': ['base'],
-  'verification/tester': ['base', 'tls', 'wire', 'protocols/text/wire', 'verification/linearizability'],
-  'verification/generators': ['base', 'kv'],
-  'verification/fuzz': [
-    'base',
-    'kv',
-    'net',
-    'wire',
-    'service',
-    'listeners',
-    'protocols',
-    'server',
-    'verification/generators',
-  ],
-  'verification/sim': [
-    ...[
-      'base',
-      'raft',
-      'primary-backup',
-      'kv',
-      'wal',
-      'store',
-      'net',
-      'replica',
-      'wire',
-      'service',
-      'listeners',
-      'protocols',
-    ],
-    ...['client', 'verification/generators', 'verification/invariants', 'verification/linearizability'],
-  ],
-  'web/lab': ['base', 'raft', 'kv', 'net', 'replica', 'verification/sim'],
-  'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual'],
-};
-
-/** Raft internals that primary/backup must not import. It shares only the log and its replication. */
-const alsoRefused = {
-  'primary-backup': [
-    'raft/step*.ts',
-    'raft/raw-node.ts',
-    'raft/raft.ts',
-    'raft/election.ts',
-    'raft/index.ts',
-  ],
-};
-
-/**
- * The only modules of `kv/` and `service/` that protocols and listeners can import. None of them holds the state of the store, so every
- * request has to go through the service and its policy. A new module is refused until it is listed here.
- */
-const openToProtocols = {
-  kv: [
-    ...['ops', 'operations', 'op-codec', 'fields', 'commands', 'replies', 'records', 'range', 'change-event'],
-    ...['counting', 'expiry', 'history/changes', 'transactions/transaction', 'transactions/select-keys'],
-    ...['key-sizes', 'access/access', 'access/access-change', 'access/permissions'],
-    ...['redis/request', 'redis/reply', 'redis/table', 'redis/command', 'redis/arguments'],
-    ...['redis/numbers', 'redis/glob', 'redis/encoding', 'redis/pubsub'],
-  ],
-  service: [
-    ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
-    ...['watch/watch', 'watch/pages', 'watch/read-scope', 'watch/transaction-reader'],
-    ...['redis/clients', 'redis/subscriptions', 'redis/waiters'],
-  ],
-};
-
-const serviceBoundary = {
-  group: [
-    ...['replica', 'store', ...Object.keys(openToProtocols)].map((name) => `**/${name}/**`),
-    ...Object.entries(openToProtocols).flatMap(([name, files]) =>
-      files.map((file) => `!**/${name}/${file}.ts`),
-    ),
-  ],
-  message:
-    'Protocols and listeners reach the store only through service/kv-service.ts (see oxlint.config.mjs).',
-};
-
-/** The etcd protocol has a `kv/` directory of its own. */
-const boundaryOf = (folder) =>
-  folder === 'protocols/etcd'
-    ? { ...serviceBoundary, group: [...serviceBoundary.group, '!../kv/*', '!./kv/*'] }
-    : serviceBoundary;
-
-const isProtocol = (path) => /^(src\/)?(protocols|listeners)\b/.test(path);
+// Lint rules. scripts/layers-plugin.mjs has the allowed direction of imports.
 
 /** Node.js modules that only wrapper files may import. */
 const wrapped = {
@@ -143,51 +9,18 @@ const wrapped = {
   'node:fs/promises': 'Take a Vfs.',
 };
 
-/** Directories that may import some of the wrapped modules directly. */
+/** Directories that may import some of the wrapped modules directly. The last matching pattern applies. */
 const mayUse = {
-  tls: ['node:net', 'node:fs', 'node:fs/promises'],
-  server: ['node:fs', 'node:fs/promises'],
-  cli: ['node:net', 'node:fs', 'node:fs/promises'],
-  'verification/fuzz': ['node:net', 'node:fs', 'node:fs/promises'],
+  'src/**': [],
+  'src/base/tls/**': ['node:net', 'node:fs', 'node:fs/promises'],
+  'src/server/**': ['node:fs', 'node:fs/promises'],
+  'src/server/{service,listeners,protocols,embedded,library}/**': [],
 };
 
-const folders = [...new Set(Object.keys(uses).map((name) => name.replace('/*/wire', ''))), 'cli'];
-
-function imports(path) {
-  const folder = path === 'protocols/etcd' ? 'protocols' : path;
-  const allowed = (uses[folder] ?? folders).filter((name) => !name.startsWith('('));
-  const types = (uses[folder] ?? []).filter((name) => name.startsWith('(')).map((name) => name.slice(1, -1));
-  const self = folder.replace('/*/wire', '');
-  const isWithin = (name, parents) =>
-    parents.some((parent) => name === parent || name.startsWith(`${parent}/`));
-  const refused = folders.filter((name) => !isWithin(name, [self, ...allowed, ...types]));
-  const group = [
-    ...refused.map((name) => `**/${name}/**`),
-    ...allowed.filter((name) => name.includes('/')).map((name) => `!**/${name}/**`),
-    ...(alsoRefused[folder] ?? []).map((name) => `**/${name}`),
-  ];
-  const message = `Imports go one way: ${folder} may not use this (see oxlint.config.mjs).`;
-  const paths = Object.entries(wrapped).filter(([name]) => !(mayUse[folder] ?? []).includes(name));
-  return {
-    files: [`src/${path}/**/*.ts`, `src/${path}/**/*.tsx`],
-    rules: {
-      'no-restricted-imports': [
-        'error',
-        {
-          paths: paths.map(([name, message]) => ({ name, message })),
-          patterns: [
-            ...(group.length > 0 ? [{ group, message }] : []),
-            ...(isProtocol(path) ? [boundaryOf(path)] : []),
-            ...types.map((name) => ({
-              group: [`**/${name}/**`],
-              allowTypeImports: true,
-              message: 'Only types may be imported from here.',
-            })),
-          ],
-        },
-      ],
-    },
-  };
+function wrappedImports([pattern, allowed]) {
+  const refused = Object.entries(wrapped).filter(([name]) => !allowed.includes(name));
+  const paths = refused.map(([name, message]) => ({ name, message }));
+  return { files: [pattern], rules: { 'no-restricted-imports': ['error', { paths }] } };
 }
 
 /** Files that exist to wrap sockets, files and time. */
@@ -196,20 +29,20 @@ const wrappers = {
     'src/base/direct-socket.ts',
     'src/base/input/files.ts',
     'src/base/listening-port.ts',
-    'src/wal/node-vfs.ts',
-    'src/wal/*-lock.ts',
-    'src/wal/free-space.ts',
-    'src/store/lmdb-*.ts',
-    'src/net/tcp-*.ts',
-    'src/net/admin-client.ts',
+    'src/replication/wal/node-vfs.ts',
+    'src/replication/wal/*-lock.ts',
+    'src/replication/wal/free-space.ts',
+    'src/replication/store/lmdb-*.ts',
+    'src/replication/net/tcp-*.ts',
+    'src/replication/net/admin-client.ts',
     'src/client/tcp-*.ts',
-    'src/listeners/*-listener.ts',
-    'src/listeners/http1/http1-server.ts',
-    'src/listeners/threads/port-cop*.ts',
-    'src/listeners/socket-stream.ts',
-    'src/listeners/socket-port.ts',
-    'src/listeners/tls-acceptor.ts',
-    'src/protocols/*/*-listener.ts',
+    'src/server/listeners/*-listener.ts',
+    'src/server/listeners/http1/http1-server.ts',
+    'src/server/listeners/threads/port-cop*.ts',
+    'src/server/listeners/socket-stream.ts',
+    'src/server/listeners/socket-port.ts',
+    'src/server/listeners/tls-acceptor.ts',
+    'src/server/protocols/*/*-listener.ts',
     'src/verification/tester/tcp-connection.ts',
     'src/server/config.ts',
     'src/server/config-fields.ts',
@@ -219,7 +52,7 @@ const wrappers = {
     'src/web/lab/page/**',
     'src/web/console/**',
     'src/base/node-clock.ts',
-    'src/wal/node-vfs.ts',
+    'src/replication/wal/node-vfs.ts',
     'src/cli/**',
     'examples/**',
     'bin/**',
@@ -228,17 +61,18 @@ const wrappers = {
     'test/**',
   ],
 };
-const tests = ['**/*.test.ts', '**/*.test-support.ts', 'src/raft/test/**', 'test/**'];
+const tests = ['**/*.test.ts', '**/*.test-support.ts', 'test/**'];
 
 const takeAClock = ['setTimeout', 'setInterval', 'setImmediate', 'Date', 'performance'];
 
 export default {
   plugins: ['typescript', 'import', 'unicorn', 'node'],
+  jsPlugins: ['./scripts/layers-plugin.mjs'],
   categories: { correctness: 'error', suspicious: 'error', perf: 'error' },
   options: { typeAware: true },
   ignorePatterns: ['dist/**', '.build/**', 'data/**', 'test/released/**/*.d.ts'],
   rules: {
-    'max-lines': ['error', { max: 500 }],
+    'max-lines-per-function': ['error', { max: 120, skipComments: true, skipBlankLines: true }],
     'max-depth': ['error', 4],
     'typescript/no-explicit-any': 'error',
     'typescript/no-non-null-assertion': 'error',
@@ -261,21 +95,24 @@ export default {
     'unicorn/require-post-message-target-origin': 'off',
   },
   overrides: [
-    // Shorter names come first, because the last matching override wins.
-    ...[...Object.keys(uses), 'protocols/etcd', 'cli'].sort((a, b) => a.length - b.length).map(imports),
+    { files: ['src/**'], rules: { 'layers/direction': 'error' } },
+    ...Object.entries(mayUse).map(wrappedImports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
-    {
-      files: wrappers.imports.filter(isProtocol),
-      rules: { 'no-restricted-imports': ['error', { patterns: [serviceBoundary] }] },
-    },
     { files: wrappers.time, rules: { 'no-restricted-imports': 'off', 'no-restricted-globals': 'off' } },
+    // Each of these returns a table of short handlers.
+    {
+      files: ['src/server/protocols/etcd/answers/{kv,auth}-answers.ts', 'src/server/admin/http-routes.ts'],
+      rules: { 'max-lines-per-function': 'off' },
+    },
     {
       files: tests,
       rules: {
+        'layers/direction': 'off',
         'no-restricted-imports': 'off',
         'no-restricted-globals': 'off',
         'typescript/no-floating-promises': 'off',
         'max-depth': 'off',
+        'max-lines-per-function': 'off',
         'typescript/no-non-null-assertion': 'off',
         'typescript/require-array-sort-compare': 'off',
         'typescript/no-meaningless-void-operator': 'off',

@@ -1,7 +1,7 @@
 // `npm run build && node bench/kubernetes-beside-etcd.mjs [--rounds 3] [--objects 10000] [--stores
 // etcd,kvraft-etcd]`: runs Kubernetes alternately on three kvraft and three etcd servers. Measures the time
 // until `kube-apiserver` is ready, on first start and after a restart. With `--objects`, also measures
-// creating that many objects and deleting their namespace. Requires `node test/programs/install.mjs`.
+// creating that many objects and deleting their namespace. Requires `node test/third-party/programs/install.mjs`.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';

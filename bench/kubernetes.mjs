@@ -1,7 +1,7 @@
 // `npm run build && node bench/kubernetes.mjs [--minutes 60] [--kill-every 15]`: runs Kubernetes on three
 // servers, with the load of 50 nodes and a few users, and kills the leader periodically. Prints resource
 // usage every minute. Exits with 1 if usage grew or anything failed. Requires `node
-// test/programs/install.mjs`.
+// test/third-party/programs/install.mjs`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { cpuSeconds } from '../dist/bench/load/cpu-time.js';

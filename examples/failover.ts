@@ -26,7 +26,7 @@ const JOB_INTERVAL_MS = 2;
 const TIMEOUT_MS = 60_000;
 
 const root = dirname(fileURLToPath(import.meta.resolve('kvraft/package.json')));
-const platforms = join(root, 'test', 'platforms');
+const platforms = join(root, 'test', 'third-party', 'platforms');
 const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
 const redisServer =
   [join(cache, 'kvraft', 'programs', 'bin', 'redis-server')].find(existsSync) ?? 'redis-server';
@@ -290,9 +290,9 @@ async function countJobs(system: System): Promise<{ acknowledged: number; lost: 
 
 const missing = [
   spawnSync(redisServer, ['--version']).status !== 0 &&
-    'Redis is missing. Put redis-server on the PATH, or run: node test/programs/install.mjs redis-server',
+    'Redis is missing. Put redis-server on the PATH, or run: node test/third-party/programs/install.mjs redis-server',
   !existsSync(join(platforms, 'node_modules', 'bullmq')) &&
-    'BullMQ is missing. Run: npm ci --prefix test/platforms',
+    'BullMQ is missing. Run: npm ci --prefix test/third-party/platforms',
 ].filter(Boolean);
 if (missing.length > 0) {
   console.error(missing.join('\n'));

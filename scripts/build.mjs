@@ -116,9 +116,9 @@ export function installBuildTools() {
 }
 
 /** Compiles a directory incrementally. */
-function compile(folder, config = folder) {
+function compile(folder) {
   const known = join('dist', '.compiled', `${folder.replaceAll('/', '-')}.json`);
-  run(process.execPath, [tsc, '-p', config, '--incremental', '--tsBuildInfoFile', known]);
+  run(process.execPath, [tsc, '-p', folder, '--incremental', '--tsBuildInfoFile', known]);
 }
 
 const SOURCE_FOLDERS = ['src', 'test', 'bench', 'examples'];
@@ -138,7 +138,7 @@ function forgetLostSources() {
 export function build() {
   const sources = Math.max(
     ...SOURCE_FOLDERS.map((folder) => newestBelow(join(root, folder))),
-    modified(join(root, 'tsconfig.json')),
+    modified(join(root, 'tsconfig.base.json')),
     modified(join(root, 'package-lock.json')),
     modified(import.meta.filename),
     modified(join(import.meta.dirname, 'bundle.mjs')),
@@ -151,7 +151,7 @@ export function build() {
   const isWhole = hasAllTools();
   if (modified(stamp) >= sources || (!isWhole && modified(serverStamp) >= sources)) return;
   forgetLostSources();
-  if (isWhole) compile('src', '.');
+  if (isWhole) run(process.execPath, [tsc, '--build']);
   else {
     // This overwrites the output of a whole build, which then has to start over.
     for (const file of [stamp, join(root, 'dist', '.compiled')])
@@ -162,8 +162,7 @@ export function build() {
   writeCommonJs(root, manifest.exports);
   if (isWhole) {
     buildClientPackage();
-    for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page'])
-      compile(folder);
+    for (const folder of ['bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
   }
   bundlePages();
   buildLabPage();

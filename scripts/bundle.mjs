@@ -16,9 +16,9 @@ const dir = join(dist, 'bundle');
 const ENTRY_POINTS = [
   'cli/main.js',
   'cli/soak/worker.js',
-  'store/lmdb-worker.js',
-  'listeners/threads/client-thread.js',
-  'listeners/threads/port-copier.js',
+  'replication/store/lmdb-worker.js',
+  'server/listeners/threads/client-thread.js',
+  'server/listeners/threads/port-copier.js',
 ];
 
 /** The packages that are part of the server's bundle, with their dependencies. They consist of many small files. */

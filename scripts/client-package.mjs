@@ -19,7 +19,7 @@ function readme() {
 
 /** The client's entry points in `kvraft`, under their names in this package, where `./client` becomes the root. */
 const entries = Object.entries(manifest.exports)
-  .filter(([, { types }]) => /^\.\/dist\/(client|adapters)\//.test(types))
+  .filter(([, { types }]) => types.startsWith('./dist/client/'))
   .map(([name, entry]) => [name === './client' ? '.' : name, entry]);
 
 const moduleOf = (name) => (name === '.' ? 'index' : name.slice('./'.length));
@@ -97,7 +97,7 @@ export function buildClientPackage() {
     {
       require,
       types: types.replace('./dist/', './dist/types/'),
-      default: `./dist/library/${moduleOf(name)}.js`,
+      default: `./dist/server/library/${moduleOf(name)}.js`,
     },
   ]);
   const own = {

@@ -6,6 +6,6 @@ install();
 build();
 run(process.execPath, [
   '--enable-source-maps',
-  join(import.meta.dirname, '..', 'dist', 'test', 'memcached', 'compare-main.js'),
+  join(import.meta.dirname, '..', 'dist', 'test', 'third-party', 'memcached', 'compare-main.js'),
   ...process.argv.slice(2),
 ]);

@@ -4,5 +4,5 @@ import { build, install, run } from './build.mjs';
 
 install();
 build();
-const main = join(import.meta.dirname, '..', 'dist', 'verification', 'fuzz', 'main.js');
+const main = join(import.meta.dirname, '..', 'dist', 'test', 'fuzz', 'main.js');
 run(process.execPath, ['--expose-gc', '--enable-source-maps', main, ...process.argv.slice(2)]);

@@ -1,4 +1,4 @@
-// `npm run pictures`: retakes the manual's screenshots in a browser (`node test/programs/install.mjs
+// `npm run pictures`: retakes the manual's screenshots in a browser (`node test/third-party/programs/install.mjs
 // chromium` installs one). To add a screenshot, add a row to PICTURES.
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';

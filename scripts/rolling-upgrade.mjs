@@ -7,6 +7,6 @@ install();
 build();
 run(process.execPath, [
   '--enable-source-maps',
-  join(import.meta.dirname, '..', 'dist', 'test', 'mixed', 'rolling-upgrade-main.js'),
+  join(import.meta.dirname, '..', 'dist', 'test', 'released', 'mixed', 'rolling-upgrade-main.js'),
   ...process.argv.slice(2),
 ]);

@@ -3,8 +3,8 @@
 // collections.
 import { PerformanceObserver } from 'node:perf_hooks';
 import { startPattern, type Pattern } from './patterns.ts';
-import { ReadView } from '#dist/service/read-view.js';
-import { Service } from '#dist/service/service.js';
+import { ReadView } from '#dist/server/service/read-view.js';
+import { Service } from '#dist/server/service/service.js';
 
 export interface Allocations {
   /** Bytes per request. */

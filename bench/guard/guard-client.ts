@@ -1,4 +1,4 @@
-import type { ClientConnection, ConnectionStream } from '#dist/listeners/client-connection.js';
+import type { ClientConnection, ConnectionStream } from '#dist/server/listeners/client-connection.js';
 
 /** The time from sending a reply until the client's next request arrives. */
 const ROUND_TRIP_MS = 0.1;

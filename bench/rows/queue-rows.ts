@@ -15,7 +15,7 @@ import { standard } from './standard.ts';
 const CONCURRENCY = 50;
 const STALL_MS = 60_000;
 const BACKLOG_JOB_BYTES = 1_024;
-const PLATFORMS = join(THIS_CHECKOUT, 'test', 'platforms');
+const PLATFORMS = join(THIS_CHECKOUT, 'test', 'third-party', 'platforms');
 
 /** The part of BullMQ that these rows use. It is optional, so its own types may be missing. */
 interface BullMq {
@@ -35,7 +35,7 @@ interface Closable extends NodeJS.EventEmitter {
 const whySkipped = (): string | false =>
   existsSync(join(PLATFORMS, 'node_modules', 'bullmq'))
     ? false
-    : 'needs BullMQ: run npm ci --prefix test/platforms';
+    : 'needs BullMQ: run npm ci --prefix test/third-party/platforms';
 
 /** The start time of a phase, followed by the completion time of each job. */
 type Times = number[];

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '#dist/client/index.js';
-import { askAdmin } from '#dist/net/admin-client.js';
+import { askAdmin } from '#dist/replication/net/admin-client.js';
 import { askLeader } from '#dist/server/admin/client.js';
 import type { ServerStatus } from '#dist/server/status.js';
 import { singleServerThreads, type LoadJob, type LoadResult, type SystemName } from '../load/job.ts';

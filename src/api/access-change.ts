@@ -2,10 +2,10 @@
  * Changes to users, roles and tokens, as carried by one log operation. They are encoded as plain ASCII JSON,
  * so that no two decoders can disagree. Keys have one byte per character.
  */
-import { assert } from '../../base/assert.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { PasswordHash } from '../../base/password-hash.ts';
+import { assert } from '../base/assert.ts';
+import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
+import type { PasswordHash } from '../base/password-hash.ts';
 
 /** The key prefixes on which a role grants each permission. An empty prefix matches all keys. */
 export interface Grants {

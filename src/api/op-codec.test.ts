@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeCommand, encodeCommand } from './commands.ts';
+import { decodeCommand, encodeCommand } from '../state/commands.ts';
 import { decodeOp, decodeSentOp, encodeOp } from './op-codec.ts';
 import { table } from './operations.ts';
 import type { BatchCommand, Op } from './ops.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE } from '../base/releases.ts';
-import { bytes, checkSaved, Client, open, run, set, textOf } from './kv.test-support.ts';
+import { bytes, checkSaved, Client, open, run, set, textOf } from '#test/support/state/kv.js';
 import { table, tooNew } from './operations.ts';
 import type { Op } from './ops.ts';
 

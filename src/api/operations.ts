@@ -4,7 +4,7 @@
  */
 import { KvraftError } from '../base/errors.ts';
 import { versionFor } from '../base/releases.ts';
-import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access/access-change.ts';
+import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access-change.ts';
 import {
   boolean,
   clientName,
@@ -29,7 +29,7 @@ import {
 } from './fields.ts';
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
-import { decodeTransaction, encodeTransaction } from './transactions/transaction-codec.ts';
+import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
 
 export type OpName = Op['op'];
 

@@ -1,7 +1,7 @@
 /** The types of the operations in a batch. Their encodings and traits are in `operations.ts`. */
-import type { AccessChange } from './access/access-change.ts';
+import type { AccessChange } from './access-change.ts';
 import type { RedisRequest } from './redis/request.ts';
-import type { Transaction } from './transactions/transaction.ts';
+import type { Transaction } from './transaction.ts';
 
 /** Whether a `set` requires the key to be absent or present. */
 export type When = 'always' | 'absent' | 'present';

@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr/pack';
 import { isBytes, isUint, isUint32 } from './fields.ts';
 import type { Blocked, KeyAccess } from './redis/request.ts';
-import type { TransactionResult } from './transactions/transaction.ts';
+import type { TransactionResult } from './transaction.ts';
 
 /** The statuses of an operation, with their codes in the storage and the state hash. Never reuse a code. */
 const statusCodes = {

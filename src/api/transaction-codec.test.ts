@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Transaction } from './transaction.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
-import { allOf } from './transactions.test-support.ts';
+import { allOf } from '#test/support/state/txn/transactions.js';
 
 const value = Buffer.from('v');
 const all = { start: 'a', end: null };

@@ -3,11 +3,11 @@
  * Keys and values are byte strings, and enumerations are indexes into a list.
  */
 import { Packr } from 'msgpackr/pack';
-import { textOf } from '../../base/byte-strings.ts';
-import { limits } from '../../base/limits.ts';
-import { decodeKey, encodeKey, isBytes, isUint } from '../fields.ts';
-import type { Op } from '../ops.ts';
-import type { OpResult } from '../replies.ts';
+import { textOf } from '../base/byte-strings.ts';
+import { limits } from '../base/limits.ts';
+import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
+import type { Op } from './ops.ts';
+import type { OpResult } from './replies.ts';
 import {
   comparedBy,
   relations,

@@ -1,8 +1,8 @@
 /** A transaction is a set of reads and writes that is chosen by conditions and applied atomically. */
 
-import type { KeyRange } from '../access/access-change.ts';
+import type { KeyRange } from './access-change.ts';
 
-export type { KeyRange } from '../access/access-change.ts';
+export type { KeyRange } from './access-change.ts';
 
 /** Returns the range that contains only this key. */
 export const oneKey = (key: string): KeyRange => ({ start: key, end: `${key}\0` });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../net/transport.test-support.ts';
+import { ManualClock } from '#test/support/replication/net/transport.js';
 import { ReasonLog } from './reason-log.ts';
 
 test('a reason is reported once, and again only after a different reason', () => {

@@ -5,10 +5,10 @@ import type { Credentials } from '../client/credentials.ts';
 import { Link } from '../client/link.ts';
 import { tcpDial } from '../client/tcp-dial.ts';
 import type { ServerDescription } from '../server/description.ts';
-import type { Tls } from '../tls/tls.ts';
-import { outgoingTls } from '../tls/tls-mode.ts';
-import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
-import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
+import type { Tls } from '../base/tls/tls.ts';
+import { outgoingTls } from '../base/tls/tls-mode.ts';
+import type { RpcServerAddress } from '../api/rpc/rpc-handshake.ts';
+import { parseReply } from '../api/rpc/rpc-replies.ts';
 
 const TIMEOUT_MS = 2_000;
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Command, type CommanderError } from 'commander';
 import type { KvraftError } from '../base/errors.ts';
-import { generateHistory } from '../verification/linearizability/generator.test-support.ts';
+import { generateHistory } from '#test/support/verification/linearizability/generator.js';
 import { formatHistory } from '../verification/linearizability/history-json.ts';
 import { registerCheck } from './check-command.ts';
 

@@ -6,7 +6,7 @@ import { limits } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { Access } from '../client/index.ts';
-import { flag, list, optional, record, text } from '../protocols/http/http-shapes.ts';
+import { flag, list, optional, record, text } from '../server/protocols/http/http-shapes.ts';
 import type { RunningServer } from '../server/server.ts';
 import { connectAsOwner } from './owner-client.ts';
 

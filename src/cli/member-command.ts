@@ -1,7 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
-import { portOf, type ServerEndpoints } from '../net/server-address.ts';
-import { takenBy, type MemberChange } from '../replica/members/changes.ts';
+import { portOf, type ServerEndpoints } from '../replication/net/server-address.ts';
+import { takenBy, type MemberChange } from '../replication/replica/members/changes.ts';
 import { askServers } from '../server/admin/client.ts';
 import { PORT_MAX } from '../server/config-listeners.ts';
 import { secretOfEnvironment } from '../server/config-security.ts';

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { DURATION_RULE, parseDuration as readDuration } from '../base/input/parse-duration.ts';
 import { parseListen, type ListenerConfig } from '../server/config-listeners.ts';
-import { textDialectNames } from '../protocols/text/wire/text-dialects.ts';
+import { textDialectNames } from '../server/protocols/text/wire/text-dialects.ts';
 
 export const DEFAULT_CONFIG = 'config.json';
 

@@ -4,8 +4,8 @@ import { randomPrng } from '../base/random-prng.ts';
 import type { Dial } from '../client/dial.ts';
 import type { Client } from '../client/index.ts';
 import { openClient } from '../client/open-client.ts';
-import { PortClientStream } from '../embedded/port-client-stream.ts';
-import { PortConnectionStream } from '../embedded/port-connection-stream.ts';
+import { PortClientStream } from '../server/embedded/port-client-stream.ts';
+import { PortConnectionStream } from '../server/embedded/port-connection-stream.ts';
 import type { RunningServer } from '../server/server.ts';
 
 /**

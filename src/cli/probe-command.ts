@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { clientFiles } from '../server/config-security.ts';
 import { readConfig } from '../server/config.ts';
-import { openTls } from '../tls/open-tls.ts';
+import { openTls } from '../base/tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 import { configOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';

@@ -6,8 +6,8 @@ import { connect, isIP, type Socket } from 'node:net';
 import { KvraftError } from '../base/errors.ts';
 import { hostOptions } from '../base/host-options.ts';
 import { addressText, type ServerAddress } from '../client/address.ts';
-import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '../protocols/rpc/wire/rpc-handshake.ts';
-import { namesTlsFault } from '../tls/tls-faults.ts';
+import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '../api/rpc/rpc-handshake.ts';
+import { namesTlsFault } from '../base/tls/tls-faults.ts';
 
 /** How a command is given its TLS files. */
 export const CLIENT_TLS = 'use --ca, --cert and --key, or the tls setting of the configuration';
@@ -91,7 +91,7 @@ async function speaksPlaintext({ host, port }: ServerAddress): Promise<boolean> 
     socket.once('data', ([first]: Buffer) => resolve(first !== TLS_ALERT));
   });
   if (await responds) return true;
-  const { askAdmin, Unwelcome } = await import('../net/admin-client.ts');
+  const { askAdmin, Unwelcome } = await import('../replication/net/admin-client.ts');
   return askAdmin({ host, port, timeoutMs: PROBE_MS_MAX }, { ask: 'status' }).then(
     () => true,
     (error: unknown) => error instanceof Unwelcome,

@@ -5,7 +5,7 @@ import type { ListenerConfig } from '../server/config-listeners.ts';
 import { readConfig } from '../server/config.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
 import { startServer } from '../server/start-server.ts';
-import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
+import type { TextDialectName } from '../server/protocols/text/wire/text-dialects.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
 import {
   configOption,

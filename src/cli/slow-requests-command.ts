@@ -1,8 +1,13 @@
 import type { Command } from 'commander';
 import { bytesOf } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { Address } from '../net/tcp-sockets.ts';
-import { durationText, type SlowRequest, type Step, type StepName } from '../replica/traces/slow-request.ts';
+import type { Address } from '../replication/net/tcp-sockets.ts';
+import {
+  durationText,
+  type SlowRequest,
+  type Step,
+  type StepName,
+} from '../replication/replica/traces/slow-request.ts';
 import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
 import {
   joinRequests,

@@ -1,4 +1,4 @@
-import type { ClusterKeys } from '../net/tcp-sockets.ts';
+import type { ClusterKeys } from '../replication/net/tcp-sockets.ts';
 import { monitorAddress, serverAddress } from '../server/addresses.ts';
 import { askAt, statusRow } from '../server/admin/client.ts';
 import type { Members } from '../server/description.ts';

@@ -20,12 +20,12 @@ import {
   type CheckResult,
   type Server,
 } from '../verification/tester/index.ts';
-import { openTls } from '../tls/open-tls.ts';
+import { openTls } from '../base/tls/open-tls.ts';
 import {
   textDialectNames,
   textDialects,
   type TextDialectName,
-} from '../protocols/text/wire/text-dialects.ts';
+} from '../server/protocols/text/wire/text-dialects.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';

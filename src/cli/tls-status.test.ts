@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { TlsMode } from '../tls/tls-mode.ts';
+import type { TlsMode } from '../base/tls/tls-mode.ts';
 import { formatTlsChange } from './tls-status.ts';
 
 const rows = (...modes: (TlsMode | 'off' | 'down')[]) =>

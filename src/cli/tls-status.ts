@@ -1,4 +1,4 @@
-import type { ConnectionUsage } from '../listeners/tls-usage.ts';
+import type { ConnectionUsage } from '../server/listeners/tls-usage.ts';
 import type { StatusRow, TlsStatus } from '../server/status.ts';
 
 type Row = StatusRow<{ readonly id: number; readonly tls?: TlsStatus }>;

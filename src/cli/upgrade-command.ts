@@ -4,7 +4,7 @@ import { KvraftError } from '../base/errors.ts';
 import { monitorAddress } from '../server/addresses.ts';
 import { askToFinish } from '../server/admin/client.ts';
 import { programVersion } from '../server/program-version.ts';
-import type { Address } from '../net/tcp-sockets.ts';
+import type { Address } from '../replication/net/tcp-sockets.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';

@@ -1,11 +1,11 @@
 import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
-import { Identity } from '../replica/members/identity.ts';
-import { dumpWal, NOT_USABLE } from '../wal/dump.ts';
-import { SLOTS_FILE } from '../wal/hard-state-slots.ts';
-import { nodeVfs } from '../wal/node-vfs.ts';
-import { sequenceOf } from '../wal/segment.ts';
+import { Identity } from '../replication/replica/members/identity.ts';
+import { dumpWal, NOT_USABLE } from '../replication/wal/dump.ts';
+import { SLOTS_FILE } from '../replication/wal/hard-state-slots.ts';
+import { nodeVfs } from '../replication/wal/node-vfs.ts';
+import { sequenceOf } from '../replication/wal/segment.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 

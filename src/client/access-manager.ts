@@ -1,8 +1,8 @@
 import { KvraftError } from '../base/errors.ts';
 import { hashPassword } from '../base/password-hash.ts';
 import { makeToken } from '../base/token.ts';
-import { parseReply, type AccessPage } from '../protocols/rpc/wire/rpc-replies.ts';
-import { excessOf, tooNew, type UserChange, type AccessChange } from '../protocols/rpc/wire/rpc-requests.ts';
+import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
+import { excessOf, tooNew, type UserChange, type AccessChange } from '../api/rpc/rpc-requests.ts';
 import {
   accessFailure,
   checkedName,
@@ -10,8 +10,8 @@ import {
   checkedRole,
   checkedTokenId,
   emptyQuota,
-} from '../wire/access-changes.ts';
-import type { RangeGrant } from '../wire/access-page.ts';
+} from '../api/wire/access-changes.ts';
+import type { RangeGrant } from '../api/wire/access-page.ts';
 import type {
   Access,
   AccessInfo,

@@ -4,7 +4,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../base/node-clock.ts';
 import { createPrng } from '../base/prng.ts';
-import { encodeRefusal, encodeWelcome } from '../protocols/rpc/wire/rpc-handshake.ts';
+import { encodeRefusal, encodeWelcome } from '../api/rpc/rpc-handshake.ts';
 import { AddressRotation } from './address-rotation.ts';
 import { openClient } from './open-client.ts';
 import { tcpDial } from './tcp-dial.ts';

@@ -1,9 +1,9 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
-import { feature } from '../protocols/rpc/wire/rpc-handshake.ts';
-import { parseReply, type RpcBackup } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import { feature } from '../api/rpc/rpc-handshake.ts';
+import { parseReply, type RpcBackup } from '../api/rpc/rpc-replies.ts';
+import type { RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { addressText } from './address.ts';
 import type { CallDone } from './calls.ts';
 import type { ClientCore } from './core.ts';

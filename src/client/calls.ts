@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
 import type { Prng } from '../base/prng.ts';
-import type { RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import type { RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { backoffMs } from './timings.ts';
 import type { Link } from './link.ts';
 import type { LinkReply } from './pending-requests.ts';

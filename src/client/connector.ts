@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
-import type { RpcWelcome } from '../protocols/rpc/wire/rpc-handshake.ts';
+import type { RpcWelcome } from '../api/rpc/rpc-handshake.ts';
 import type { ServerAddress } from './address.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { Dial } from './dial.ts';

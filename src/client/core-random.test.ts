@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
 import { createPrng, type Prng } from '../base/prng.ts';
-import { encodeCommand } from '../kv/commands.ts';
-import { parseReply, type RpcWatchPage } from '../protocols/rpc/wire/rpc-replies.ts';
+import { encodeCommand } from '../state/commands.ts';
+import { parseReply, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
 import type { ClientCore } from './core.ts';
-import { FakeCluster, type FakeServer } from './fake-cluster.test-support.ts';
-import { Script, type ScriptedCall } from './script.test-support.ts';
+import { FakeCluster, type FakeServer } from '#test/support/client/fake-cluster.js';
+import { Script, type ScriptedCall } from '#test/support/client/script.js';
 
 const SEEDS = process.env['KVRAFT_TEST_FULL'] === undefined ? 60 : 2_000;
 const STEPS = 60;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
-import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
-import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
-import { CLUSTER_ID, FakeCluster } from './fake-cluster.test-support.ts';
+import { rpcLimits } from '../api/rpc/rpc-limits.ts';
+import { parseReply } from '../api/rpc/rpc-replies.ts';
+import type { Op } from '../api/rpc/rpc-requests.ts';
+import { CLUSTER_ID, FakeCluster } from '#test/support/client/fake-cluster.js';
 import type { ClientCore } from './core.ts';
-import type { FakePipe } from './fake-pipe.test-support.ts';
-import { Script, ScriptedCall } from './script.test-support.ts';
-import { sleepyClock } from './sleepy-clock.test-support.ts';
+import type { FakePipe } from '#test/support/client/fake-pipe.js';
+import { Script, ScriptedCall } from '#test/support/client/script.js';
+import { sleepyClock } from '#test/support/client/sleepy-clock.js';
 
 /** Runs three appends and a read, and returns the final value. */
 function converse(cluster: FakeCluster, core: ClientCore): string {

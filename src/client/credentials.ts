@@ -1,10 +1,10 @@
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { trimWord } from '../base/input/words.ts';
-import type { Credentials } from '../protocols/rpc/wire/rpc-requests.ts';
+import type { Credentials } from '../api/rpc/rpc-requests.ts';
 import { checkNames, invalid } from './input.ts';
 import type { ConnectOptions } from './options.ts';
 
-export type { Credentials } from '../protocols/rpc/wire/rpc-requests.ts';
+export type { Credentials } from '../api/rpc/rpc-requests.ts';
 
 /** Calls back with the credentials, or with the reason why they are unavailable. Called for every login. */
 export type CredentialsProvider = (done: (credentials: Credentials | KvraftError) => void) => void;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { KvraftError } from '../base/errors.ts';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../verification/testing/index.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import type { Client, RangeOptions } from './index.ts';
 import type { Bytes } from './options.ts';

@@ -1,5 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
-import { prefixEnd } from '../protocols/rpc/wire/rpc-requests.ts';
+import { prefixEnd } from '../api/rpc/rpc-requests.ts';
 import type { Client, DeletePrefixResult, DeleteResult } from './client.ts';
 import { bytesOf, bytesText } from './input.ts';
 import type { Bytes, WriteOptions } from './options.ts';

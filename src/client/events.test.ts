@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, test } from 'node:test';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../verification/testing/index.ts';
 import type { ConnectedServer, KvraftError } from './index.ts';
 
 const cluster = await startTestCluster({ servers: 3 });

@@ -12,5 +12,5 @@ export type { Entry, KeyEntry, StoredValue } from './entry.ts';
 export type { Credentials } from './credentials.ts';
 export type { ClientEvents, ConnectedServer } from './events.ts';
 export type * from './live.ts';
-export type { TlsFiles } from '../tls/tls-files.ts';
+export type { TlsFiles } from '../base/tls/tls-files.ts';
 export type * from './options.ts';

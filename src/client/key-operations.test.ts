@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Client } from './client.ts';
-import { FakeCluster } from './fake-cluster.test-support.ts';
+import { FakeCluster } from '#test/support/client/fake-cluster.js';
 import { openClient } from './open-client.ts';
 
 interface Bench {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { inspect } from 'node:util';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../verification/testing/index.ts';
 
 const cluster = await startTestCluster({ servers: 3 });
 const connect = () => cluster.client({ timeout: 60_000 });

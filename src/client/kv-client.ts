@@ -6,9 +6,9 @@ import {
   type RpcKeyChange,
   type RpcRangeEntry,
   type RpcRecord,
-} from '../protocols/rpc/wire/rpc-replies.ts';
-import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
-import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
+} from '../api/rpc/rpc-replies.ts';
+import { rpcLimits } from '../api/rpc/rpc-limits.ts';
+import type { Op } from '../api/rpc/rpc-requests.ts';
 import { AccessManager, QuotaManager } from './access-manager.ts';
 import type { Access } from './access.ts';
 import type { Quotas } from './quotas.ts';

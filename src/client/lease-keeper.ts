@@ -1,8 +1,8 @@
 import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
-import { failureOf } from '../wire/op-failures.ts';
+import type { OpResult } from '../api/rpc/rpc-replies.ts';
+import type { Op } from '../api/rpc/rpc-requests.ts';
+import { failureOf } from '../api/wire/op-failures.ts';
 import type { ClientCore } from './core.ts';
 import type { CallOutcome, PendingCall } from './pending-call.ts';
 

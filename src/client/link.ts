@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts';
 import { errorCodes, KvraftError, messageOf, decoded, type ErrorCode } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
 import { FrameDecoder } from '../base/frame.ts';
-import { tlsFault } from '../tls/tls-faults.ts';
+import { tlsFault } from '../base/tls/tls-faults.ts';
 import {
   allClientFeatures,
   decodeAnswer,
@@ -14,10 +14,10 @@ import {
   RPC_VERSION,
   type RpcServerAddress,
   type RpcWelcome,
-} from '../protocols/rpc/wire/rpc-handshake.ts';
-import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
-import { decodeReply, parseReply, type RpcError } from '../protocols/rpc/wire/rpc-replies.ts';
-import { encodeRequest, type RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+} from '../api/rpc/rpc-handshake.ts';
+import { rpcLimits } from '../api/rpc/rpc-limits.ts';
+import { decodeReply, parseReply, type RpcError } from '../api/rpc/rpc-replies.ts';
+import { encodeRequest, type RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { addressText } from './address.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { ClientStream, Dial } from './dial.ts';

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { ClientCore } from './core.ts';
-import { FakeCluster } from './fake-cluster.test-support.ts';
+import { FakeCluster } from '#test/support/client/fake-cluster.js';
 import { LockKeeper } from './lock-keeper.ts';
 import type { CallOutcome } from './pending-call.ts';
-import { Script } from './script.test-support.ts';
-import { sleepyClock } from './sleepy-clock.test-support.ts';
+import { Script } from '#test/support/client/script.js';
+import { sleepyClock } from '#test/support/client/sleepy-clock.js';
 
 const LOCK = 'lock';
 

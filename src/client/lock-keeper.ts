@@ -1,8 +1,8 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import { parseReply, type OpResult, type RpcWatchPage } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { Op, RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
-import { failureOf } from '../wire/op-failures.ts';
+import { parseReply, type OpResult, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
+import type { Op, RpcRequest } from '../api/rpc/rpc-requests.ts';
+import { failureOf } from '../api/wire/op-failures.ts';
 import type { CallRequest } from './calls.ts';
 import type { ClientCore } from './core.ts';
 import { LeaseKeeper } from './lease-keeper.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, test } from 'node:test';
 import type { KvraftError } from '../base/errors.ts';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../verification/testing/index.ts';
 
 const cluster = await startTestCluster({ servers: 1 });
 after(() => cluster.close());

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { makeToken } from '../base/token.ts';
-import { AccessScript, known } from '../kv/access/access-script.test-support.ts';
-import { parseReply, type RpcWatchPage } from '../protocols/rpc/wire/rpc-replies.ts';
+import { AccessScript, known } from '#test/support/state/access/access-script.js';
+import { parseReply, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
 import type { ClientCore } from './core.ts';
 import type { Credentials } from './credentials.ts';
-import { FakeCluster } from './fake-cluster.test-support.ts';
+import { FakeCluster } from '#test/support/client/fake-cluster.js';
 import type { CallOutcome } from './pending-call.ts';
-import { Script, type ScriptedCall } from './script.test-support.ts';
+import { Script, type ScriptedCall } from '#test/support/client/script.js';
 
 const ada = { user: 'ada', password: 'secret' };
 

@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
-import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { LoginRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import { parseReply } from '../api/rpc/rpc-replies.ts';
+import type { LoginRequest } from '../api/rpc/rpc-requests.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { PendingRequest } from './pending-requests.ts';
 import { timings } from './timings.ts';

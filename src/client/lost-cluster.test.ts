@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply } from '../api/rpc/rpc-replies.ts';
 import type { ClientCore } from './core.ts';
-import { FakeCluster } from './fake-cluster.test-support.ts';
-import { Script, ScriptedCall } from './script.test-support.ts';
+import { FakeCluster } from '#test/support/client/fake-cluster.js';
+import { Script, ScriptedCall } from '#test/support/client/script.js';
 
 const OTHER = 'f'.repeat(32);
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AccessScript } from '../kv/access/access-script.test-support.ts';
-import { FakeCluster } from './fake-cluster.test-support.ts';
-import { Script } from './script.test-support.ts';
+import { AccessScript } from '#test/support/state/access/access-script.js';
+import { FakeCluster } from '#test/support/client/fake-cluster.js';
+import { Script } from '#test/support/client/script.js';
 
 const KEY = 'a/key';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Client, set } from '../kv/kv.test-support.ts';
-import { FakeCluster } from './fake-cluster.test-support.ts';
+import { Client, set } from '#test/support/state/kv.js';
+import { FakeCluster } from '#test/support/client/fake-cluster.js';
 import { RangeReader } from './range-reader.ts';
 import { untraced } from './spans.ts';
 

@@ -1,7 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
-import { parseReply, type RpcRangeEntry, type RpcRangePage } from '../protocols/rpc/wire/rpc-replies.ts';
-import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
-import type { Past, RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import { parseReply, type RpcRangeEntry, type RpcRangePage } from '../api/rpc/rpc-replies.ts';
+import { rpcLimits } from '../api/rpc/rpc-limits.ts';
+import type { Past, RpcRequest } from '../api/rpc/rpc-requests.ts';
 import type { Range } from './client.ts';
 import type { Link } from './link.ts';
 import type { ClientParts } from './parts.ts';

@@ -1,8 +1,8 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
-import { parseReply, type RpcRestore } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { RestoreRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import { parseReply, type RpcRestore } from '../api/rpc/rpc-replies.ts';
+import type { RestoreRequest } from '../api/rpc/rpc-requests.ts';
 import type { ClientCore } from './core.ts';
 import type { CallOutcome } from './pending-call.ts';
 

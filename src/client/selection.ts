@@ -1,5 +1,5 @@
 /** Validates the options that select keys and changes. All functions throw `INVALID_ARGUMENT`. */
-import { type Past, prefixEnd } from '../protocols/rpc/wire/rpc-requests.ts';
+import { type Past, prefixEnd } from '../api/rpc/rpc-requests.ts';
 import { bytesText, invalid, keyText, positiveInteger, versionNumber } from './input.ts';
 import type { RangeOptions, ReadOptions, WatchOptions } from './options.ts';
 

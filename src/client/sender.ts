@@ -1,12 +1,12 @@
 import { KvraftError } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
-import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { Op, RpcRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import type { OpResult } from '../api/rpc/rpc-replies.ts';
+import type { Op, RpcRequest } from '../api/rpc/rpc-requests.ts';
 import type { BatchResult } from './client.ts';
 import { fenceOf, timeoutMs, viewOf } from './input.ts';
 import type { CallOptions, WriteOptions } from './options.ts';
 import type { ClientParts } from './parts.ts';
-import { batchFailureOf, failureOf } from '../wire/op-failures.ts';
+import { batchFailureOf, failureOf } from '../api/wire/op-failures.ts';
 import { onAbort } from '../base/on-abort.ts';
 import type { ClientCore } from './core.ts';
 import { endError, type CallOutcome, type PendingCall } from './pending-call.ts';

@@ -1,6 +1,6 @@
 import type { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
-import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
+import type { RpcServerAddress } from '../api/rpc/rpc-handshake.ts';
 import { addressText, type ServerAddress } from './address.ts';
 import type { FinalCode } from './pending-call.ts';
 import { timings, backoffMs } from './timings.ts';

@@ -1,7 +1,7 @@
 import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Prng } from '../base/prng.ts';
-import { parseReply, type BatchVerdict, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply, type BatchVerdict, type OpResult } from '../api/rpc/rpc-replies.ts';
 import { backoffMs } from './timings.ts';
 import type { Link } from './link.ts';
 import type { LinkReply } from './pending-requests.ts';

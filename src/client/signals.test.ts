@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { after, test } from 'node:test';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../verification/testing/index.ts';
 
 const cluster = await startTestCluster({ servers: 1 });
 after(() => cluster.close());

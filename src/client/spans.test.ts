@@ -6,7 +6,7 @@ import {
   InMemorySpanExporter,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../verification/testing/index.ts';
 
 const exporter = new InMemorySpanExporter();
 trace.setGlobalTracerProvider(

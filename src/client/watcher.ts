@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
-import { parseReply, type RpcEvent, type RpcWatchPage } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { WatchRequest } from '../protocols/rpc/wire/rpc-requests.ts';
+import { parseReply, type RpcEvent, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
+import type { WatchRequest } from '../api/rpc/rpc-requests.ts';
 import type { Watch, WatchEvent } from './client.ts';
 import type { ClientCore } from './core.ts';
 import { PutEventView, ValueView } from './entry-view.ts';

@@ -1,7 +1,7 @@
 import type { Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import { isUrgent, requestBytes, type Fence, type Op } from '../protocols/rpc/wire/rpc-requests.ts';
+import type { OpResult } from '../api/rpc/rpc-replies.ts';
+import { isUrgent, requestBytes, type Fence, type Op } from '../api/rpc/rpc-requests.ts';
 import { endError, type CallOutcome, type EndCode, type PendingCall } from './pending-call.ts';
 import type { Link } from './link.ts';
 

@@ -1,4 +1,4 @@
-import { readsBack } from '../protocols/rpc/wire/rpc-requests.ts';
+import { readsBack } from '../api/rpc/rpc-requests.ts';
 import type { WriteCall } from './write-call.ts';
 
 /** The limits of one batch. A single call is sent even if it exceeds them. */

@@ -1,4 +1,4 @@
-import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
+import type { Address, ClusterKeys } from '../replication/net/tcp-sockets.ts';
 import type { ClusterConfig, ServerConfig } from './config.ts';
 import type { MonitorConfig } from './config-monitors.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
 import { silentLogger } from '../base/logger.ts';
-import { exploreFaults } from '../verification/fault-injection.test-support.ts';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { AuditLog } from './audit-log.ts';
 
 /** A partial line that a full disk left in the file before a restart. */

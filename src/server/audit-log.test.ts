@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { silentLogger, type Logger } from '../base/logger.ts';
-import type { AuditEntry } from '../service/access/audit.ts';
-import { ManualClock, until } from '../net/transport.test-support.ts';
+import type { AuditEntry } from './service/access/audit.ts';
+import { ManualClock, until } from '#test/support/replication/net/transport.js';
 import { AuditLog } from './audit-log.ts';
 
 const options = { timeout: 20_000 };

@@ -5,7 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { ReasonLog } from '../base/reason-log.ts';
-import type { Audit, AuditEntry } from '../service/access/audit.ts';
+import type { Audit, AuditEntry } from './service/access/audit.ts';
 import type { AuditConfig } from './config-security.ts';
 
 /** The buffer limit for a slow or full disk, in characters. Further entries are dropped and counted. */

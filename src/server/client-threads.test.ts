@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { portSharing } from '../listeners/threads/shared-ports.ts';
+import { portSharing } from './listeners/threads/shared-ports.ts';
 import { checkClientThreads, usualClientThreads } from './client-threads.ts';
 import { coresOfQuota } from './process-limits.ts';
 

@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
-import type { PortSharing } from '../listeners/threads/shared-ports.ts';
-import { isLoopback } from '../net/server-address.ts';
+import type { PortSharing } from './listeners/threads/shared-ports.ts';
+import { isLoopback } from '../replication/net/server-address.ts';
 import { coresMax, openFilesMax } from './process-limits.ts';
 
 /** This many client threads saturate the serving thread with any protocol. */

@@ -5,10 +5,10 @@ import { decodeText, splitLines } from '../base/input/text.ts';
 import { silentLogger, type Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { ReasonLog } from '../base/reason-log.ts';
-import { secretKey, type ClusterSecret, type SecretKey } from '../net/cluster-secret.ts';
-import type { ClusterKeys } from '../net/tcp-sockets.ts';
-import { openTls } from '../tls/open-tls.ts';
-import type { TlsSettings } from '../tls/tls-mode.ts';
+import { secretKey, type ClusterSecret, type SecretKey } from '../replication/net/cluster-secret.ts';
+import type { ClusterKeys } from '../replication/net/tcp-sockets.ts';
+import { openTls } from '../base/tls/open-tls.ts';
+import type { TlsSettings } from '../base/tls/tls-mode.ts';
 import type { SecretConfig } from './config-security.ts';
 
 /** An eavesdropper on a handshake could brute-force a shorter secret offline. */

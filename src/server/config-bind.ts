@@ -1,4 +1,4 @@
-import { isLoopback } from '../net/server-address.ts';
+import { isLoopback } from '../replication/net/server-address.ts';
 import type { ConfigFields } from './config-fields.ts';
 
 /** The host settings in the entry of a server or monitor. An omitted setting is an empty string. */

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { savedForms, unsupportedForms } from '../base/input/saved-forms.test-support.ts';
+import { savedForms, unsupportedForms } from '#test/support/base/input/saved-forms.js';
 import { silentLogger } from '../base/logger.ts';
 import { checkDoubts } from './config-doubts.ts';
 import type { Environment } from './config-fields.ts';

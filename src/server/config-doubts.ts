@@ -3,8 +3,8 @@ import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
 import { isDecomposed } from '../base/input/text.ts';
 import type { Logger } from '../base/logger.ts';
-import { Identity } from '../replica/members/identity.ts';
-import { nodeVfs } from '../wal/node-vfs.ts';
+import { Identity } from '../replication/replica/members/identity.ts';
+import { nodeVfs } from '../replication/wal/node-vfs.ts';
 import type { ClusterConfig } from './config.ts';
 
 /**

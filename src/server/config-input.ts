@@ -1,5 +1,5 @@
-import type { EngineName } from '../replica/members/identity.ts';
-import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
+import type { EngineName } from '../replication/replica/members/identity.ts';
+import type { TextDialectName } from './protocols/text/wire/text-dialects.ts';
 
 /** An object whose property names may be capitalized, as is common in `config.json`. */
 type EitherCase<T> = T | { readonly [Name in keyof T as Capitalize<Name & string>]: T[Name] };

@@ -1,12 +1,12 @@
 import { assert } from '../base/assert.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
+import type { RpcServerAddress } from '../api/rpc/rpc-handshake.ts';
 import {
   redirectsByAddress,
   textDialectNames,
   textDialects,
   type TextDialectName,
-} from '../protocols/text/wire/text-dialects.ts';
+} from './protocols/text/wire/text-dialects.ts';
 import type { ConfigFields } from './config-fields.ts';
 
 /** The client protocols that a server supports. */

@@ -1,7 +1,7 @@
 import { limits } from '../base/limits.ts';
-import type { EngineName } from '../replica/members/identity.ts';
-import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
-import type { PrimaryBackupTimings } from '../replica/open-primary-backup.ts';
+import type { EngineName } from '../replication/replica/members/identity.ts';
+import { VIEW_SERVER_IDS_FROM } from '../replication/replica/view-server-ids.ts';
+import type { PrimaryBackupTimings } from '../replication/replica/open-primary-backup.ts';
 import { parseHost, type HostEntry, type HostConfig } from './config-bind.ts';
 import type { ConfigFields, TopFields } from './config-fields.ts';
 import { PORT_MAX } from './config-listeners.ts';

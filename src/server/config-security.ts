@@ -1,8 +1,8 @@
 /** The security settings of the configuration: TLS, the cluster secret and the audit log. */
 
 import { resolve } from 'node:path';
-import type { TlsFiles } from '../tls/tls-files.ts';
-import { tlsModes, type TlsSettings } from '../tls/tls-mode.ts';
+import type { TlsFiles } from '../base/tls/tls-files.ts';
+import { tlsModes, type TlsSettings } from '../base/tls/tls-mode.ts';
 import { ConfigFields, Variables, type TopFields, type Environment } from './config-fields.ts';
 
 /** The TLS settings of a cluster, with absolute paths. */

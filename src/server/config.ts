@@ -3,14 +3,14 @@ import { dirname, resolve } from 'node:path';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { decodeLeniently } from '../base/input/text.ts';
 import { limits } from '../base/limits.ts';
-import type { HistoryLimits } from '../kv/history/history.ts';
-import { defaultReplicaOptions, type ReplicaOptions } from '../replica/options.ts';
-import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
+import type { HistoryLimits } from '../state/history/history.ts';
+import { defaultReplicaOptions, type ReplicaOptions } from '../replication/replica/options.ts';
+import type { TextDialectName } from './protocols/text/wire/text-dialects.ts';
 import { parseHost, resolveHost, type HostEntry, type HostConfig } from './config-bind.ts';
 import { ConfigFields, Variables, type TopFields, type Environment } from './config-fields.ts';
 import { parseConfigJson } from './config-json.ts';
 import { parseEngine, type EngineConfig } from './config-monitors.ts';
-import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
+import { VIEW_SERVER_IDS_FROM } from '../replication/replica/view-server-ids.ts';
 import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './config-listeners.ts';
 import { usualClientThreads } from './client-threads.ts';
 import {

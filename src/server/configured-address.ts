@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
-import { portOf, type ServerEndpoints } from '../net/server-address.ts';
+import { portOf, type ServerEndpoints } from '../replication/net/server-address.ts';
 import {
   listenerName,
   parseListen,

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
-import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
-import type { Peers } from '../net/tcp-transport.ts';
-import type { AddressBook } from '../replica/members/address-book.ts';
+import type { Address, ClusterKeys } from '../replication/net/tcp-sockets.ts';
+import type { Peers } from '../replication/net/tcp-transport.ts';
+import type { AddressBook } from '../replication/replica/members/address-book.ts';
 import { monitorAddress, serverAddress } from './addresses.ts';
 import type { ClusterConfig } from './config.ts';
 import { monitorNode } from './config-monitors.ts';

@@ -1,9 +1,4 @@
-import {
-  memberIdOf,
-  revisionOf,
-  type EtcdBackend,
-  type EtcdCluster,
-} from '../protocols/etcd/etcd-backend.ts';
+import { memberIdOf, revisionOf, type EtcdBackend, type EtcdCluster } from './protocols/etcd/etcd-backend.ts';
 import { endpointsOf } from './configured-address.ts';
 import { bytesInUse, defragment } from './disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';

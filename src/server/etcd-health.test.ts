@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HttpReply } from '../protocols/etcd/gateway/http-reply.ts';
+import type { HttpReply } from './protocols/etcd/gateway/http-reply.ts';
 import { etcdHealthPages } from './etcd-health.ts';
 
 /** Returns the status and body of a page, on a healthy server whose status has these changes. */

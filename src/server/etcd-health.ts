@@ -1,5 +1,5 @@
-import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
-import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
+import type { GatewayPage } from './protocols/etcd/gateway/gateway.ts';
+import { answerJson, answerText } from './protocols/etcd/gateway/http-reply.ts';
 import type { ListenerContext } from './listener-context.ts';
 
 /** The timeout of a health check. Probes usually give up after one second. */

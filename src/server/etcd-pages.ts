@@ -1,8 +1,8 @@
-import { API_VERSION } from '../protocols/etcd/answers/maintenance-answers.ts';
-import { memberIdOf } from '../protocols/etcd/etcd-backend.ts';
-import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
-import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
-import type { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
+import { API_VERSION } from './protocols/etcd/answers/maintenance-answers.ts';
+import { memberIdOf } from './protocols/etcd/etcd-backend.ts';
+import type { GatewayPage } from './protocols/etcd/gateway/gateway.ts';
+import { answerJson, answerText } from './protocols/etcd/gateway/http-reply.ts';
+import type { GrpcCounts } from './protocols/etcd/grpc/grpc-counts.ts';
 import { etcdHealthPages } from './etcd-health.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
 import { bytesInUse } from './disk-usage.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { refusal } from '../protocols/etcd/etcd-error.ts';
-import { openStore, serve } from '../protocols/etcd/etcd.test-support.ts';
-import { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
-import { fieldsOf, PUT, RawClient, WATCH } from '../protocols/etcd/http2/raw-client.test-support.ts';
+import { refusal } from './protocols/etcd/etcd-error.ts';
+import { openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';
+import { GrpcCounts } from './protocols/etcd/grpc/grpc-counts.ts';
+import { fieldsOf, PUT, RawClient, WATCH } from '#test/support/server/protocols/etcd/http2/raw-client.js';
 import { grpcMetricsOf } from './grpc-metrics.ts';
 
 test('gRPC requests are counted by method and status code', async (t) => {

@@ -1,4 +1,4 @@
-import type { GrpcCounts, MethodCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
+import type { GrpcCounts, MethodCounts } from './protocols/etcd/grpc/grpc-counts.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
 /** The names of the gRPC status codes in metric labels, indexed by code. */

@@ -1,10 +1,10 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { HttpExchange } from '../protocols/http/http-exchange.ts';
-import { route, type HttpRoute } from '../protocols/http/http-route.ts';
-import { flag, record } from '../protocols/http/http-shapes.ts';
-import type { Replicator } from '../replica/replicator.ts';
-import type { Principal } from '../service/access/principal.ts';
+import type { HttpExchange } from './protocols/http/http-exchange.ts';
+import { route, type HttpRoute } from './protocols/http/http-route.ts';
+import { flag, record } from './protocols/http/http-shapes.ts';
+import type { Replicator } from '../replication/replica/replicator.ts';
+import type { Principal } from './service/access/principal.ts';
 import { PrometheusText } from './prometheus-text.ts';
 import type { ClusterConfig } from './config.ts';
 import type { ServerStatus } from './status.ts';

@@ -1,18 +1,18 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
-import type { KvStateMachine } from '../kv/machine.ts';
-import type { Principal } from '../service/access/principal.ts';
-import type { Admission } from '../listeners/admission.ts';
-import type { KvService } from '../service/kv-service.ts';
-import type { RpcService } from '../protocols/rpc/rpc-service.ts';
-import type { Tls } from '../tls/tls.ts';
+import type { KvStateMachine } from '../state/machine.ts';
+import type { Principal } from './service/access/principal.ts';
+import type { Admission } from './listeners/admission.ts';
+import type { KvService } from './service/kv-service.ts';
+import type { RpcService } from './protocols/rpc/rpc-service.ts';
+import type { Tls } from '../base/tls/tls.ts';
 import type { Admin } from './admin/admin.ts';
 import type { ClusterConfig, ServerConfig } from './config.ts';
 import type { Directory } from './directory.ts';
 import type { MeasuredParts } from './metrics.ts';
 import type { ServerStatus } from './status.ts';
-import type { RpcServiceOptions } from '../protocols/rpc/rpc-call.ts';
-import type { ServiceSetup } from '../service/service.ts';
+import type { RpcServiceOptions } from './protocols/rpc/rpc-call.ts';
+import type { ServiceSetup } from './service/service.ts';
 
 /** The dependencies of a server's listeners. */
 export interface ListenerContext {

@@ -1,20 +1,20 @@
 import type { Logger } from '../base/logger.ts';
-import { refusedPart } from '../listeners/admission.ts';
-import { HttpHosts } from '../protocols/http/http-hosts.ts';
-import { excessConnectionsMax, HttpListener } from '../protocols/http/http-listener.ts';
-import { LoginCookie } from '../protocols/http/http-login-cookie.ts';
-import { LeaderWatch } from '../listeners/leader-watch.ts';
-import { LazyListener, type Listener } from '../listeners/listener.ts';
-import { memcachedListener } from '../protocols/memcached/memcached-listener.ts';
-import { Redirects } from '../listeners/redirects.ts';
-import type { RequestListenerOptions } from '../listeners/request-connection.ts';
-import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
-import { textListener } from '../protocols/text/text-listener.ts';
-import { ClientThreads } from '../listeners/threads/client-threads.ts';
-import { portSharing } from '../listeners/threads/shared-ports.ts';
-import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
-import type { TlsUsage } from '../listeners/tls-usage.ts';
-import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
+import { refusedPart } from './listeners/admission.ts';
+import { HttpHosts } from './protocols/http/http-hosts.ts';
+import { excessConnectionsMax, HttpListener } from './protocols/http/http-listener.ts';
+import { LoginCookie } from './protocols/http/http-login-cookie.ts';
+import { LeaderWatch } from './listeners/leader-watch.ts';
+import { LazyListener, type Listener } from './listeners/listener.ts';
+import { memcachedListener } from './protocols/memcached/memcached-listener.ts';
+import { Redirects } from './listeners/redirects.ts';
+import type { RequestListenerOptions } from './listeners/request-connection.ts';
+import { rpcListener } from './protocols/rpc/rpc-listener.ts';
+import { textListener } from './protocols/text/text-listener.ts';
+import { ClientThreads } from './listeners/threads/client-threads.ts';
+import { portSharing } from './listeners/threads/shared-ports.ts';
+import { TlsAcceptor } from './listeners/tls-acceptor.ts';
+import type { TlsUsage } from './listeners/tls-usage.ts';
+import { textDialects, type TextDialect } from './protocols/text/wire/text-dialects.ts';
 import { checkClientThreads } from './client-threads.ts';
 import { listenerName, type ListenerConfig, type Protocol } from './config-listeners.ts';
 import type { ClusterConfig } from './config.ts';
@@ -62,8 +62,8 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
     const hosts = new HttpHosts(() => namesOf(context.config, context.directory));
     return new LazyListener(async () => {
       const [{ etcdListener }, { GrpcCounts }, { etcdPages }] = await Promise.all([
-        import('../protocols/etcd/etcd-listener.ts'),
-        import('../protocols/etcd/grpc/grpc-counts.ts'),
+        import('./protocols/etcd/etcd-listener.ts'),
+        import('./protocols/etcd/grpc/grpc-counts.ts'),
         import('./etcd-pages.ts'),
       ]);
       const counts = new GrpcCounts();
@@ -73,7 +73,7 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
   },
   redis: ({ port }, options, context) =>
     new LazyListener(async () => {
-      const { RedisListener } = await import('../protocols/redis/redis-listener.ts');
+      const { RedisListener } = await import('./protocols/redis/redis-listener.ts');
       return new RedisListener({ ...options, cluster: redisCluster(port, context) });
     }),
 };

@@ -1,8 +1,8 @@
-import type { MemcachedFacts } from '../protocols/memcached/memcached-stats.ts';
-import { memcachedVersion } from '../protocols/memcached/wire/memcached-requests.ts';
+import type { MemcachedFacts } from './protocols/memcached/memcached-stats.ts';
+import { memcachedVersion } from './protocols/memcached/wire/memcached-requests.ts';
 import type { Clock } from '../base/clock.ts';
-import type { KvStateMachine } from '../kv/machine.ts';
-import type { Admission } from '../listeners/admission.ts';
+import type { KvStateMachine } from '../state/machine.ts';
+import type { Admission } from './listeners/admission.ts';
 import type { ClusterConfig } from './config.ts';
 
 const MS_PER_S = 1_000;

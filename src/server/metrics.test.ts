@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memberId } from '../raft/types.ts';
+import { memberId } from '../replication/raft/types.ts';
 import { lagsOf } from './metrics.ts';
 
 test('the lag of a server that is being rebuilt is reported once, for its newest incarnation', () => {

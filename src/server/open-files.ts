@@ -1,7 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
-import { refusedPart } from '../listeners/admission.ts';
-import { excessConnectionsMax } from '../protocols/http/http-listener.ts';
-import { netLimits } from '../net/net-limits.ts';
+import { refusedPart } from './listeners/admission.ts';
+import { excessConnectionsMax } from './protocols/http/http-listener.ts';
+import { netLimits } from '../replication/net/net-limits.ts';
 import type { ClusterConfig } from './config.ts';
 import { openFilesMax } from './process-limits.ts';
 

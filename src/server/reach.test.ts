@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../base/logger.ts';
-import { ManualClock } from '../net/transport.test-support.ts';
-import type { ReadOutcome } from '../replica/replicator.ts';
+import { ManualClock } from '#test/support/replication/net/transport.js';
+import type { ReadOutcome } from '../replication/replica/replicator.ts';
 import { parseConfig } from './config.ts';
 import { describeReach, logReach, serverPortWarnings, type Reach } from './reach.ts';
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
-import { isLoopback } from '../net/server-address.ts';
-import type { Replica } from '../replica/replica.ts';
+import { isLoopback } from '../replication/net/server-address.ts';
+import type { Replica } from '../replication/replica/replica.ts';
 import { listenerName, type ListenerConfig } from './config-listeners.ts';
 import type { TlsConfig, SecretConfig } from './config-security.ts';
 

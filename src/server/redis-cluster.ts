@@ -1,5 +1,5 @@
 import { memoryUsage } from '../base/memory-usage.ts';
-import type { RedisAddress, RedisCluster } from '../protocols/redis/redis-client.ts';
+import type { RedisAddress, RedisCluster } from './protocols/redis/redis-client.ts';
 import { askAll } from './admin/client.ts';
 import { majorityOf } from './cluster/resilience.ts';
 import type { ListenerContext } from './listener-context.ts';

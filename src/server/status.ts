@@ -1,7 +1,7 @@
-import type { ConnectionUsage } from '../listeners/tls-usage.ts';
-import type { ServerEntry } from '../replica/envelope.ts';
-import type { Principal } from '../service/access/principal.ts';
-import type { TlsMode } from '../tls/tls-mode.ts';
+import type { ConnectionUsage } from './listeners/tls-usage.ts';
+import type { ServerEntry } from '../replication/replica/envelope.ts';
+import type { Principal } from './service/access/principal.ts';
+import type { TlsMode } from '../base/tls/tls-mode.ts';
 
 /** The status of one client port. */
 export interface ListenerStatus {

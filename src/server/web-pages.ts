@@ -4,8 +4,8 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { KvraftError } from '../base/errors.ts';
-import type { HttpExchange } from '../protocols/http/http-exchange.ts';
-import { route, type HttpRoute } from '../protocols/http/http-route.ts';
+import type { HttpExchange } from './protocols/http/http-exchange.ts';
+import { route, type HttpRoute } from './protocols/http/http-route.ts';
 
 /** The build output of `src/web/console`, next to the directory or bundle that this file is compiled into. */
 const CONSOLE_DIRECTORY = join(import.meta.dirname, '..', 'console');

@@ -1,13 +1,13 @@
 /** One log entry must not read an amount of data that grows with the store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RangeOptions } from '../store/store.ts';
-import { StateBackup } from './backup.ts';
-import { heldAt } from './backup.test-support.ts';
-import { checkSaved, Client, expire, open, type Opened, run, set } from './kv.test-support.ts';
-import type { Op } from './ops.ts';
-import { assertError, Redis } from './redis/redis.test-support.ts';
-import type { Transaction } from './transactions/transaction.ts';
+import type { RangeOptions } from '../replication/store/store.ts';
+import { StateBackup } from './backup/backup.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import { checkSaved, Client, expire, open, type Opened, run, set } from '#test/support/state/kv.js';
+import type { Op } from '../api/ops.ts';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import type { Transaction } from '../api/transaction.ts';
 
 /** Returns the number of entries that the storage's scans yield during an action. */
 function scannedBy({ storage }: Opened, action: () => void): number {

@@ -1,5 +1,5 @@
-import type { RecordView } from './records.ts';
-import type { KeyRange } from './transactions/transaction.ts';
+import type { RecordView } from './keys/records.ts';
+import type { KeyRange } from '../api/transaction.ts';
 
 export type ChangeType = 'put' | 'delete' | 'expire' | 'flush';
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkState } from './check-state.ts';
-import { Client, checkSaved, expire, open, run, set } from './kv.test-support.ts';
-import { encodeLease, leaseKey, leaseMemberKey } from './leases.ts';
+import { Client, checkSaved, expire, open, run, set } from '#test/support/state/kv.js';
+import { encodeLease, leaseKey, leaseMemberKey } from './leases/leases.ts';
 import type { MemoryStorage } from './memory-storage.ts';
-import { expiryKey } from './expiry.ts';
-import { recordKey } from './records.ts';
+import { expiryKey } from './keys/expiry.ts';
+import { recordKey } from './keys/records.ts';
 
 function saved(): MemoryStorage {
   const { machine, storage } = open();

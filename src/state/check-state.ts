@@ -1,15 +1,15 @@
 import { KvraftError } from '../base/errors.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
+import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { accessEntries } from './access/access.ts';
 import { ChangeLog } from './legacy/change-log.ts';
-import { expiryKey } from './expiry.ts';
+import { expiryKey } from './keys/expiry.ts';
 import { checkHistory } from './history/saved-history.ts';
-import { decodeLease, leaseKey, leaseMemberKey } from './leases.ts';
+import { decodeLease, leaseKey, leaseMemberKey } from './leases/leases.ts';
 import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './state-header.ts';
 import { notes } from './noted.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import { defaultKvOptions } from './options.ts';
-import { Quotas } from './quotas.ts';
+import { Quotas } from './keys/quotas.ts';
 import {
   checkRecord,
   collectionId,
@@ -17,10 +17,10 @@ import {
   recordExpiresAtMs,
   recordLease,
   recordVersion,
-} from './records.ts';
+} from './keys/records.ts';
 import { checkPages } from './redis/pages.ts';
 import { redisRows, RedisState } from './redis/state.ts';
-import { loadSessions } from './session-storage.ts';
+import { loadSessions } from './sessions/session-storage.ts';
 import { StateHash } from './state-hash.ts';
 import { ValueStorage } from './values/value-storage.ts';
 

@@ -6,11 +6,11 @@ import { limits } from '../base/limits.ts';
 import { RELEASE } from '../base/releases.ts';
 import type { Command } from './commands.ts';
 import { decodeCommand, encodeCommand } from './commands.ts';
-import type { OpParts } from './op-arbitraries.test-support.ts';
-import { allOps, keyOps } from './op-arbitraries.test-support.ts';
-import { isKeyOp } from './ops.ts';
-import { bytes, open, run, set } from './kv.test-support.ts';
-import { encodeTransaction } from './transactions/transaction-codec.ts';
+import type { OpParts } from '#test/support/state/op-arbitraries.js';
+import { allOps, keyOps } from '#test/support/state/op-arbitraries.js';
+import { isKeyOp } from '../api/ops.ts';
+import { bytes, open, run, set } from '#test/support/state/kv.js';
+import { encodeTransaction } from '../api/transaction-codec.ts';
 
 const packr = new Packr({ useRecords: false });
 const uint = fc.maxSafeNat();

@@ -1,12 +1,12 @@
 import { Packr } from 'msgpackr/pack';
 import { RELEASE } from '../base/releases.ts';
 import type { CommandDescription, Outage } from '../base/state-machine.ts';
-import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
-import { keyBytesCeilingAt, longestKeyOf } from './key-sizes.ts';
-import { decodeOp, encodeOp } from './op-codec.ts';
-import { tooNew } from './operations.ts';
-import { isKeyOp, type BatchCommand, type Op } from './ops.ts';
-import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './plain-batch.ts';
+import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
+import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
+import { decodeOp, encodeOp } from '../api/op-codec.ts';
+import { tooNew } from '../api/operations.ts';
+import { isKeyOp, type BatchCommand, type Op } from '../api/ops.ts';
+import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './txn/plain-batch.ts';
 
 /** The user id of the servers themselves. */
 export const SERVER = 1;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../base/prng.ts';
-import { FirstEntries } from './expiry.ts';
+import { FirstEntries } from './keys/expiry.ts';
 import { MemoryStorage } from './memory-storage.ts';
 
 const RANGE = { start: 'x', end: 'y' };

@@ -1,4 +1,4 @@
-import type { StateStorage } from '../store/store.ts';
+import type { StateStorage } from '../replication/store/store.ts';
 import { parseSortableNumber } from './binary.ts';
 import {
   decodeLease,
@@ -8,9 +8,9 @@ import {
   MEMBER_AT,
   type Lease,
   type Leases,
-} from './leases.ts';
+} from './leases/leases.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
-import type { Sessions } from './sessions.ts';
+import type { Sessions } from './sessions/sessions.ts';
 
 /** A key that is deleted when its lease ends, such as a lock, an election or a service registration. */
 export interface LeasedKey {

@@ -2,7 +2,7 @@ import type { Change } from './change-event.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
 import { changedKeys, type ChangesQuery, readChanges } from './history/changes.ts';
 import { OldKeys, type HistoryParts } from './history/old-keys.ts';
-import type { RangePage, RangeQuery } from './range.ts';
+import type { RangePage, RangeQuery } from './keys/range.ts';
 
 /**
  * The changes that watches resume from. Changes made at release 1 are in the change log, and later ones are

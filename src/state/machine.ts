@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import type { AccessView } from './access/access.ts';
 import type { Outage, StateMachine } from '../base/state-machine.ts';
-import type { StateStorage } from '../store/store.ts';
+import type { StateStorage } from '../replication/store/store.ts';
 import type { Change } from './change-event.ts';
 import {
   decodeCommand,
@@ -17,23 +17,23 @@ import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { Revisions } from './history/revisions.ts';
 import { FileSpace } from './file-space.ts';
 import { Holdings } from './holdings.ts';
-import type { KeySpace } from './key-space.ts';
-import type { Lease } from './leases.ts';
+import type { KeySpace } from './keys/key-space.ts';
+import type { Lease } from './leases/leases.ts';
 import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader } from './state-header.ts';
-import type { BatchCommand } from './ops.ts';
+import type { BatchCommand } from '../api/ops.ts';
 import { type KvOptions, defaultKvOptions } from './options.ts';
 import { createParts, type Parts } from './parts.ts';
-import type { KeyPin } from './pinned-keys.ts';
-import type { QuotaView } from './quotas.ts';
-import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
-import type { RecordView } from './records.ts';
-import { decodeRecord, decodeWithHistory } from './records.ts';
+import type { KeyPin } from './keys/pinned-keys.ts';
+import type { QuotaView } from './keys/quotas.ts';
+import type { RangePage, RangeQuery, ReadOptions } from './keys/range.ts';
+import type { RecordView } from './keys/records.ts';
+import { decodeRecord, decodeWithHistory } from './keys/records.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
-import type { OpResult, Reply } from './replies.ts';
-import { runBatch } from './batch.ts';
-import type { SessionVerdict } from './sessions.ts';
-import { withOutcomes } from './transactions/transaction-codec.ts';
+import type { OpResult, Reply } from '../api/replies.ts';
+import { runBatch } from './txn/batch.ts';
+import type { SessionVerdict } from './sessions/sessions.ts';
+import { withOutcomes } from '../api/transaction-codec.ts';
 
 /**
  * The replicated key-value state machine. Its only inputs are commands and the timestamps of their entries,

@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { RELEASE } from '../base/releases.ts';
-import { bytes, checkSaved, Client, expire, open, run } from './kv.test-support.ts';
-import type { Opened } from './kv.test-support.ts';
+import { bytes, checkSaved, Client, expire, open, run } from '#test/support/state/kv.js';
+import type { Opened } from '#test/support/state/kv.js';
 import type { KvStateMachine } from './machine.ts';
-import { NaiveModel } from './naive-model.test-support.ts';
-import { allOps, keyOps } from './op-arbitraries.test-support.ts';
-import type { OpParts } from './op-arbitraries.test-support.ts';
-import { tooNew } from './operations.ts';
+import { NaiveModel } from '#test/support/state/naive-model.js';
+import { allOps, keyOps } from '#test/support/state/op-arbitraries.js';
+import type { OpParts } from '#test/support/state/op-arbitraries.js';
+import { tooNew } from '../api/operations.ts';
 import type { KvOptions } from './options.ts';
-import type { OpResult } from './replies.ts';
-import { encodeResult } from './transactions/transaction-codec.ts';
+import type { OpResult } from '../api/replies.ts';
+import { encodeResult } from '../api/transaction-codec.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 400 : 20_000;
 

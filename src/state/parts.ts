@@ -1,22 +1,22 @@
 /** Creates the parts of the key-value state machine and connects them. */
-import type { StateStorage } from '../store/store.ts';
+import type { StateStorage } from '../replication/store/store.ts';
 import { Access } from './access/access.ts';
-import { AtomicRemoval } from './atomic-removal.ts';
+import { AtomicRemoval } from './keys/atomic-removal.ts';
 import { History, type HistoryLimits } from './history/history.ts';
-import { KeySpace } from './key-space.ts';
+import { KeySpace } from './keys/key-space.ts';
 import { KnownChanges } from './known-changes.ts';
-import { Leases } from './leases.ts';
+import { Leases } from './leases/leases.ts';
 import { ChangeLog } from './legacy/change-log.ts';
 import { Migration } from './legacy/migration.ts';
 import type { KvOptions } from './options.ts';
-import { Quotas } from './quotas.ts';
+import { Quotas } from './keys/quotas.ts';
 import { RedisExecutor } from './redis/executor.ts';
 import { RedisState } from './redis/state.ts';
-import { Removal } from './removal.ts';
-import { Restore } from './restore.ts';
-import { Sessions } from './sessions.ts';
+import { Removal } from './keys/removal.ts';
+import { Restore } from './backup/restore.ts';
+import { Sessions } from './sessions/sessions.ts';
 import { StateHash } from './state-hash.ts';
-import { Txn } from './txn.ts';
+import { Txn } from './txn/txn.ts';
 import { Upkeep } from './upkeep.ts';
 import { ValueStorage } from './values/value-storage.ts';
 

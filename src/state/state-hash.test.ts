@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { encodeRecord, headerBytes } from './records.ts';
-import type { RecordView } from './records.ts';
-import type { OpResult } from './replies.ts';
+import { encodeRecord, headerBytes } from './keys/records.ts';
+import type { RecordView } from './keys/records.ts';
+import type { OpResult } from '../api/replies.ts';
 import { StateHash } from './state-hash.ts';
-import { bytes } from './kv.test-support.ts';
+import { bytes } from '#test/support/state/kv.js';
 
 const record = (value: string, more: Partial<RecordView> = {}): Uint8Array =>
   encodeRecord({ version: 1, flags: 2, expiresAtMs: 3, lease: 4, value: bytes(value), ...more });

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
-import type { StateStorage } from '../store/store.ts';
+import type { StateStorage } from '../replication/store/store.ts';
 import { readUint32 } from './binary.ts';
-import { headerBytes } from './records.ts';
-import { type OpResult, statusCode } from './replies.ts';
+import { headerBytes } from './keys/records.ts';
+import { type OpResult, statusCode } from '../api/replies.ts';
 
 /** The fields of a session that the state hash covers. */
 export interface HashedSession {

@@ -2,13 +2,13 @@
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
+import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
-import type { KeySpaceState } from './key-space.ts';
+import type { KeySpaceState } from './keys/key-space.ts';
 import { noMigration, type MigrationState } from './legacy/migration.ts';
 import { namespaces } from './namespaces.ts';
-import type { RemovalState } from './removal.ts';
+import type { RemovalState } from './keys/removal.ts';
 
 const HEADER_KEY: StateKey = `${namespaces.machine}header`;
 /**

@@ -1,17 +1,17 @@
-import type { StateStorage } from '../store/store.ts';
+import type { StateStorage } from '../replication/store/store.ts';
 import type { Access } from './access/access.ts';
-import type { AtomicRemoval } from './atomic-removal.ts';
+import type { AtomicRemoval } from './keys/atomic-removal.ts';
 import type { ExpireCommand } from './commands.ts';
 import type { History } from './history/history.ts';
-import type { KeySpace } from './key-space.ts';
+import type { KeySpace } from './keys/key-space.ts';
 import type { KnownChanges } from './known-changes.ts';
 import type { Migration } from './legacy/migration.ts';
 import type { KvOptions } from './options.ts';
-import type { Quotas } from './quotas.ts';
+import type { Quotas } from './keys/quotas.ts';
 import type { RedisState } from './redis/state.ts';
-import type { Removal } from './removal.ts';
-import type { Reply } from './replies.ts';
-import type { Sessions } from './sessions.ts';
+import type { Removal } from './keys/removal.ts';
+import type { Reply } from '../api/replies.ts';
+import type { Sessions } from './sessions/sessions.ts';
 
 /**
  * The purge batch size while clients are writing. A write may queue behind two batches, and the first batches

@@ -1,4 +1,4 @@
-import type { Prng } from '../../base/prng.ts';
+import type { Prng } from '#dist/base/prng.js';
 
 /**
  * Tokens that are significant in every line-based protocol: separators, line endings, digits, names and

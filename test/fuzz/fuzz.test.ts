@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Policy } from '../../service/access/policy.ts';
-import { MemcachedLine } from '../../protocols/memcached/wire/memcached-line.ts';
-import { TextLine } from '../../protocols/text/wire/text-line.ts';
-import { TextReplies } from '../../protocols/text/wire/text-replies.ts';
+import { Policy } from '#dist/server/service/access/policy.js';
+import { MemcachedLine } from '#dist/server/protocols/memcached/wire/memcached-line.js';
+import { TextLine } from '#dist/server/protocols/text/wire/text-line.js';
+import { TextReplies } from '#dist/server/protocols/text/wire/text-replies.js';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';
 import { memcachedProtocol } from './memcached.ts';
 import { protocols } from './protocols.ts';

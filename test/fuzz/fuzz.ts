@@ -1,4 +1,4 @@
-import { createPrng, type Prng } from '../../base/prng.ts';
+import { createPrng, type Prng } from '#dist/base/prng.js';
 
 /** A protocol that can be fuzzed. */
 export interface FuzzProtocol {

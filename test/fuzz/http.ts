@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { assert } from '../../base/assert.ts';
-import { limits } from '../../base/limits.ts';
-import { silentLogger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import type { Prng } from '../../base/prng.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { Admission } from '../../listeners/admission.ts';
-import { HttpHosts } from '../../protocols/http/http-hosts.ts';
-import { HttpListener } from '../../protocols/http/http-listener.ts';
-import { LoginCookie } from '../../protocols/http/http-login-cookie.ts';
+import { assert } from '#dist/base/assert.js';
+import { limits } from '#dist/base/limits.js';
+import { silentLogger } from '#dist/base/logger.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import type { Prng } from '#dist/base/prng.js';
+import { GuardedStore } from '../support/server/service/access/guarded-store.ts';
+import { Admission } from '#dist/server/listeners/admission.js';
+import { HttpHosts } from '#dist/server/protocols/http/http-hosts.js';
+import { HttpListener } from '#dist/server/protocols/http/http-listener.js';
+import { LoginCookie } from '#dist/server/protocols/http/http-login-cookie.js';
 import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 

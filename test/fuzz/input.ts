@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { KvraftError } from '../../base/errors.ts';
-import { credentialsLines } from '../../base/input/credentials.ts';
-import { checkSource, type LoadFormat } from '../../base/input/load-formats.ts';
-import type { LineBytes } from '../../base/input/load-line.ts';
-import { parseBytes } from '../../base/input/parse-bytes.ts';
-import { parseDuration } from '../../base/input/parse-duration.ts';
-import { decodePem } from '../../base/input/pem.ts';
-import { decodeLeniently } from '../../base/input/text.ts';
-import type { Prng } from '../../base/prng.ts';
-import { parseConfig } from '../../server/config.ts';
+import { KvraftError } from '#dist/base/errors.js';
+import { credentialsLines } from '#dist/base/input/credentials.js';
+import { checkSource, type LoadFormat } from '#dist/base/input/load-formats.js';
+import type { LineBytes } from '#dist/base/input/load-line.js';
+import { parseBytes } from '#dist/base/input/parse-bytes.js';
+import { parseDuration } from '#dist/base/input/parse-duration.js';
+import { decodePem } from '#dist/base/input/pem.js';
+import { decodeLeniently } from '#dist/base/input/text.js';
+import type { Prng } from '#dist/base/prng.js';
+import { parseConfig } from '#dist/server/config.js';
 import { chunks, mutate, pick, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 

@@ -1,8 +1,8 @@
 import { writeSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { messageOf } from '../../base/errors.ts';
-import { nodeClock } from '../../base/node-clock.ts';
+import { messageOf } from '#dist/base/errors.js';
+import { nodeClock } from '#dist/base/node-clock.js';
 import { DifferentialTester } from './differential/tester.ts';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';
 import { protocols as inProcess } from './protocols.ts';

@@ -1,10 +1,6 @@
-import type { Prng } from '../../base/prng.ts';
-import {
-  numbers,
-  packet,
-  type Packet,
-} from '../../protocols/memcached/wire/memcached-binary.test-support.ts';
-import type { MemcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
+import type { Prng } from '#dist/base/prng.js';
+import { numbers, packet, type Packet } from '../support/server/protocols/memcached/wire/memcached-binary.ts';
+import type { MemcachedLimits } from '#dist/server/protocols/memcached/wire/memcached-requests.js';
 import { mutate, pick, pickWeighted, repeat } from './choices.ts';
 import { evilKey } from './memcached-input.ts';
 

@@ -1,5 +1,5 @@
-import type { Prng } from '../../base/prng.ts';
-import type { MemcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
+import type { Prng } from '#dist/base/prng.js';
+import type { MemcachedLimits } from '#dist/server/protocols/memcached/wire/memcached-requests.js';
 import { lineWords, mutate, pick, pickWeighted, repeat } from './choices.ts';
 
 /**

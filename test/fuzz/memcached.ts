@@ -1,17 +1,17 @@
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
-import { Admission } from '../../listeners/admission.ts';
-import type { ClientConnection } from '../../listeners/client-connection.ts';
+import { assert } from '#dist/base/assert.js';
+import type { Prng } from '#dist/base/prng.js';
+import { Admission } from '#dist/server/listeners/admission.js';
+import type { ClientConnection } from '#dist/server/listeners/client-connection.js';
 import {
   connectMemcached,
   type MemcachedConnectionSetup,
-} from '../../protocols/memcached/memcached-connection.ts';
-import { MemcachedStats } from '../../protocols/memcached/memcached-stats.ts';
-import { FakeStream, ManualClock } from '../../protocols/text/connection.test-support.ts';
-import { memcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
+} from '#dist/server/protocols/memcached/memcached-connection.js';
+import { MemcachedStats } from '#dist/server/protocols/memcached/memcached-stats.js';
+import { FakeStream, ManualClock } from '../support/server/protocols/text/connection.ts';
+import { memcachedLimits } from '#dist/server/protocols/memcached/wire/memcached-requests.js';
 import { pickWeighted, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
-import { MachineService } from '../../service/machine-service.test-support.ts';
+import { MachineService } from '../support/server/service/machine-service.ts';
 import { BinaryInput } from './memcached-binary-input.ts';
 import { evilKey, MemcachedInput } from './memcached-input.ts';
 import { expectSame } from './text.ts';

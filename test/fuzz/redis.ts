@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Prng } from '../../base/prng.ts';
-import { encodeReply } from '../../kv/redis/reply.ts';
-import { commandBytes, RespFault, RespParser } from '../../protocols/redis/wire/resp-parser.ts';
+import type { Prng } from '#dist/base/prng.js';
+import { encodeReply } from '#dist/api/redis/reply.js';
+import { commandBytes, RespFault, RespParser } from '#dist/server/protocols/redis/wire/resp-parser.js';
 import { chunks, lineWords, mutate, pick, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 

@@ -1,17 +1,17 @@
-import type { Transaction, TransactionStep } from '../../kv/transactions/transaction.ts';
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
-import { type AccessChange } from '../../kv/access/access-change.ts';
-import { drawOp } from '../generators/op-draws.ts';
-import { table } from '../../kv/operations.ts';
-import { RpcBench, type RpcTestClient } from '../../protocols/rpc/connection.test-support.ts';
-import { decodeAnswer, encodeHello, RPC_PREAMBLE } from '../../protocols/rpc/wire/rpc-handshake.ts';
-import { rpcLimits } from '../../protocols/rpc/wire/rpc-limits.ts';
-import { decodeReply } from '../../protocols/rpc/wire/rpc-replies.ts';
-import { encodeRequest, type Op, type RpcRequest } from '../../protocols/rpc/wire/rpc-requests.ts';
+import type { Transaction, TransactionStep } from '#dist/api/transaction.js';
+import { assert } from '#dist/base/assert.js';
+import type { Prng } from '#dist/base/prng.js';
+import { type AccessChange } from '#dist/api/access-change.js';
+import { drawOp } from '#dist/verification/generators/op-draws.js';
+import { table } from '#dist/api/operations.js';
+import { RpcBench, type RpcTestClient } from '../support/server/protocols/rpc/connection.ts';
+import { decodeAnswer, encodeHello, RPC_PREAMBLE } from '#dist/api/rpc/rpc-handshake.js';
+import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
+import { decodeReply } from '#dist/api/rpc/rpc-replies.js';
+import { encodeRequest, type Op, type RpcRequest } from '#dist/api/rpc/rpc-requests.js';
 import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
+import type { RedisRequest } from '#dist/api/redis/request.js';
 
 const serverBytesMax = 20_000;
 /** The most memory that a connection may hold, far above what it can send before backpressure starts. */

@@ -1,5 +1,5 @@
-import type { Prng } from '../../base/prng.ts';
-import type { TextRequestLimits } from '../../protocols/text/wire/text-requests.ts';
+import type { Prng } from '#dist/base/prng.js';
+import type { TextRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
 import { lineWords, mutate, pick, pickWeighted, repeat } from './choices.ts';
 
 const keys = ['a', 'b', 'c', 'k\xe9\xff', 'get', 'noreply', '0', '~!@#$%^&*'] as const;

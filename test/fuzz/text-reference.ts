@@ -1,5 +1,5 @@
-import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
-import type { TextRequestLimits } from '../../protocols/text/wire/text-requests.ts';
+import type { TextDialect } from '#dist/server/protocols/text/wire/text-dialects.js';
+import type { TextRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
 
 interface Stored {
   readonly value: string;

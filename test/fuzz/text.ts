@@ -1,10 +1,14 @@
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
-import { LeaderWatch } from '../../listeners/leader-watch.ts';
-import { Redirects } from '../../listeners/redirects.ts';
-import { makeServer, TestClient, type TestServer } from '../../protocols/text/connection.test-support.ts';
-import { textDialectNames, textDialects, type TextDialect } from '../../protocols/text/wire/text-dialects.ts';
-import { textRequestLimits, type TextRequestLimits } from '../../protocols/text/wire/text-requests.ts';
+import { assert } from '#dist/base/assert.js';
+import type { Prng } from '#dist/base/prng.js';
+import { LeaderWatch } from '#dist/server/listeners/leader-watch.js';
+import { Redirects } from '#dist/server/listeners/redirects.js';
+import { makeServer, TestClient, type TestServer } from '../support/server/protocols/text/connection.ts';
+import {
+  textDialectNames,
+  textDialects,
+  type TextDialect,
+} from '#dist/server/protocols/text/wire/text-dialects.js';
+import { textRequestLimits, type TextRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
 import { pick, pickWeighted, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { TextInput } from './text-input.ts';

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '#dist/base/prng.js';
-import { encodeCommand } from '#dist/kv/commands.js';
-import { set } from '#dist/kv/kv.test-support.js';
-import { table } from '#dist/kv/operations.js';
-import type { Op } from '#dist/kv/ops.js';
-import { oneKey, type Comparison, type TransactionStep } from '#dist/kv/transactions/transaction.js';
-import { allOf, everything } from '#dist/kv/transactions/transactions.test-support.js';
+import { encodeCommand } from '#dist/state/commands.js';
+import { set } from '../support/state/kv.ts';
+import { table } from '#dist/api/operations.js';
+import type { Op } from '#dist/api/ops.js';
+import { oneKey, type Comparison, type TransactionStep } from '#dist/api/transaction.js';
+import { allOf, everything } from '../support/state/txn/transactions.ts';
 import { finalReleases, RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
 import { drawOptions, RandomLog } from './replay/random-log.ts';
 import { loadReleased, Twins, type Released } from './replay/twins.ts';

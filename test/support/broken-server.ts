@@ -1,8 +1,8 @@
 // Runs `kvraft` with an injected bug. The first argument names the bug, and the rest is the command line.
 import { main } from '#dist/cli/main.js';
-import { Service } from '#dist/service/service.js';
-import type { WriteOp } from '#dist/service/kv-service.js';
-import { TextReplies } from '#dist/protocols/text/wire/text-replies.js';
+import { Service } from '#dist/server/service/service.js';
+import type { WriteOp } from '#dist/server/service/kv-service.js';
+import { TextReplies } from '#dist/server/protocols/text/wire/text-replies.js';
 
 // oxlint-disable-next-line typescript/unbound-method -- called with the service that it belongs to
 const { write } = Service.prototype;

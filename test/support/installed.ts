@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import { RawRedis } from './server/protocols/redis/redis.ts';
 import { Program, withoutDelayNotices } from './command.ts';
 import { root } from './root.ts';
 import { platforms } from './platforms.ts';

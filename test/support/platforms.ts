@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './root.ts';
 
-/** The directory in which `npm ci --prefix test/platforms` installs the runtimes to test on. */
-export const platforms = join(root, 'test', 'platforms');
+/** The directory in which `npm ci --prefix test/third-party/platforms` installs the runtimes to test on. */
+export const platforms = join(root, 'test', 'third-party', 'platforms');
 const modules = join(platforms, 'node_modules');
 
 export const nodes = [20, 22, 24, 26].map((version) => ({
@@ -18,6 +18,8 @@ export const otherRuntimes = [
 
 /** The reason to skip a test if this file is missing, or false. */
 export const skipWithout = (file: string): string | false =>
-  existsSync(file) ? false : `npm ci --prefix test/platforms installs ${file.slice(modules.length + 1)}`;
+  existsSync(file)
+    ? false
+    : `npm ci --prefix test/third-party/platforms installs ${file.slice(modules.length + 1)}`;
 
 export const next = join(modules, 'next', 'dist', 'bin', 'next');

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { askAdmin } from '#dist/net/admin-client.js';
+import { askAdmin } from '#dist/replication/net/admin-client.js';
 import type { MonitorStatus } from '#dist/server/status.js';
 import { Command, Program } from './command.ts';
 import { freePorts } from './ports.ts';

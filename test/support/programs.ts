@@ -3,7 +3,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 
-/** The programs that `test/programs/install.mjs` installs. */
+/** The programs that `test/third-party/programs/install.mjs` installs. */
 export const programNames = [
   ...['etcd', 'etcdctl'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
@@ -28,12 +28,13 @@ const find = (name: ProgramName): string | undefined =>
 export function whyWithout(...names: readonly ProgramName[]): string | false {
   const missing = names.filter((name) => find(name) === undefined);
   if (missing.length === 0 || process.env['CI'] === 'true') return false;
-  return `needs ${missing.join(', ')}: run node test/programs/install.mjs ${missing.join(' ')}`;
+  return `needs ${missing.join(', ')}: run node test/third-party/programs/install.mjs ${missing.join(' ')}`;
 }
 
 /** The real path of a program, so that other programs of its package can be found next to it. */
 export function programFile(name: ProgramName): string {
   const file = find(name);
-  if (file === undefined) throw new Error(`${name} is missing: run node test/programs/install.mjs ${name}`);
+  if (file === undefined)
+    throw new Error(`${name} is missing: run node test/third-party/programs/install.mjs ${name}`);
   return realpathSync(file);
 }

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { commandGroups } from '#dist/kv/redis/table.js';
-import { portCommandGroups } from '#dist/protocols/redis/dispatch.js';
-import { differences } from '#dist/verification/fuzz/redis-differential/differences.js';
+import { commandGroups } from '#dist/state/redis/table.js';
+import { portCommandGroups } from '#dist/server/protocols/redis/dispatch.js';
+import { differences } from '../fuzz/redis-differential/differences.ts';
 import { root } from './root.ts';
 
 export const REDIS_PAGE = join(root, 'docs', 'redis.md');

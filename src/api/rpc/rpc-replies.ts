@@ -2,21 +2,21 @@
  * Encodes and decodes replies. A reply is an array: 0 (success) or 1 (error), the request id, and the fields
  * of the request's type or of the error. Id 0 marks a notification. Bytes in a decoded reply alias its frame.
  */
-import { textOf } from '../../../base/byte-strings.ts';
-import { collectionTypes, type CollectionType } from '../../../base/collections/commands.ts';
-import { protocolError, type Outcome } from '../../../base/errors.ts';
-import { Fields } from '../../../base/fields.ts';
-import { packFrame } from '../../../base/frame.ts';
-import { unpack } from '../../../base/msgpack.ts';
-import { encodeKey } from '../../../kv/fields.ts';
-import { parseResult, resultFields, type OpResult } from '../../../kv/replies.ts';
-import type { AccessPage } from '../../../wire/access-page.ts';
+import { textOf } from '../../base/byte-strings.ts';
+import { collectionTypes, type CollectionType } from '../../base/collections/commands.ts';
+import { protocolError, type Outcome } from '../../base/errors.ts';
+import { Fields } from '../../base/fields.ts';
+import { packFrame } from '../../base/frame.ts';
+import { unpack } from '../../base/msgpack.ts';
+import { encodeKey } from '../fields.ts';
+import { parseResult, resultFields, type OpResult } from '../replies.ts';
+import type { AccessPage } from '../wire/access-page.ts';
 import { parseServers, serverFields, type RpcServerAddress } from './rpc-handshake.ts';
 import { rpcLimits } from './rpc-limits.ts';
 
-export type { AccessPage } from '../../../wire/access-page.ts';
-export { typeOfMarks } from '../../../kv/type-marks.ts';
-export type { OpResult } from '../../../kv/replies.ts';
+export type { AccessPage } from '../wire/access-page.ts';
+export { typeOfMarks } from '../type-marks.ts';
+export type { OpResult } from '../replies.ts';
 
 const OK = 0;
 const ERROR = 1;

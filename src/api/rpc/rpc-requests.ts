@@ -2,29 +2,29 @@
  * Encodes and decodes requests. A request is an array: its type, an id chosen by the client, and the fields
  * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
-import { textOf } from '../../../base/byte-strings.ts';
-import { CLIENT_NAME_RULE, isClientName } from '../../../base/client-name.ts';
-import { Fields } from '../../../base/fields.ts';
-import { packFrame } from '../../../base/frame.ts';
-import { limits } from '../../../base/limits.ts';
-import { unpack } from '../../../base/msgpack.ts';
-import { decoded, protocolError } from '../../../base/errors.ts';
-import { encodeKey } from '../../../kv/fields.ts';
-import { decodeSentOp, encodeOp } from '../../../kv/op-codec.ts';
-import type { Fence, Op } from '../../../kv/ops.ts';
-import * as redis from '../../../kv/redis/request.ts';
-import type { RedisRequest } from '../../../kv/redis/request.ts';
-import type { Credentials } from '../../../wire/credentials.ts';
+import { textOf } from '../../base/byte-strings.ts';
+import { CLIENT_NAME_RULE, isClientName } from '../../base/client-name.ts';
+import { Fields } from '../../base/fields.ts';
+import { packFrame } from '../../base/frame.ts';
+import { limits } from '../../base/limits.ts';
+import { unpack } from '../../base/msgpack.ts';
+import { decoded, protocolError } from '../../base/errors.ts';
+import { encodeKey } from '../fields.ts';
+import { decodeSentOp, encodeOp } from '../op-codec.ts';
+import type { Fence, Op } from '../ops.ts';
+import * as redis from '../redis/request.ts';
+import type { RedisRequest } from '../redis/request.ts';
+import type { Credentials } from '../wire/credentials.ts';
 import { allFeatures, feature } from './rpc-handshake.ts';
 
-export type { Fence } from '../../../kv/ops.ts';
-export type { Credentials } from '../../../wire/credentials.ts';
-export { excessOf, type AccessChange, type UserChange } from '../../../kv/access/access-change.ts';
-export { countOp } from '../../../kv/counting.ts';
-export { isUrgent, readsBack, tooNew } from '../../../kv/operations.ts';
-export type { Op } from '../../../kv/ops.ts';
-export { prefixEnd } from '../../../kv/transactions/transaction.ts';
-export { requestBytes } from '../../../kv/redis/request.ts';
+export type { Fence } from '../ops.ts';
+export type { Credentials } from '../wire/credentials.ts';
+export { excessOf, type AccessChange, type UserChange } from '../access-change.ts';
+export { countOp } from '../counting.ts';
+export { isUrgent, readsBack, tooNew } from '../operations.ts';
+export type { Op } from '../ops.ts';
+export { prefixEnd } from '../transaction.ts';
+export { requestBytes } from '../redis/request.ts';
 
 export interface BatchRequest {
   readonly type: 'batch';

@@ -1,8 +1,8 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import { capacityError, isAccessName, type AccessChange } from '../kv/access/access-change.ts';
-import type { OpStatus } from '../kv/replies.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { capacityError, isAccessName, type AccessChange } from '../access-change.ts';
+import type { OpStatus } from '../replies.ts';
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 

@@ -1,6 +1,6 @@
-import type { ShownQuota, Grants } from '../kv/access/access-change.ts';
+import type { ShownQuota, Grants } from '../access-change.ts';
 
-export type { RangeGrant } from '../kv/access/access-change.ts';
+export type { RangeGrant } from '../access-change.ts';
 
 export interface ShownToken {
   readonly id: string;

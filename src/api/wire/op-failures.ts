@@ -1,8 +1,8 @@
-import { decodeUtf8 } from '../base/byte-strings.ts';
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import type { Op } from '../kv/ops.ts';
-import type { OpResult } from '../kv/replies.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { Op } from '../ops.ts';
+import type { OpResult } from '../replies.ts';
 
 /** True if a missing key is a normal result of the operation rather than a failure. */
 const mayBeAbsent = (op: Op): boolean => op.op === 'touch' || (op.op === 'delete' && op.version === 0);

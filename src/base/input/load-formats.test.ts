@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSource, type CheckedSource, type LoadFormat } from './load-formats.ts';
 import type { LineBytes } from './load-line.ts';
-import { savedForms, unsupportedForms } from './saved-forms.test-support.ts';
+import { savedForms, unsupportedForms } from '#test/support/base/input/saved-forms.js';
 
 function check(file: string | Buffer, format?: LoadFormat): Promise<CheckedSource> {
   const bytes = Buffer.from(file);

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import type { Server, TLSSocket } from 'node:tls';
-import type { Clock } from '../base/clock.ts';
-import type { Logger } from '../base/logger.ts';
-import { ReasonLog } from '../base/reason-log.ts';
+import type { Clock } from '../clock.ts';
+import type { Logger } from '../logger.ts';
+import { ReasonLog } from '../reason-log.ts';
 import { certificateFault, explainFault, tlsFault } from './tls-faults.ts';
 
 /** How a server handles incoming connections until their TLS handshake completes. */

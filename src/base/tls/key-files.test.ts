@@ -4,10 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { savedForms, unsupportedForms } from '../base/input/saved-forms.test-support.ts';
-import { silentLogger } from '../base/logger.ts';
-import { nodeClock } from '../base/node-clock.ts';
-import { Authority } from './authority.test-support.ts';
+import { savedForms, unsupportedForms } from '#test/support/base/input/saved-forms.js';
+import { silentLogger } from '../logger.ts';
+import { nodeClock } from '../node-clock.ts';
+import { Authority } from '#test/support/base/tls/authority.js';
 import { KeyFiles, type Keys } from './key-files.ts';
 
 test('every way of saving a PEM file gives the same blocks, or an error with the cause', async (t) => {

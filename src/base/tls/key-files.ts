@@ -1,10 +1,10 @@
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import type { Clock } from '../base/clock.ts';
-import { KvraftError, messageOf } from '../base/errors.ts';
-import { readPem } from '../base/input/files.ts';
-import type { Logger } from '../base/logger.ts';
-import { ReasonLog } from '../base/reason-log.ts';
+import type { Clock } from '../clock.ts';
+import { KvraftError, messageOf } from '../errors.ts';
+import { readPem } from '../input/files.ts';
+import type { Logger } from '../logger.ts';
+import { ReasonLog } from '../reason-log.ts';
 import type { TlsFiles } from './tls-files.ts';
 
 /** The last valid contents of the TLS files. */

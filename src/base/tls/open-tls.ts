@@ -1,5 +1,5 @@
-import { silentLogger, type Logger } from '../base/logger.ts';
-import { nodeClock } from '../base/node-clock.ts';
+import { silentLogger, type Logger } from '../logger.ts';
+import { nodeClock } from '../node-clock.ts';
 import type { TlsSettings } from './tls-mode.ts';
 import type { Tls } from './tls.ts';
 

@@ -10,8 +10,8 @@ import {
   type TLSSocket,
   type TlsOptions,
 } from 'node:tls';
-import type { Clock } from '../base/clock.ts';
-import type { Logger } from '../base/logger.ts';
+import type { Clock } from '../clock.ts';
+import type { Logger } from '../logger.ts';
 import { guardHandshakes, type Handshakes } from './handshakes.ts';
 import { KeyFiles, type Keys } from './key-files.ts';
 import { createMixedServer } from './mixed-server.ts';

@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { KvraftError } from '../../base/errors.ts';
-import { encodeBlock as encodeEntries, type BackupEntry } from '../../kv/backup-block.ts';
-import { encodeBlock, MAGIC, sealOf, type BackupHead, type BackupTotals } from '../../wire/backup/format.ts';
+import { encodeBlock as encodeEntries, type BackupEntry } from '../../state/backup/backup-block.ts';
+import { encodeBlock, MAGIC, sealOf, type BackupHead, type BackupTotals } from '../../state/backup/format.ts';
 import { BackupFile } from './reader.ts';
-import { BackupWriter } from '../../wire/backup/writer.ts';
+import { BackupWriter } from '../../state/backup/writer.ts';
 
 const head: BackupHead = {
   id: 'ab'.repeat(16),

@@ -1,5 +1,5 @@
 import { KvraftError, messageOf } from '../../base/errors.ts';
-import { decodeBlock, type BackupEntry } from '../../kv/backup-block.ts';
+import { decodeBlock, type BackupEntry } from '../../state/backup/backup-block.ts';
 import {
   BLOCK_HEADER_BYTES,
   checksumOf,
@@ -14,7 +14,7 @@ import {
   type BackupHead,
   type BlockKind,
   type BackupTotals,
-} from '../../wire/backup/format.ts';
+} from '../../state/backup/format.ts';
 
 /** One block of entries from a backup. */
 export interface EntryBlock {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
-import { exploreFaults } from '../../verification/fault-injection.test-support.ts';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import type { ClientSession } from '../client/session.ts';
 import { targetOf } from './target.ts';
 

@@ -1,7 +1,7 @@
 import { appendFile, open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { nodeVfs } from '../../wal/node-vfs.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { isSpecial, partialName } from '../client/export-file.ts';
 import type { ClientSession } from '../client/session.ts';
 

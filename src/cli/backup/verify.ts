@@ -1,10 +1,10 @@
 import { createReadStream } from 'node:fs';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { SETTINGS_KEY, type AccessSettings } from '../../kv/access/access.ts';
-import { isSavedAccess } from '../../kv/access/saved-access.ts';
-import { namespaces } from '../../kv/namespaces.ts';
+import { SETTINGS_KEY, type AccessSettings } from '../../state/access/access.ts';
+import { isSavedAccess } from '../../state/access/saved-access.ts';
+import { namespaces } from '../../state/namespaces.ts';
 import { counted } from '../counted.ts';
-import type { BackupHead, BackupTotals } from '../../wire/backup/format.ts';
+import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
 import { BackupFile } from './reader.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

@@ -15,7 +15,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Sender } from '../../client/sender.ts';
-import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply } from '../../api/rpc/rpc-replies.ts';
 
 export interface RedisAccess {
   /** Runs any data commands as one block, exactly once. Read-only ones do not go through the log. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
-import { savedForms, unsupportedForms } from '../../base/input/saved-forms.test-support.ts';
+import { savedForms, unsupportedForms } from '#test/support/base/input/saved-forms.js';
 import { makeToken } from '../../base/token.ts';
 import type { Credentials } from '../../client/index.ts';
 import { findCredentials, tryLogin } from './credentials.ts';

@@ -4,7 +4,7 @@ import type { Send } from '../../base/collections/commands.ts';
 import { collectionLines } from '../../base/collections/lines.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
-import { prefixEnd } from '../../kv/transactions/transaction.ts';
+import { prefixEnd } from '../../api/transaction.ts';
 import { counted } from '../counted.ts';
 import { exitCodes } from '../exit-codes.ts';
 import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { limits } from '../../base/limits.ts';
 import type { Client } from '../../client/index.ts';
-import { startTestCluster, type TestCluster } from '../../testing/index.ts';
+import { startTestCluster, type TestCluster } from '../../verification/testing/index.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { entryJson } from './output.ts';
 

@@ -5,7 +5,7 @@ import { checkSource, type CheckedSource, type LoadFormat } from '../../base/inp
 import type { Line } from '../../base/input/text.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { REDIS_PREFIX } from '../../kv/redis/request.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { redisOf } from './collections.ts';
 import { batchOperation, keyOf, loadSource } from './line-reader.ts';
 import { LOAD_PREFIX } from '../../base/own-keys.ts';

@@ -6,7 +6,7 @@ import { clientFiles } from '../../server/config-security.ts';
 import type { Environment } from '../../server/config-fields.ts';
 import { readConfig } from '../../server/config.ts';
 import { FIRST_PORTS } from '../../server/plain-config.ts';
-import type { TlsFiles } from '../../tls/tls-files.ts';
+import type { TlsFiles } from '../../base/tls/tls-files.ts';
 import { printNotice } from '../errors.ts';
 import { DEFAULT_CONFIG } from '../options.ts';
 import { hasCredentials } from './credentials.ts';

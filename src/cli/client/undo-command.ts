@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment, StoredValue, Entry, Range, KeyEntry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { REDIS_PREFIX } from '../../kv/redis/request.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { atOption, jsonOption } from './arguments.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { encodeBlock } from '../../kv/backup-block.ts';
-import { namespaces } from '../../kv/namespaces.ts';
-import { COLLECTION, encodeRecord, mark, recordKey } from '../../kv/records.ts';
-import { BackupWriter } from '../../wire/backup/writer.ts';
+import { encodeBlock } from '../../state/backup/backup-block.ts';
+import { namespaces } from '../../state/namespaces.ts';
+import { COLLECTION, encodeRecord, mark, recordKey } from '../../state/keys/records.ts';
+import { BackupWriter } from '../../state/backup/writer.ts';
 import { LOAD_PREFIX } from '../../base/own-keys.ts';
 import { SavedState } from './saved-state.ts';
 import { collectionTypes } from '../../base/collections/commands.ts';

@@ -11,7 +11,7 @@ test('a seed whose worker dies or hangs is reported, and a new worker runs the r
   const lost = new Map<number, string>();
   let seed = 0;
   await runPool({
-    worker: join(import.meta.dirname, 'pool.test-support.js'),
+    worker: join(import.meta.dirname, '..', '..', 'test', 'support', 'cli', 'soak', 'pool.js'),
     // With a single worker, the assignment of seeds to processes is deterministic.
     workers: 1,
     seedMsMax: 2_000,
@@ -35,7 +35,7 @@ test('several processes share the seeds', async () => {
   const reported: number[] = [];
   let seed = 10;
   await runPool({
-    worker: join(import.meta.dirname, 'pool.test-support.js'),
+    worker: join(import.meta.dirname, '..', '..', 'test', 'support', 'cli', 'soak', 'pool.js'),
     workers: 2,
     seedMsMax: 60_000,
     next: () => (seed < 20 ? ++seed : null),

@@ -1,4 +1,4 @@
-import type { Bytes, Client, Entry } from '../client/index.ts';
+import type { Bytes, Client, Entry } from '../index.ts';
 
 /** A counter whose time window starts with its first increment. */
 export interface Count {

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { after, test } from 'node:test';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { KvraftRateLimitStore } from './express-rate-limit.ts';
 
 const cluster = await startTestCluster({ servers: 3 });

@@ -1,5 +1,5 @@
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
-import type { Client } from '../client/index.ts';
+import type { Client } from '../index.ts';
 import { count, countOf, type Count } from './count.ts';
 import { keyOf, type Key } from './keys.ts';
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import expressSession, { type SessionData, type Store } from 'express-session';
-import { createPrng } from '../base/prng.ts';
-import { startTestCluster } from '../testing/index.ts';
+import { createPrng } from '../../base/prng.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { KvraftSessionStore } from './express-session.ts';
 import { keyOf } from './keys.ts';
-import { controlTime, HOUR_MS, TOLERANCE_MS } from './model.test-support.ts';
+import { controlTime, HOUR_MS, TOLERANCE_MS } from '#test/support/client/adapters/model.js';
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();

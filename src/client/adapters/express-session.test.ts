@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, test } from 'node:test';
 import session, { type SessionData } from 'express-session';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { KvraftSessionStore } from './express-session.ts';
 
 const cluster = await startTestCluster({ servers: 3 });

@@ -1,7 +1,7 @@
 import { callbackify, isDeepStrictEqual } from 'node:util';
 import { Store, type SessionData } from 'express-session';
-import { nodeClock } from '../base/node-clock.ts';
-import { KvraftError, type Client, type Entry } from '../client/index.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { KvraftError, type Client, type Entry } from '../index.ts';
 import { keyOf } from './keys.ts';
 import { merge } from './merge.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import type { Client } from '../client/index.ts';
-import { startTestCluster } from '../testing/index.ts';
-import { KvClient } from '../client/kv-client.ts';
+import type { Client } from '../index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
+import { KvClient } from '../kv-client.ts';
 import { Items, textOf } from './items.ts';
 import { keyOf } from './keys.ts';
 

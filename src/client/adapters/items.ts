@@ -1,5 +1,5 @@
-import { KvraftError } from '../base/errors.ts';
-import type { BatchOperation, Bytes, Client, Entry, WatchEvent } from '../client/index.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { BatchOperation, Bytes, Client, Entry, WatchEvent } from '../index.ts';
 import { HEAD_BYTES, isHashed, keysOf, type Key } from './keys.ts';
 import { readMany, writeMany } from './many.ts';
 

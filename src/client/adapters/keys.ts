@@ -6,7 +6,7 @@
  * name's SHA-256 hash in base64url.
  */
 import { createHash } from 'node:crypto';
-import type { Client } from '../client/index.ts';
+import type { Client } from '../index.ts';
 
 /** These sizes are part of the stored format. The total is the servers' default `keyBytesMax`. */
 export const HEAD_BYTES = 206;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Keyv } from 'keyv';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { KeyvKvraft } from './keyv.ts';
 
-/* The tests with Keyv 6 are in test/installed, because it installs without warnings only on Node.js 22. */
+/* The tests with Keyv 6 are in test/third-party/installed, because it installs without warnings only on Node.js 22. */
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
-import type { BatchOperation, Client } from '../client/index.ts';
-import { startTestCluster } from '../testing/index.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { BatchOperation, Client } from '../index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { readMany, writeMany } from './many.ts';
 
 const put = (key: string, value: string): BatchOperation => ({ op: 'put', key, value });

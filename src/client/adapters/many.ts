@@ -1,7 +1,7 @@
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import type { BatchOperation, Bytes, Client, Entry } from '../client/index.ts';
-import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { BatchOperation, Bytes, Client, Entry } from '../index.ts';
+import { rpcLimits } from '../../api/rpc/rpc-limits.ts';
 
 /** The maximum size of the keys and values in one batch, slightly below the client's limit. */
 const BATCH_BYTES_MAX = limits.valueBytesCeiling;

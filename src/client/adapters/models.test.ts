@@ -6,10 +6,10 @@ import { MemoryStore, type ClientRateLimitInfo, type Options } from 'express-rat
 import { Keyv } from 'keyv';
 import { RateLimiterMemory, RateLimiterRes, type RateLimiterAbstract } from 'rate-limiter-flexible';
 import { createStorage, type Driver, type Storage } from 'unstorage';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { KvraftRateLimitStore } from './express-rate-limit.ts';
 import { KeyvKvraft } from './keyv.ts';
-import { controlTime, HOUR_MS, KEYS, picker, play } from './model.test-support.ts';
+import { controlTime, HOUR_MS, KEYS, picker, play } from '#test/support/client/adapters/model.js';
 import { RateLimiterKvraft } from './rate-limiter-flexible.ts';
 import { kvraftDriver } from './unstorage.ts';
 

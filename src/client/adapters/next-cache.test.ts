@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { createCacheHandler, createUseCacheHandler } from './next-cache.ts';
 
 const cluster = await startTestCluster({ servers: 3 });

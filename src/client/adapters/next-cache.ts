@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks';
-import { nodeClock } from '../base/node-clock.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { TaggedEntries, type Cache, type ClientSource } from './tagged-entries.ts';
 
 export interface NextCacheOptions {

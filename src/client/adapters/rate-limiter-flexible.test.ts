@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { RateLimiterRes } from 'rate-limiter-flexible';
-import { startTestCluster } from '../testing/index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { RateLimiterKvraft } from './rate-limiter-flexible.ts';
 
 const cluster = await startTestCluster({ servers: 3 });

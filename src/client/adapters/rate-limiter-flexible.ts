@@ -1,5 +1,5 @@
 import { RateLimiterMemcache, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible';
-import type { Client } from '../client/index.ts';
+import type { Client } from '../index.ts';
 import { count, countOf, type Count } from './count.ts';
 import { keyOf, type Key } from './keys.ts';
 

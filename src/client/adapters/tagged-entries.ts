@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { deserialize, serialize } from 'node:v8';
-import { nodeClock } from '../base/node-clock.ts';
-import type { BatchOperation, Client } from '../client/index.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import type { BatchOperation, Client } from '../index.ts';
 import { isEncodable } from './keys.ts';
 import { readMany, writeMany } from './many.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { KvraftError, type Client } from '../client/index.ts';
-import { startTestCluster } from '../testing/index.ts';
+import { KvraftError, type Client } from '../index.ts';
+import { startTestCluster } from '../../verification/testing/index.ts';
 import { kvraftDriver } from './unstorage.ts';
 
 const cluster = await startTestCluster({ servers: 1 });

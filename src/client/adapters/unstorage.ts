@@ -1,5 +1,5 @@
-import { KvraftError } from '../base/errors.ts';
-import type { Client } from '../client/index.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { Client } from '../index.ts';
 import { headOf, Items, textOf, type Item, type ItemChange } from './items.ts';
 
 export interface KvraftDriverOptions {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError, type ErrorCode } from '../base/errors.ts';
+import { KvraftError, type ErrorCode } from '../../base/errors.ts';
 import { askAdmin } from './admin-client.ts';
-import { packFrame } from '../base/frame.ts';
+import { packFrame } from '../../base/frame.ts';
 import { encodeHello, encodeRefusal, encodeWelcome, MAGIC } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import type { OnAdmin } from './tcp-incoming.ts';
@@ -16,7 +16,7 @@ import {
   until,
   type RawPeer as IncomingConnection,
   type TestServer,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 20_000 };
 const timeoutMs = 15_000;

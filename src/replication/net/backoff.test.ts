@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import { reconnectDelayMs } from './backoff.ts';
 
 test('the reconnect delay doubles from 50 ms to 2 s, with jitter of up to half', () => {

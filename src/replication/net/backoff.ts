@@ -1,4 +1,4 @@
-import type { Prng } from '../base/prng.ts';
+import type { Prng } from '../../base/prng.ts';
 import { netLimits } from './net-limits.ts';
 
 /**

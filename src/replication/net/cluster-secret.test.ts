@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { test, type TestContext } from 'node:test';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame, type FrameSeal } from '../base/frame.ts';
-import { pack } from '../base/msgpack.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame, type FrameSeal } from '../../base/frame.ts';
+import { pack } from '../../base/msgpack.ts';
 import { askAdmin } from './admin-client.ts';
 import {
   NO_OFFER,
@@ -38,7 +38,7 @@ import {
   until,
   type TestServer,
   type TestServerOptions,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 20_000 };
 const OLD = secretKey('the old secret of this cluster, long enough');

@@ -1,14 +1,14 @@
-import { bufferOf } from '../base/buffer-of.ts';
-import { assert } from '../base/assert.ts';
-import { limits } from '../base/limits.ts';
-import { Slabs } from '../base/slabs.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import { assert } from '../../base/assert.ts';
+import { limits } from '../../base/limits.ts';
+import { Slabs } from '../../base/slabs.ts';
 import type { Incarnation, Prepare, ServerMessage } from '../primary-backup/types.ts';
 import type { AppendEntries, AppendEntriesResponse, Entry, EntryType, Message } from '../raft/types.ts';
 import { PeerFields } from './peer-fields.ts';
-import { checksumOf, deriveChecksum } from '../base/checksum.ts';
-import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../base/frame.ts';
-import { arrayHead, bytesHead, pack, packOpen, unpack } from '../base/msgpack.ts';
-import { protocolError } from '../base/errors.ts';
+import { checksumOf, deriveChecksum } from '../../base/checksum.ts';
+import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../../base/frame.ts';
+import { arrayHead, bytesHead, pack, packOpen, unpack } from '../../base/msgpack.ts';
+import { protocolError } from '../../base/errors.ts';
 import type { ForwardRefused, PeerMessage } from './transport.ts';
 
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];

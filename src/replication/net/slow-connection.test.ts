@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TestServers, UNREACHABLE_TICKS } from '../primary-backup/servers.test-support.ts';
+import { TestServers, UNREACHABLE_TICKS } from '#test/support/replication/primary-backup/servers.js';
 import type { ServerMessage } from '../primary-backup/types.ts';
-import { Cluster } from '../raft/test/cluster-harness.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
 import type { Message } from '../raft/types.ts';
 import { channelOf } from './transport.ts';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../../base/errors.ts';
 import { encodeHello } from './handshake.ts';
 import { Acceptor } from './tcp-acceptor.ts';
-import { contextOf, identityOf, ManualClock } from './transport.test-support.ts';
+import { contextOf, identityOf, ManualClock } from '#test/support/replication/net/transport.js';
 
 /** Delivers a peer's hello to an acceptor whose handler throws `error`. Returns the exceptions that were caught. */
 function greet(error: Error): unknown[] {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FRAME_HEADER_BYTES, packFrame } from '../base/frame.ts';
-import { unpack } from '../base/msgpack.ts';
+import { FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
+import { unpack } from '../../base/msgpack.ts';
 import { decodeAnswer, encodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
 import {
   append,
@@ -17,7 +17,7 @@ import {
   startServers,
   TestServer,
   until,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 import { MessageEncoder } from './peer-codec.ts';
 import type { PeerMessage } from './transport.ts';
 

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import type { Clock } from '../base/clock.ts';
-import type { Logger } from '../base/logger.ts';
-import type { Prng } from '../base/prng.ts';
-import type { ReasonLog } from '../base/reason-log.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { ReasonLog } from '../../base/reason-log.ts';
 import type { Address } from './tcp-sockets.ts';
 import type { TransportHandler } from './transport.ts';
 

@@ -1,7 +1,7 @@
-import { assert } from '../base/assert.ts';
-import { EMPTY_FRAME } from '../base/frame.ts';
-import { protocolError } from '../base/errors.ts';
-import { RingQueue } from '../base/ring-queue.ts';
+import { assert } from '../../base/assert.ts';
+import { EMPTY_FRAME } from '../../base/frame.ts';
+import { protocolError } from '../../base/errors.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
 import { queueBytesMax, type Channel } from './transport.ts';
 import { netLimits } from './net-limits.ts';
 import type { TransportCounters } from './tcp-context.ts';

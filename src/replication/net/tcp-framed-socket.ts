@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import { descriptorOf, writeDirectly } from '../base/direct-socket.ts';
-import { decoded, type KvraftError } from '../base/errors.ts';
-import { FrameDecoder, type FrameSeal } from '../base/frame.ts';
-import { remainder } from '../base/remainder.ts';
+import { descriptorOf, writeDirectly } from '../../base/direct-socket.ts';
+import { decoded, type KvraftError } from '../../base/errors.ts';
+import { FrameDecoder, type FrameSeal } from '../../base/frame.ts';
+import { remainder } from '../../base/remainder.ts';
 
 export interface FramedSocketEvents {
   /** Receives the payload of a frame. The buffer is never reused. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { limits } from '../base/limits.ts';
-import { createPrng } from '../base/prng.ts';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../base/frame.ts';
+import { limits } from '../../base/limits.ts';
+import { createPrng } from '../../base/prng.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
 import { encodeHello } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import {
@@ -17,7 +17,7 @@ import {
   type TestServer,
   until,
   welcomeAndStall,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 120_000 };
 const MIB = 1024 * 1024;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { packFrame } from '../base/frame.ts';
+import { packFrame } from '../../base/frame.ts';
 import { NO_MEMBER } from '../raft/types.ts';
 import { decodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
@@ -14,7 +14,7 @@ import {
   listenRaw,
   ManualClock,
   until,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 20_000 };
 

@@ -1,5 +1,5 @@
 import type { MemberId } from '../raft/types.ts';
-import { outgoingTls } from '../tls/tls-mode.ts';
+import { outgoingTls } from '../../base/tls/tls-mode.ts';
 import type { QueuedChannel } from './transport.ts';
 import type { TcpContext } from './tcp-context.ts';
 import type { FrameSender } from './tcp-frame-sender.ts';

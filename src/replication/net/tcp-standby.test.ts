@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
 import { Worker } from 'node:worker_threads';
-import { packFrame } from '../base/frame.ts';
-import { nodeClock } from '../base/node-clock.ts';
-import { Authority } from '../tls/authority.test-support.ts';
-import { openTls } from '../tls/open-tls.ts';
+import { packFrame } from '../../base/frame.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { Authority } from '#test/support/base/tls/authority.js';
+import { openTls } from '../../base/tls/open-tls.ts';
 import { secretKey } from './cluster-secret.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
@@ -20,7 +20,7 @@ import {
   RawPeer,
   startServer,
   until,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 60_000 };
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -45,10 +45,10 @@ const BLOCKED_SERVER = `
   const { workerData: { base, files, address, secretText, flag } } = require('node:worker_threads');
   (async () => {
     const load = (path) => import(new URL(path, base));
-    const { startServer, establishedCount, heartbeat, until } = await load('./transport.test-support.js');
-    const { nodeClock: clock } = await load('../base/node-clock.js');
+    const { startServer, establishedCount, heartbeat, until } = await load('../../test/support/replication/net/transport.js');
+    const { nodeClock: clock } = await load('../../base/node-clock.js');
     const { secretKey } = await load('./cluster-secret.js');
-    const tls = await (await load('../tls/open-tls.js')).openTls(files);
+    const tls = await (await load('../../base/tls/open-tls.js')).openTls(files);
     const secret = { current: () => [secretKey(secretText)], isRequired: true };
     const server = await startServer({ after() {} }, { serverId: 0, clock }, [[1, { ...address, tls, secret }]]);
     await until(() => establishedCount(server) >= 3);

@@ -5,11 +5,11 @@
  * and not even one on a connection that it has just used. Instead, it keeps a standby connection idle, and uses
  * its one write to ask the peer to repeat the heartbeat locally.
  */
-import type { Clock, Timer } from '../base/clock.ts';
-import { KvraftError, decoded, protocolError } from '../base/errors.ts';
-import { Fields } from '../base/fields.ts';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../base/frame.ts';
-import { unpack } from '../base/msgpack.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { KvraftError, decoded, protocolError } from '../../base/errors.ts';
+import { Fields } from '../../base/fields.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
+import { unpack } from '../../base/msgpack.ts';
 import type { MemberId } from '../raft/types.ts';
 import { netLimits } from './net-limits.ts';
 import type { TcpContext } from './tcp-context.ts';

@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
 import { memberId, serverOf, type AppendEntries, type Entry } from '../raft/types.ts';
 import { channelOf, type PeerMessage } from './transport.ts';
-import { anyMessage } from './peer-messages.test-support.ts';
+import { anyMessage } from '#test/support/replication/net/peer-messages.js';
 import {
   append,
   heartbeat,
@@ -19,7 +19,7 @@ import {
   startServers,
   TestServer,
   until,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 20_000 };
 const MIB = 1024 * 1024;

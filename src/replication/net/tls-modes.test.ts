@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Authority } from '../tls/authority.test-support.ts';
-import { openTls } from '../tls/open-tls.ts';
-import { startsTls, tlsModes, type TlsMode } from '../tls/tls-mode.ts';
+import { Authority } from '#test/support/base/tls/authority.js';
+import { openTls } from '../../base/tls/open-tls.ts';
+import { startsTls, tlsModes, type TlsMode } from '../../base/tls/tls-mode.ts';
 import { askAdmin } from './admin-client.ts';
 import { secretKey } from './cluster-secret.ts';
 import { netLimits } from './net-limits.ts';
@@ -19,7 +19,7 @@ import {
   startServer,
   type TestServer,
   until,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 20_000 };
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Authority } from '../tls/authority.test-support.ts';
-import { openTls } from '../tls/open-tls.ts';
+import { Authority } from '#test/support/base/tls/authority.js';
+import { openTls } from '../../base/tls/open-tls.ts';
 import { decodeAnswer } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import {
@@ -16,7 +16,7 @@ import {
   startServers,
   type TestServer,
   until,
-} from './transport.test-support.ts';
+} from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 120_000 };
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

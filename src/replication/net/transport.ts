@@ -1,8 +1,8 @@
-import type { ReleaseNeed } from '../base/releases.ts';
+import type { ReleaseNeed } from '../../base/releases.ts';
 import type { Ping, ServerMessage, ViewNotice } from '../primary-backup/types.ts';
 import type { MemberId, Message } from '../raft/types.ts';
 import type { OwnAddress } from './server-address.ts';
-import { limits } from '../base/limits.ts';
+import { limits } from '../../base/limits.ts';
 import { netLimits } from './net-limits.ts';
 
 /** A proposal that a follower forwards to the leader. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RingQueue } from '../base/ring-queue.ts';
-import { TestServers } from './servers.test-support.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
+import { TestServers } from '#test/support/replication/primary-backup/servers.js';
 
 /** Primary 1, backup 2 in sync, spare 3, in view 1. */
 function pair(): TestServers {

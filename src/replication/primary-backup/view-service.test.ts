@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import type { Incarnation, Ping, View } from './types.ts';
 import { ViewService } from './view-service.ts';
 import { applyViewCommand, NO_VIEW_STATE, type ViewState } from './view-state.ts';

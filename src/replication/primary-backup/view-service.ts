@@ -1,4 +1,4 @@
-import type { Prng } from '../base/prng.ts';
+import type { Prng } from '../../base/prng.ts';
 import type { MemberId } from '../raft/types.ts';
 import { isSuccessor, sameIncarnation, type Incarnation, type Ping, type ViewNotice } from './types.ts';
 import { isAcknowledged, mayFollow, type ViewCommand, type ViewState } from './view-state.ts';

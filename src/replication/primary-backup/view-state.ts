@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { isSuccessor, NO_VIEW, sameIncarnation, type Incarnation, type View } from './types.ts';
 
 /** The replicated, durable state of the view service. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConfHistory } from './conf-history.ts';
-import { conf } from './test/messages.ts';
+import { conf } from '#test/support/replication/raft/messages.js';
 
 const [first, second, third] = [conf([1]), conf([1, 2]), conf([1, 2, 3])];
 

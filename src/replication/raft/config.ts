@@ -1,5 +1,5 @@
-import { limits } from '../base/limits.ts';
-import type { Prng } from '../base/prng.ts';
+import { limits } from '../../base/limits.ts';
+import type { Prng } from '../../base/prng.ts';
 import { NO_MEMBER, type ConfState, type Entry, type HardState, type MemberId } from './types.ts';
 
 /** The durable state from which a Raft node starts. */

@@ -1,5 +1,5 @@
-import { assert } from '../base/assert.ts';
-import { RingQueue } from '../base/ring-queue.ts';
+import { assert } from '../../base/assert.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
 import type { Refusal } from './config.ts';
 import type { CoreState } from './core-state.ts';
 import type { Ready } from './ready.ts';

@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import type { InitialLog, LogTuning } from './config.ts';
 import { RaftLog } from './raft-log.ts';
 import type { Progress } from './tracker/progress.ts';

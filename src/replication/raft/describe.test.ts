@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeConfEntry } from './confchange/encoding.ts';
-import { Cluster } from './test/cluster-harness.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
 import {
   describeConfChange,
   describeConfState,
@@ -16,7 +16,7 @@ import {
   describeSnapshot,
   describeSoftState,
 } from './describe.ts';
-import { describeNode, describeRefusal } from './test/describe-node.ts';
+import { describeNode, describeRefusal } from '#test/support/replication/raft/describe-node.js';
 import {
   append,
   appended,
@@ -32,7 +32,7 @@ import {
   requestVote,
   timeoutNow,
   vote,
-} from './test/messages.ts';
+} from '#test/support/replication/raft/messages.js';
 import type { Message } from './types.ts';
 import { NO_MEMBER, memberId } from './types.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { ENTRY_BYTES, RaftLog } from './raft-log.ts';
-import { entry, logOf } from './test/messages.ts';
+import { entry, logOf } from '#test/support/replication/raft/messages.js';
 import type { Entry } from './types.ts';
 
 /** A log with entries 5 to 10, whose base entry 4 has term 2. */

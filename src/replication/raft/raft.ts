@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { isJoint, isVoter, leaveJoint } from './confchange/apply.ts';
 import { decodeConfEntry, encodeConfEntry } from './confchange/encoding.ts';
 import { ConfHistory } from './conf-history.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
-import { RingQueue } from '../base/ring-queue.ts';
+import { createPrng } from '../../base/prng.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
 import { ENTRY_BYTES } from './raft-log.ts';
 import { RawNode } from './raw-node.ts';
 import type { Ready } from './ready.ts';
@@ -14,9 +14,9 @@ import {
   installSnapshot,
   logOf,
   requestVote,
-} from './test/messages.ts';
-import type { LogSketch } from './test/messages.ts';
-import { testTuning } from './test/node.ts';
+} from '#test/support/replication/raft/messages.js';
+import type { LogSketch } from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
 import type { Tuning } from './config.ts';
 import type { MemberId } from './types.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { nodeClock } from '../base/node-clock.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';
 
 /** Each step takes one millisecond. `sentMs` records when heartbeats were sent. */

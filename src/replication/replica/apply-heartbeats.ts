@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Repetition } from '../net/transport.ts';
 
 /** Reading the clock at every step would add about 1% to the cost of a write. */

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../base/clock.ts';
-import { WAIT_MS_MIN } from '../base/pace.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { WAIT_MS_MIN } from '../../base/pace.ts';
 import type { ProposalRouter } from './proposal-router.ts';
 import type { Reads } from './reads.ts';
 

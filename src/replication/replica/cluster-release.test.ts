@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../base/logger.ts';
-import { createPrng } from '../base/prng.ts';
-import { DRAFT, needFor, RELEASE, RELEASE_1, versionFor, type ReleaseDraft } from '../base/releases.ts';
-import { MemoryStorage } from '../kv/memory-storage.ts';
-import { ManualClock } from '../net/transport.test-support.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { createPrng } from '../../base/prng.ts';
+import { DRAFT, needFor, RELEASE, RELEASE_1, versionFor, type ReleaseDraft } from '../../base/releases.ts';
+import { MemoryStorage } from '../../state/memory-storage.ts';
+import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { Entry } from '../raft/types.ts';
-import { SimDisk } from '../verification/sim/disk.ts';
+import { SimDisk } from '../../verification/sim/disk.ts';
 import { ClusterRelease, releaseNeeded } from './cluster-release.ts';
 import { decodeEntry, encodeRecord, releaseNeededBy, type ReleaseRecord } from './envelope.ts';
 import { Identity } from './members/identity.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { SpaceHandOver } from './disk-space.ts';
 

@@ -1,5 +1,5 @@
-import type { Logger } from '../base/logger.ts';
-import type { Prng } from '../base/prng.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';

@@ -3,11 +3,11 @@
  * server that proposed it; a slice of a large proposal; or one of the replica's own records. Records are
  * rare, so they use readable JSON.
  */
-import { bufferOf } from '../base/buffer-of.ts';
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import type { ReleaseNeed } from '../base/releases.ts';
-import { Slabs } from '../base/slabs.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { ReleaseNeed } from '../../base/releases.ts';
+import { Slabs } from '../../base/slabs.ts';
 import type { ServerEndpoints } from '../net/server-address.ts';
 import type { Entry, MemberId } from '../raft/types.ts';
 

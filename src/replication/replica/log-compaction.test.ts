@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import { LogCompaction } from './log-compaction.ts';
 
 test("a checkpoint is forced when the store's dirty bytes exceed the replica's limit, or a restart would take long", () => {

@@ -1,5 +1,5 @@
-import type { Clock } from '../base/clock.ts';
-import type { StateMachine } from '../base/state-machine.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { StateMachine } from '../../base/state-machine.ts';
 import type { Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { MemberId } from '../raft/types.ts';

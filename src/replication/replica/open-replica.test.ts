@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lonelyServer } from './lonely-server.test-support.ts';
+import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
 
 test('a server that has never taken part in an election uses the current configuration', () => {
   const { start, run } = lonelyServer();

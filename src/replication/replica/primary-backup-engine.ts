@@ -1,4 +1,4 @@
-import type { Timer } from '../base/clock.ts';
+import type { Timer } from '../../base/clock.ts';
 import { isServerMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import { describeView } from '../primary-backup/describe.ts';
 import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';

@@ -1,6 +1,6 @@
-import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import { Pace } from '../base/pace.ts';
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { Pace } from '../../base/pace.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';

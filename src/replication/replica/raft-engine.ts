@@ -1,4 +1,4 @@
-import type { Logger } from '../base/logger.ts';
+import type { Logger } from '../../base/logger.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';

@@ -1,9 +1,9 @@
-import { assert } from '../base/assert.ts';
-import type { Clock } from '../base/clock.ts';
-import { Durations } from '../base/durations.ts';
-import { KvraftError } from '../base/errors.ts';
-import { Pace } from '../base/pace.ts';
-import { RingQueue } from '../base/ring-queue.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { Durations } from '../../base/durations.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { Pace } from '../../base/pace.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
 import type { ReadState } from '../raft/types.ts';
 import type { ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
 import type { AnsweredReads, Traces } from './traces/traces.ts';

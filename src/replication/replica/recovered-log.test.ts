@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import v8 from 'node:v8';
 import vm from 'node:vm';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import { defaultTuning, NO_CONF, type InitialLog } from '../raft/config.ts';
 import { RawNode } from '../raft/raw-node.ts';

@@ -1,6 +1,6 @@
-import type { Clock } from '../base/clock.ts';
-import type { Logger } from '../base/logger.ts';
-import type { Prng } from '../base/prng.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
 import type { OwnAddress } from '../net/server-address.ts';
 import type { PeerIdentity, PeerMessage, Transport } from '../net/transport.ts';
 import type { ServerMessage } from '../primary-backup/types.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../base/limits.ts';
-import { silentLogger } from '../base/logger.ts';
+import { limits } from '../../base/limits.ts';
+import { silentLogger } from '../../base/logger.ts';
 import { MessageEncoder } from '../net/peer-codec.ts';
-import { lonelyServer } from './lonely-server.test-support.ts';
+import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
 import { inRelease1 } from './replica.ts';
 
 test('a message that was waiting for a disk write is dropped if its term has ended', () => {

@@ -1,11 +1,11 @@
-import { assert } from '../base/assert.ts';
-import type { Durations } from '../base/durations.ts';
-import type { KvraftError } from '../base/errors.ts';
+import { assert } from '../../base/assert.ts';
+import type { Durations } from '../../base/durations.ts';
+import type { KvraftError } from '../../base/errors.ts';
 import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
 import type { Ready } from '../raft/ready.ts';
 import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type MemberId } from '../raft/types.ts';
-import { needFor } from '../base/releases.ts';
+import { needFor } from '../../base/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { decodeEntry, releaseNeededBy } from './envelope.ts';
 import { LeaderContact } from './leader-contact.ts';
@@ -19,7 +19,7 @@ import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Se
 import { Requests, stoppedError, type Measures } from './requests.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
-import type { StateMachine } from '../base/state-machine.ts';
+import type { StateMachine } from '../../base/state-machine.ts';
 import { StateHolds } from './state-holds.ts';
 import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryStorage } from '../kv/memory-storage.ts';
+import { MemoryStorage } from '../../state/memory-storage.ts';
 import { decodeEntry, encodeSlice, type Proposal, type Slice } from './envelope.ts';
 import { SlicedCommands } from './sliced-commands.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../base/logger.ts';
-import { StoreUnderTest, type State } from '../store/lmdb-faults.test-support.ts';
-import { exploreFaults } from '../verification/fault-injection.test-support.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { encodeConf } from './members/membership.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';

@@ -1,6 +1,6 @@
-import { assert } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import type { Logger } from '../base/logger.ts';
+import { assert } from '../../base/assert.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
 import type { MemberId, SnapshotMeta } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../net/transport.ts';
 import type { Store, StoreInstall } from '../store/store.ts';

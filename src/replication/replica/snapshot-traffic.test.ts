@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../base/logger.ts';
+import { silentLogger } from '../../base/logger.ts';
 import type { SnapshotChunk, Transport } from '../net/transport.ts';
-import { ManualClock } from '../net/transport.test-support.ts';
+import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { ProgressState } from '../raft/tracker/progress.ts';
 import type { Store } from '../store/store.ts';
 import { encodeConf } from './members/membership.ts';

@@ -1,6 +1,6 @@
-import type { Clock } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
-import type { Logger } from '../base/logger.ts';
+import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk, Transport } from '../net/transport.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../../base/errors.ts';
 import type { Store } from '../store/store.ts';
 import type { HoldOutcome, Replicator } from './replicator.ts';
 

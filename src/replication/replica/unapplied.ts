@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Entry } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../base/clock.ts';
-import type { Logger } from '../base/logger.ts';
-import type { Prng } from '../base/prng.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
 import type { PeerMessage, Transport, TransportHandler } from '../net/transport.ts';
 import { describeView } from '../primary-backup/describe.ts';
 import type { ViewNotice } from '../primary-backup/types.ts';

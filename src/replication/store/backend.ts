@@ -1,5 +1,5 @@
-import { KvraftError, messageOf } from '../base/errors.ts';
-import type { StateFiles } from '../base/state-files.ts';
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import type { StateFiles } from '../../base/state-files.ts';
 import type { Generation } from './generation.ts';
 import type { Position, RangeOptions, SavedState, StateKey } from './store.ts';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Slabs } from '../base/slabs.ts';
+import { Slabs } from '../../base/slabs.ts';
 import { ByteMap, keyOf, chunkIndexOf, referenceTo, startOf, valueOf } from './byte-map.ts';
-import { hashKey } from '../base/key-hash.ts';
-import { bytes, text } from './store.test-support.ts';
+import { hashKey } from '../../base/key-hash.ts';
+import { bytes, text } from '#test/support/replication/store/store.js';
 
 type Hash = (key: string) => number;
 

@@ -1,6 +1,6 @@
-import { assert } from '../base/assert.ts';
-import { bufferOf } from '../base/buffer-of.ts';
-import type { Slabs } from '../base/slabs.ts';
+import { assert } from '../../base/assert.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import type { Slabs } from '../../base/slabs.ts';
 import type { StateKey } from './store.ts';
 
 /** A value, or null for a tombstone that hides the key in all lower layers. */

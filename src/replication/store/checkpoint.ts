@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../base/clock.ts';
-import type { Durations } from '../base/durations.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Durations } from '../../base/durations.ts';
 import { entryRecordBytes, writeEntry } from './batch-format.ts';
 import { isOutOfSpace, stateClosed, type BackendWrite, type Done, type StoreBackend } from './backend.ts';
 import type { Entry } from './byte-map.ts';

@@ -1,12 +1,12 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { createPrng } from '../base/prng.ts';
-import { SimDisk } from '../verification/sim/disk.ts';
-import { testConformance } from './conformance.test-support.ts';
+import { createPrng } from '../../base/prng.ts';
+import { SimDisk } from '../../verification/sim/disk.ts';
+import { testConformance } from '#test/support/replication/store/conformance.js';
 import { openLmdbStore } from './lmdb-backend.ts';
-import { openSimStore } from '../verification/sim/store/backend.ts';
-import { realClock, virtualTime, type Harness } from './store.test-support.ts';
+import { openSimStore } from '../../verification/sim/store/backend.ts';
+import { realClock, virtualTime, type Harness } from '#test/support/replication/store/store.js';
 import type { Store } from './store.ts';
 
 function simHarness(): Harness {

@@ -1,5 +1,5 @@
-import { assert } from '../base/assert.ts';
-import { nodeClock } from '../base/node-clock.ts';
+import { assert } from '../../base/assert.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { EnvReader, type Env } from './lmdb-env.ts';

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { readRecords, recordBytes } from './batch-format.ts';
 import { parsePointer, pointerText } from './pointer.ts';
 import { decodePosition, encodePosition } from './position-record.ts';
-import { at, encoded } from './store.test-support.ts';
+import { at, encoded } from '#test/support/replication/store/store.js';
 import type { StateKey } from './store.ts';
 
 type Entry = [StateKey, Uint8Array | null];

@@ -1,4 +1,4 @@
-import { lowerBound } from '../base/sorted-keys.ts';
+import { lowerBound } from '../../base/sorted-keys.ts';
 import type { Layered } from './byte-map.ts';
 import type { StateKey } from './store.ts';
 

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import fc from 'fast-check';
-import { encodeRecord } from '../kv/records.ts';
+import { encodeRecord } from '../../state/keys/records.ts';
 import { Generation } from './generation.ts';
-import { bytes, text } from './store.test-support.ts';
+import { bytes, text } from '#test/support/replication/store/store.js';
 
 v8.setFlagsFromString('--expose-gc');
 const collectGarbage = vm.runInNewContext('gc') as () => void;

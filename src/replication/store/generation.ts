@@ -1,7 +1,7 @@
-import { Slabs } from '../base/slabs.ts';
-import { SortedKeys } from '../base/sorted-keys.ts';
+import { Slabs } from '../../base/slabs.ts';
+import { SortedKeys } from '../../base/sorted-keys.ts';
 import { ByteMap, type Layered } from './byte-map.ts';
-import { hashKey } from '../base/key-hash.ts';
+import { hashKey } from '../../base/key-hash.ts';
 import { namespaces, type StateKey } from './store.ts';
 
 /** The memory overhead of an entry's hash table slot. */

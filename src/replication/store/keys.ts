@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { namespaces, type StateKey } from './store.ts';
 
 /** The maximum key length, including the namespace. LMDB's 4,096-byte pages allow keys of up to 1,978 bytes, and a range bound takes one more. */

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import { UNREAD } from './backend.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
 import { EnvReader, openEnv } from './lmdb-env.ts';
@@ -22,7 +22,7 @@ import {
   snapshotOf,
   text,
   type Harness,
-} from './store.test-support.ts';
+} from '#test/support/replication/store/store.js';
 import type { Store } from './store.ts';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-lmdb-'));

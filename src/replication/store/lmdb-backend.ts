@@ -1,8 +1,8 @@
 import fs from 'node:fs';
-import { assert } from '../base/assert.ts';
-import { InFlight } from '../base/in-flight.ts';
-import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
-import { FILES, nameOfChunk, type StateFile } from '../base/state-files.ts';
+import { assert } from '../../base/assert.ts';
+import { InFlight } from '../../base/in-flight.ts';
+import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
+import { FILES, nameOfChunk, type StateFile } from '../../base/state-files.ts';
 import {
   diskError,
   stateClosed,

@@ -4,11 +4,11 @@ import os from 'node:os';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { createPrng } from '../base/prng.ts';
-import { exploreFaults } from '../verification/fault-injection.test-support.ts';
-import { takeCrashImages } from './crash-images.test-support.ts';
+import { createPrng } from '../../base/prng.ts';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
+import { takeCrashImages } from '#test/support/replication/store/crash-images.js';
 import { openLmdbStore } from './lmdb-backend.ts';
-import { StoreUnderTest, type State } from './lmdb-faults.test-support.ts';
+import { StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
 import {
   at,
   checkpointAt,
@@ -17,7 +17,7 @@ import {
   realClock,
   snapshotOf,
   stage,
-} from './store.test-support.ts';
+} from '#test/support/replication/store/store.js';
 import type { Store } from './store.ts';
 
 const MIB = 1024 * 1024;

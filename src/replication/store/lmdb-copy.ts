@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { sortedRecords } from './batch-format.ts';
 import { EnvWriter } from './env-writer.ts';

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
-import { KvraftError } from '../base/errors.ts';
-import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { checkDataFile, DATA_FILE } from './lmdb-file.ts';
 import { parsePointer, POINTER, pointerText } from './pointer.ts';

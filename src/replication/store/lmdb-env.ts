@@ -1,5 +1,5 @@
 import { open, type RootDatabase } from 'lmdb';
-import { PRIVATE_FILE } from '../base/private-files.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { diskError, UNREAD } from './backend.ts';
 import { checkDataFile, checkDescriptors, checkDiskSpace, reserveLockFile } from './lmdb-file.ts';
 import { KEY_BYTES_MAX, LAST_KEY, POSITION_KEY, storableBound } from './keys.ts';

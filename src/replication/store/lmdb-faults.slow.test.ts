@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { exploreFaults } from '../verification/fault-injection.test-support.ts';
-import { StoreUnderTest, type State } from './lmdb-faults.test-support.ts';
-import { at, bytes, snapshotOf, stage } from './store.test-support.ts';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
+import { StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
+import { at, bytes, snapshotOf, stage } from '#test/support/replication/store/store.js';
 
 /** More keys than one transaction takes, so the checkpoint uses the journal. */
 const many = Object.fromEntries(Array.from({ length: 1_001 }, (_, number) => [`k${number}`, 'new']));

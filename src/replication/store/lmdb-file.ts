@@ -1,6 +1,6 @@
 import fs from 'node:fs';
-import { KvraftError } from '../base/errors.ts';
-import { PRIVATE_FILE } from '../base/private-files.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { areFree } from './lmdb-free-list.ts';
 
 /*

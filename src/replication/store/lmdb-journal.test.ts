@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { after, test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import { readRecords } from './batch-format.ts';
 import { keyOf } from './byte-map.ts';
 import { readJournal, writeJournal } from './lmdb-journal.ts';
@@ -14,7 +14,15 @@ import { openReadOnly } from './lmdb-read-only.ts';
 import { encodePosition } from './position-record.ts';
 import { SnapshotDecoder } from './snapshot-format.ts';
 import { sealValue } from './sealed-value.ts';
-import { at, bytes, contents, drain, encoded, checkpointAt, realClock } from './store.test-support.ts';
+import {
+  at,
+  bytes,
+  contents,
+  drain,
+  encoded,
+  checkpointAt,
+  realClock,
+} from '#test/support/replication/store/store.js';
 import type { Store } from './store.ts';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-journal-'));

@@ -7,17 +7,17 @@ import path from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import { createPrng } from '../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
-import { many, shapes, writesAt, type Shape } from './lmdb-child.test-support.ts';
+import { many, shapes, writesAt, type Shape } from '#test/support/replication/store/lmdb-child.js';
 import { openReadOnly } from './lmdb-read-only.ts';
-import { at, contents, realClock, text } from './store.test-support.ts';
+import { at, contents, realClock, text } from '#test/support/replication/store/store.js';
 import type { Position, StateKey } from './store.ts';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-kill-'));
 after(() => fs.rmSync(root, { recursive: true }));
 
-const CHILD = fileURLToPath(new URL('lmdb-child.test-support.js', import.meta.url));
+const CHILD = fileURLToPath(new URL('../../test/support/replication/store/lmdb-child.js', import.meta.url));
 const prng = createPrng(1);
 /** The number of kills in each test. */
 const KILLS = process.env['KVRAFT_TEST_FULL'] === '1' ? 10 : 2;

@@ -1,5 +1,5 @@
-import { KvraftError } from '../base/errors.ts';
-import { mergeLayers, withoutDeleted } from '../base/merge-layers.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { mergeLayers, withoutDeleted } from '../../base/merge-layers.ts';
 import { Generation } from './generation.ts';
 import { readJournal } from './lmdb-journal.ts';
 import { EnvReader, openEnv } from './lmdb-env.ts';

@@ -1,5 +1,5 @@
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { openEnv } from './lmdb-env.ts';
 import { LmdbWriteQueue } from './lmdb-write-queue.ts';
 

@@ -5,13 +5,20 @@ import os from 'node:os';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { nodeClock } from '../base/node-clock.ts';
-import { createPrng } from '../base/prng.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { createPrng } from '../../base/prng.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
 import { openEnv } from './lmdb-env.ts';
 import { LmdbWriteQueue } from './lmdb-write-queue.ts';
 import type { WriterThread } from './lmdb-writer.ts';
-import { at, checkpointAt, contents, realClock, snapshotOf, stage } from './store.test-support.ts';
+import {
+  at,
+  checkpointAt,
+  contents,
+  realClock,
+  snapshotOf,
+  stage,
+} from '#test/support/replication/store/store.js';
 import type { VfsFiles } from './vfs-files.ts';
 
 async function until(condition: () => boolean): Promise<void> {

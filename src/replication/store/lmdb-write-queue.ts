@@ -1,8 +1,8 @@
 import fs from 'node:fs';
-import { beginCollection } from '../base/begin-collection.ts';
-import type { Timer } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
-import { nodeClock } from '../base/node-clock.ts';
+import { beginCollection } from '../../base/begin-collection.ts';
+import type { Timer } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { EnvWriter } from './env-writer.ts';
 import { EnvCopy, removeCopy } from './lmdb-copy.ts';
 import type { Env } from './lmdb-env.ts';

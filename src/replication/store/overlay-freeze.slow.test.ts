@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
-import { FakeBackend } from './fake-backend.test-support.ts';
-import { makeStore } from './overlay-store.test-support.ts';
+import { createPrng } from '../../base/prng.ts';
+import { FakeBackend } from '#test/support/replication/store/fake-backend.js';
+import { makeStore } from '#test/support/replication/store/overlay-store.js';
 import { OverlayStore } from './overlay-store.ts';
-import { at, bytes, contents, snapshotOf, text, virtualTime } from './store.test-support.ts';
+import { at, bytes, contents, snapshotOf, text, virtualTime } from '#test/support/replication/store/store.js';
 
 test('a generation that exceeds the size threshold is frozen at the next entry boundary', () => {
   const { backend, scheduler, store, fill, finish, checkpoints } = makeStore();

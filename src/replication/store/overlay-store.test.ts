@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionError } from '../base/assert.ts';
-import { diskFull } from './fake-backend.test-support.ts';
-import { makeStore } from './overlay-store.test-support.ts';
-import { at, bytes, contents, snapshotOf, text } from './store.test-support.ts';
+import { AssertionError } from '../../base/assert.ts';
+import { diskFull } from '#test/support/replication/store/fake-backend.js';
+import { makeStore } from '#test/support/replication/store/overlay-store.js';
+import { at, bytes, contents, snapshotOf, text } from '#test/support/replication/store/store.js';
 
 test('a generation is not written until its last entry is durable in the log', () => {
   const { backend, scheduler, store, finish } = makeStore();

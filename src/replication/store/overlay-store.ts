@@ -1,7 +1,7 @@
-import { assert } from '../base/assert.ts';
-import type { Clock, Timer } from '../base/clock.ts';
-import { Durations } from '../base/durations.ts';
-import type { Prng } from '../base/prng.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { Durations } from '../../base/durations.ts';
+import type { Prng } from '../../base/prng.ts';
 import {
   UNREAD,
   type BackendInstall,
@@ -9,14 +9,14 @@ import {
   type Done,
   type StoreBackend,
 } from './backend.ts';
-import { EntryFiles, type StateFiles } from '../base/state-files.ts';
+import { EntryFiles, type StateFiles } from '../../base/state-files.ts';
 import { Checkpoint, checkpointCost, CheckpointWaiters } from './checkpoint.ts';
 import { Gaps } from './gaps.ts';
 import { keyOf, valueOf, type Entry, type Layered } from './byte-map.ts';
 import { Generation } from './generation.ts';
-import { hashKey } from '../base/key-hash.ts';
+import { hashKey } from '../../base/key-hash.ts';
 import { assertKey } from './keys.ts';
-import { mergeLayers, type Layer } from '../base/merge-layers.ts';
+import { mergeLayers, type Layer } from '../../base/merge-layers.ts';
 import { ReadCache } from './read-cache.ts';
 import { SnapshotInstall } from './snapshot-install.ts';
 import { completed, OpenSnapshots } from './snapshots.ts';
@@ -35,7 +35,7 @@ import { ScanDelay } from './scan-delay.ts';
 const MIB = 1024 * 1024;
 /**
  * Large, infrequent checkpoints write a hot key once for many changes, and a page once for many keys. Replay
- * after a restart is also bounded by the log length (`replica/log-compaction.ts`), which is the tighter limit
+ * after a restart is also bounded by the log length (`replication/replica/log-compaction.ts`), which is the tighter limit
  * under full load.
  */
 const CHECKPOINT_BYTES = 52 * MIB;

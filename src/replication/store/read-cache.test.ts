@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Generation } from './generation.ts';
-import { hashKey } from '../base/key-hash.ts';
+import { hashKey } from '../../base/key-hash.ts';
 import { ReadCache } from './read-cache.ts';
-import { bytes, text } from './store.test-support.ts';
+import { bytes, text } from '#test/support/replication/store/store.js';
 
 const BYTES_MAX = 100_000;
 

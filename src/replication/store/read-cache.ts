@@ -1,4 +1,4 @@
-import { Slabs } from '../base/slabs.ts';
+import { Slabs } from '../../base/slabs.ts';
 import { ByteMap, type Layered } from './byte-map.ts';
 import type { Generation } from './generation.ts';
 import type { StateKey } from './store.ts';

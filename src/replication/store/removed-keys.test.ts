@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client, expire, remove, set } from '../kv/kv.test-support.ts';
-import { KvStateMachine } from '../kv/machine.ts';
-import type { Op } from '../kv/ops.ts';
-import type { KvOptions } from '../kv/options.ts';
-import { makeStore } from './overlay-store.test-support.ts';
-import { at } from './store.test-support.ts';
+import { Client, expire, remove, set } from '#test/support/state/kv.js';
+import { KvStateMachine } from '../../state/machine.ts';
+import type { Op } from '../../api/ops.ts';
+import type { KvOptions } from '../../state/options.ts';
+import { makeStore } from '#test/support/replication/store/overlay-store.js';
+import { at } from '#test/support/replication/store/store.js';
 
 const KEYS = 10_000;
 const sessions = Array.from({ length: KEYS }, (_, i) => `sessions/${String(i).padStart(6, '0')}`);

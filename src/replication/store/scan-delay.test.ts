@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeClock } from '../base/node-clock.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { ScanDelay } from './scan-delay.ts';
 
 test('scans are not starved by flushes that arrive almost as often as checkpoints', () => {

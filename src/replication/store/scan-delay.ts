@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 
 /** Caps the extra wait for other servers. A slower checkpoint had a local cause, such as a full disk. */
 const OTHERS_MS_MAX = 30_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { openValue, sealValue } from './sealed-value.ts';
-import { bytes } from './store.test-support.ts';
+import { bytes } from '#test/support/replication/store/store.js';
 
 test('a sealed value opens only if it is intact and under its original key', () => {
   for (const text of ['', 'v', 'x'.repeat(300)]) {

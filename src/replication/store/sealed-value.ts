@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
-import { bufferOf } from '../base/buffer-of.ts';
-import { copyShared } from '../base/copy-shared.ts';
-import { KvraftError } from '../base/errors.ts';
-import { halfSipHash } from '../base/key-hash.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import { copyShared } from '../../base/copy-shared.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { halfSipHash } from '../../base/key-hash.ts';
 import type { StateKey } from './store.ts';
 
 /*

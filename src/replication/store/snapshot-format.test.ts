@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { limits } from '../base/limits.ts';
+import { limits } from '../../base/limits.ts';
 import { readRecords } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
 import { SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';
-import { at, bytes } from './store.test-support.ts';
+import { at, bytes } from '#test/support/replication/store/store.js';
 import type { StateKey } from './store.ts';
 
 type Pair = [StateKey, Uint8Array];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { StateKey } from './store.ts';
 import { OpenSnapshots } from './snapshots.ts';
-import { at, bytes, virtualTime } from './store.test-support.ts';
+import { at, bytes, virtualTime } from '#test/support/replication/store/store.js';
 
 function* endless(): Generator<[StateKey, Uint8Array]> {
   for (let i = 0; ; i++) yield [`k${String(i).padStart(9, '0')}`, bytes('x'.repeat(1_000))];

@@ -1,7 +1,7 @@
-import type { Clock } from '../base/clock.ts';
-import type { Prng } from '../base/prng.ts';
-import type { Durations } from '../base/durations.ts';
-import type { StateFiles } from '../base/state-files.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { Durations } from '../../base/durations.ts';
+import type { StateFiles } from '../../base/state-files.ts';
 
 /**
  * A key of the replicated state: one byte per character ("latin1"), so that keys work in a Map and compare in

@@ -1,8 +1,14 @@
 import { crc32 } from 'node:zlib';
-import { assert } from '../base/assert.ts';
-import { KvraftError } from '../base/errors.ts';
-import { InFlight } from '../base/in-flight.ts';
-import { FILES, FILE_CHUNK_BYTES, chunkKey, type StateFile, type StateFiles } from '../base/state-files.ts';
+import { assert } from '../../base/assert.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { InFlight } from '../../base/in-flight.ts';
+import {
+  FILES,
+  FILE_CHUNK_BYTES,
+  chunkKey,
+  type StateFile,
+  type StateFiles,
+} from '../../base/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';

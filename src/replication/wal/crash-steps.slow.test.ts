@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CrashChoices } from '../verification/sim/disk.ts';
-import { LogModel } from './log-model.test-support.ts';
-import { WalBench, batch, hardState } from './wal-bench.test-support.ts';
+import type { CrashChoices } from '../../verification/sim/disk.ts';
+import { LogModel } from '#test/support/replication/wal/log-model.js';
+import { WalBench, batch, hardState } from '#test/support/replication/wal/wal-bench.js';
 
 interface Run {
   readonly bench: WalBench;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Prng } from '../base/prng.ts';
+import type { Prng } from '../../base/prng.ts';
 import { NO_MEMBER, type HardState } from '../raft/types.ts';
-import { LogModel } from './log-model.test-support.ts';
-import { WalBench, batch, hardState } from './wal-bench.test-support.ts';
+import { LogModel } from '#test/support/replication/wal/log-model.js';
+import { WalBench, batch, hardState } from '#test/support/replication/wal/wal-bench.js';
 
 const seeds = process.env['KVRAFT_TEST_FULL'] === '1' ? 3_000 : 300;
 

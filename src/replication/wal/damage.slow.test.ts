@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
-import { createPrng } from '../base/prng.ts';
-import { SimDisk } from '../verification/sim/disk.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { createPrng } from '../../base/prng.ts';
+import { SimDisk } from '../../verification/sim/disk.ts';
 import { readLog } from './recovery.ts';
 import {
   DIRECTORY,
@@ -13,7 +13,7 @@ import {
   imageVfs,
   summary,
   textOf,
-} from './wal-bench.test-support.ts';
+} from '#test/support/replication/wal/wal-bench.js';
 
 type Image = ReadonlyMap<string, Uint8Array>;
 

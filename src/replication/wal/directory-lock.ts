@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { relative } from 'node:path';
-import { KvraftError, messageOf, refusedBySystem } from '../base/errors.ts';
-import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { KvraftError, messageOf, refusedBySystem } from '../../base/errors.ts';
+import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
 

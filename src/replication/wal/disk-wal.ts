@@ -1,8 +1,8 @@
-import { assert } from '../base/assert.ts';
-import type { Clock, Timer } from '../base/clock.ts';
-import { Durations } from '../base/durations.ts';
-import { InFlight } from '../base/in-flight.ts';
-import type { Prng } from '../base/prng.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { Durations } from '../../base/durations.ts';
+import { InFlight } from '../../base/in-flight.ts';
+import type { Prng } from '../../base/prng.ts';
 import type { HardState } from '../raft/types.ts';
 import {
   BASE_RECORD_BYTES,

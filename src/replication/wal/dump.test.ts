@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dumpWal } from './dump.ts';
-import { DIRECTORY, WalBench, entries, entry, hardState, imageVfs } from './wal-bench.test-support.ts';
+import {
+  DIRECTORY,
+  WalBench,
+  entries,
+  entry,
+  hardState,
+  imageVfs,
+} from '#test/support/replication/wal/wal-bench.js';
 
 const PATH = `${DIRECTORY}/0000000001.wal`;
 

@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DIRECTORY, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
+import {
+  DIRECTORY,
+  WalBench,
+  batch,
+  entries,
+  entry,
+  hardState,
+  summary,
+} from '#test/support/replication/wal/wal-bench.js';
 
 test('a full disk is reported while the current segment still has space, and again when it recovers', () => {
   const bench = new WalBench();

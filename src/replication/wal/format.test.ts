@@ -12,10 +12,10 @@ import {
   recordBytes,
   type LogRecord,
 } from './format.ts';
-import { readerOf } from '../verification/sim/disk-file.ts';
+import { readerOf } from '../../verification/sim/disk-file.ts';
 import { scanSegment, type FoundEntry, type SegmentScan } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
-import { textOf } from './wal-bench.test-support.ts';
+import { textOf } from '#test/support/replication/wal/wal-bench.js';
 
 const ID = 0xfeedbeef;
 const DURABLE = { segment: 3, offset: 4_096 };

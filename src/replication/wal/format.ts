@@ -1,7 +1,7 @@
-import { bufferOf } from '../base/buffer-of.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
 import { crc32 } from 'node:zlib';
-import { assert } from '../base/assert.ts';
-import { checksumOf } from '../base/checksum.ts';
+import { assert } from '../../base/assert.ts';
+import { checksumOf } from '../../base/checksum.ts';
 import type { Entry, EntryType, HardState } from '../raft/types.ts';
 
 /**

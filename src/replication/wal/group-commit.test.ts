@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
+import {
+  WalBench,
+  batch,
+  entries,
+  entry,
+  hardState,
+  summary,
+} from '#test/support/replication/wal/wal-bench.js';
 
 /** Creates an idle log that already has its first segments. */
 function settled(segmentBytes = 65_536): WalBench {

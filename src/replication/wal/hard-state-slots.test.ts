@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NOWHERE } from './format.ts';
 import { decodeSlots, encodeSlot } from './hard-state-slots.ts';
-import { WalBench, entry, hardState } from './wal-bench.test-support.ts';
+import { WalBench, entry, hardState } from '#test/support/replication/wal/wal-bench.js';
 
 test('every open of a log increments its open count, even on a full disk', () => {
   const bench = new WalBench();

@@ -1,7 +1,7 @@
-import { bufferOf } from '../base/buffer-of.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
 import { crc32 } from 'node:zlib';
-import { assert } from '../base/assert.ts';
-import type { Clock } from '../base/clock.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { HardState } from '../raft/types.ts';
 import { damaged } from './damage.ts';
 import {

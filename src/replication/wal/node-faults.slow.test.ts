@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
-import { exploreFaults } from '../verification/fault-injection.test-support.ts';
+import { createPrng } from '../../base/prng.ts';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { SEGMENT_OVERHEAD_BYTES } from './disk-wal.ts';
 import { nodeVfs } from './node-vfs.ts';
-import { batch, entry, hardState } from './wal-bench.test-support.ts';
+import { batch, entry, hardState } from '#test/support/replication/wal/wal-bench.js';
 import { openWal } from './wal.ts';
 
 const LAST_INDEX = 7;

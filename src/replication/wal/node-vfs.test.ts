@@ -15,12 +15,12 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { Clock } from '../base/clock.ts';
-import { createPrng } from '../base/prng.ts';
-import { remainder } from '../base/remainder.ts';
+import type { Clock } from '../../base/clock.ts';
+import { createPrng } from '../../base/prng.ts';
+import { remainder } from '../../base/remainder.ts';
 import { nodeVfs } from './node-vfs.ts';
 import type { VfsFile } from './vfs.ts';
-import { batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
+import { batch, entries, entry, hardState, summary } from '#test/support/replication/wal/wal-bench.js';
 import { openWal } from './wal.ts';
 
 const clock: Clock = {

@@ -1,8 +1,8 @@
 import * as fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { nodeClock } from '../base/node-clock.ts';
-import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
-import { remainder } from '../base/remainder.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
+import { remainder } from '../../base/remainder.ts';
 import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../base/prng.ts';
-import { readerOf } from '../verification/sim/disk-file.ts';
+import { createPrng } from '../../base/prng.ts';
+import { readerOf } from '../../verification/sim/disk-file.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 
 const FILE = Buffer.from(Uint32Array.from({ length: 150_000 }, (_, at) => at * 2_654_435_761).buffer);

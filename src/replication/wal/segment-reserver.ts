@@ -1,6 +1,6 @@
-import { assert } from '../base/assert.ts';
-import type { Clock, Timer } from '../base/clock.ts';
-import type { Prng } from '../base/prng.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Prng } from '../../base/prng.ts';
 import { SEGMENT_HEADER_BYTES, encodeSegmentHeader } from './format.ts';
 import { segmentName, type OpenSegment, type Segment } from './segment.ts';
 import type { Vfs, VfsFile, VfsDirectory } from './vfs.ts';

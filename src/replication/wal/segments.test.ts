@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DIRECTORY, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
+import {
+  DIRECTORY,
+  WalBench,
+  batch,
+  entries,
+  entry,
+  hardState,
+  summary,
+} from '#test/support/replication/wal/wal-bench.js';
 
 const segmentFiles = (bench: WalBench): string[] =>
   [...bench.disk.image().keys()].filter((path) => path.endsWith('.wal')).sort();

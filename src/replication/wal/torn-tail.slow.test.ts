@@ -1,10 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SectorFate } from '../verification/sim/disk-file.ts';
+import type { SectorFate } from '../../verification/sim/disk-file.ts';
 import type { LogPosition } from './format.ts';
-import { LogModel } from './log-model.test-support.ts';
+import { LogModel } from '#test/support/replication/wal/log-model.js';
 import { endOfLog, readLog } from './recovery.ts';
-import { DIRECTORY, WalBench, batch, entry, hardState, imageVfs, summary } from './wal-bench.test-support.ts';
+import {
+  DIRECTORY,
+  WalBench,
+  batch,
+  entry,
+  hardState,
+  imageVfs,
+  summary,
+} from '#test/support/replication/wal/wal-bench.js';
 import type { RecoveredLog } from './wal-types.ts';
 
 const PATH = `${DIRECTORY}/0000000001.wal`;

@@ -1,4 +1,4 @@
-import type { Durations } from '../base/durations.ts';
+import type { Durations } from '../../base/durations.ts';
 import type { Entry, HardState } from '../raft/types.ts';
 import type { Done } from './vfs.ts';
 

@@ -1,6 +1,6 @@
-import { assert } from '../base/assert.ts';
-import type { Clock } from '../base/clock.ts';
-import type { Prng } from '../base/prng.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Prng } from '../../base/prng.ts';
 import { DiskWal, SEGMENT_OVERHEAD_BYTES } from './disk-wal.ts';
 import { SEGMENT_HEADER_BYTES, type LogPosition } from './format.ts';
 import { HardStateSlots } from './hard-state-slots.ts';

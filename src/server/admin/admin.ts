@@ -1,8 +1,8 @@
 import { KvraftError } from '../../base/errors.ts';
-import { askAdmin } from '../../net/admin-client.ts';
-import { randomHex } from '../../replica/members/identity.ts';
-import type { Audit } from '../../service/access/audit.ts';
-import type { AdminCaller } from '../../service/admin.ts';
+import { askAdmin } from '../../replication/net/admin-client.ts';
+import { randomHex } from '../../replication/replica/members/identity.ts';
+import type { Audit } from '../service/access/audit.ts';
+import type { AdminCaller } from '../service/admin.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';

@@ -1,9 +1,9 @@
 /** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { askAdmin } from '../../net/admin-client.ts';
-import { isRefusedByMachine, type Address } from '../../net/tcp-sockets.ts';
-import type { ChangeAnswer, MemberChange } from '../../replica/members/changes.ts';
+import { askAdmin } from '../../replication/net/admin-client.ts';
+import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
+import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
 import type { ServerStatus, StatusRow } from '../status.ts';
 
 const ASK_MS_MAX = 2_000;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import type { AccessChange } from '../../kv/access/access-change.ts';
-import type { ReadOutcome } from '../../replica/replicator.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
+import type { AccessChange } from '../../api/access-change.ts';
+import type { ReadOutcome } from '../../replication/replica/replicator.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { answerClient, type ClientRow } from './dispatch.ts';
 import { adminRequests, type AdminHost } from './requests.ts';
 

@@ -5,16 +5,16 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, messageOf } from '../../base/errors.ts';
-import { askAdmin } from '../../net/admin-client.ts';
-import type { Address } from '../../net/tcp-sockets.ts';
-import type { Shape } from '../../protocols/http/http-shapes.ts';
-import type { ChangeAnswer } from '../../replica/members/changes.ts';
-import { RaftEngine } from '../../replica/raft-engine.ts';
-import type { Replica } from '../../replica/replica.ts';
-import type { ReadOutcome } from '../../replica/replicator.ts';
-import type { Principal } from '../../service/access/principal.ts';
-import type { AdminCaller } from '../../service/admin.ts';
-import { AUTHENTICATED, type AccessRequest, type KvService } from '../../service/kv-service.ts';
+import { askAdmin } from '../../replication/net/admin-client.ts';
+import type { Address } from '../../replication/net/tcp-sockets.ts';
+import type { Shape } from '../protocols/http/http-shapes.ts';
+import type { ChangeAnswer } from '../../replication/replica/members/changes.ts';
+import { RaftEngine } from '../../replication/replica/raft-engine.ts';
+import type { Replica } from '../../replication/replica/replica.ts';
+import type { ReadOutcome } from '../../replication/replica/replicator.ts';
+import type { Principal } from '../service/access/principal.ts';
+import type { AdminCaller } from '../service/admin.ts';
+import { AUTHENTICATED, type AccessRequest, type KvService } from '../service/kv-service.ts';
 
 const FORWARD_MS_MAX = 1_500;
 

@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { Shared } from '../../base/shared.ts';
-import type { HttpExchange } from '../../protocols/http/http-exchange.ts';
-import { route, type HttpRoute, type QueryField } from '../../protocols/http/http-route.ts';
+import type { HttpExchange } from '../protocols/http/http-exchange.ts';
+import { route, type HttpRoute, type QueryField } from '../protocols/http/http-route.ts';
 import {
   flag,
   oneOf,
@@ -12,9 +12,9 @@ import {
   whole,
   type Schema,
   type ShapeOf,
-} from '../../protocols/http/http-shapes.ts';
-import type { KvService } from '../../service/kv-service.ts';
-import type { AdminCaller, MemberChange } from '../../service/admin.ts';
+} from '../protocols/http/http-shapes.ts';
+import type { KvService } from '../service/kv-service.ts';
+import type { AdminCaller, MemberChange } from '../service/admin.ts';
 import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
 import type { ClusterConfig } from '../config.ts';
 import { newEndpoints, movedEndpoints } from '../members/next-address.ts';

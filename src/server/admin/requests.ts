@@ -3,7 +3,7 @@
  * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
  */
 import { KvraftError } from '../../base/errors.ts';
-import { isEndpoints } from '../../net/server-address.ts';
+import { isEndpoints } from '../../replication/net/server-address.ts';
 import {
   flag,
   list,
@@ -14,9 +14,9 @@ import {
   text,
   whole,
   type Shape,
-} from '../../protocols/http/http-shapes.ts';
-import type { ChangeAnswer, MemberChange } from '../../replica/members/changes.ts';
-import { RaftEngine } from '../../replica/raft-engine.ts';
+} from '../protocols/http/http-shapes.ts';
+import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
+import { RaftEngine } from '../../replication/replica/raft-engine.ts';
 import type { Diagnostics } from '../cluster/diagnostics.ts';
 import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
@@ -28,8 +28,8 @@ import { planChange } from '../members/plan.ts';
 import { visibleStatus, type ServerStatus } from '../status.ts';
 import { askLeader, type Ask, type FinishResponse } from './client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
-import type { KvService } from '../../service/kv-service.ts';
-import { clientActions } from '../../service/redis/clients.ts';
+import type { KvService } from '../service/kv-service.ts';
+import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
 export interface AdminHost extends Member, PresenceParts, JoinParts {

@@ -1,4 +1,4 @@
-import { Trail } from '../../replica/traces/trail.ts';
+import { Trail } from '../../replication/replica/traces/trail.ts';
 
 /** The number of samples kept: twenty minutes at one per second, and a week at one per minute. */
 const SECONDS = 1_200;

@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { Shared } from '../../base/shared.ts';
-import { freeBytes } from '../../wal/free-space.ts';
+import { freeBytes } from '../../replication/wal/free-space.ts';
 import { askAll } from '../admin/client.ts';
 import type { MeasuredParts } from '../metrics.ts';
 import { CounterTimes } from './counter-times.ts';

@@ -1,10 +1,10 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import { SERVER } from '../../kv/commands.ts';
-import type { LeasedKey } from '../../kv/holdings.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
-import type { Principal } from '../../service/access/principal.ts';
-import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
+import { SERVER } from '../../state/commands.ts';
+import type { LeasedKey } from '../../state/holdings.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import type { Principal } from '../service/access/principal.ts';
+import { escapeBytes, unescapeBytes } from '../listeners/escaped-bytes.ts';
 import type { CounterTimes } from './counter-times.ts';
 import { askAll, type Silent } from '../admin/client.ts';
 import { findLocks, scan } from './locks.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
-import { MachineService } from '../../service/machine-service.test-support.ts';
+import type { WriteOp, WriteResult } from '../service/kv-service.ts';
+import { MachineService } from '#test/support/server/service/machine-service.js';
 import { findLocks } from './locks.ts';
 
 const START = { lease: 0, key: '' };

@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
-import type { Permissions } from '../../kv/access/permissions.ts';
-import type { LeasedKey } from '../../kv/holdings.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
-import { prefixEnd } from '../../kv/transactions/transaction.ts';
-import type { RecordView } from '../../kv/records.ts';
+import type { Permissions } from '../../state/access/permissions.ts';
+import type { LeasedKey } from '../../state/holdings.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import { prefixEnd } from '../../api/transaction.ts';
+import type { RecordView } from '../../state/keys/records.ts';
 
 /** Entries that a scan reads in one turn of the event loop. */
 const SCAN_CHUNK = 2_000;

@@ -1,4 +1,4 @@
-import type { ClusterKeys } from '../../net/tcp-sockets.ts';
+import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { Clock } from '../../base/clock.ts';
 import { statusRow } from '../admin/client.ts';
 import type { Directory } from '../directory.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
-import type { LeaseHolders } from '../../service/access/lease-holders.ts';
-import type { Admission, ConnectedClient } from '../../listeners/admission.ts';
-import type { Watches } from '../../service/watch/watches.ts';
+import type { LeaseHolders } from '../service/access/lease-holders.ts';
+import type { Admission, ConnectedClient } from '../listeners/admission.ts';
+import type { Watches } from '../service/watch/watches.ts';
 
 /** Asks a server which of its clients wait for these keys, and which hold these leases and sessions. */
 export interface PresenceQuestion {

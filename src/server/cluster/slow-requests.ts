@@ -1,6 +1,6 @@
-import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import { causeOf, type SlowRequest, type Step } from '../../replica/traces/slow-request.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { escapeBytes } from '../listeners/escaped-bytes.ts';
+import { causeOf, type SlowRequest, type Step } from '../../replication/replica/traces/slow-request.ts';
+import type { Principal } from '../service/access/principal.ts';
 import type { ServerResponse, Silent } from '../admin/client.ts';
 
 const REQUESTS_MAX = 200;

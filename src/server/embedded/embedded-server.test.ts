@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
-import { parseConfig } from '../server/config.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { parseConfig } from '../config.ts';
 import { WorkerServer } from './embedded-server.ts';
-import { failures } from './failing-worker.test-support.ts';
+import { failures } from '#test/support/server/embedded/failing-worker.js';
 import { errorFields } from './worker-messages.ts';
 
-const THREAD = new URL('failing-worker.test-support.js', import.meta.url);
+const THREAD = new URL('../../test/support/server/embedded/failing-worker.js', import.meta.url);
 const config = parseConfig('{"servers": [{"Id": 1, "ClientPort": 1, "LogPort": 2}]}', 'config.json');
 
 const launch = (serverId: number): WorkerServer =>

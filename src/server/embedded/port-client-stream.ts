@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
-import { nodeClock } from '../base/node-clock.ts';
-import type { ClientStream, StreamHandler } from '../client/dial.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import type { ClientStream, StreamHandler } from '../../client/dial.ts';
 import { ownCopy, type PortMessage } from './port-messages.ts';
 
 /** The client's end of a connection over a message port. */

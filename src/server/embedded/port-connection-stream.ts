@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import { RingQueue } from '../base/ring-queue.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
 import type { ConnectionStream } from '../listeners/client-connection.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { AcceptedConnection } from '../protocols/rpc/rpc-service.ts';

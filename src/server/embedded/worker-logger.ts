@@ -1,4 +1,4 @@
-import type { Logger } from '../base/logger.ts';
+import type { Logger } from '../../base/logger.ts';
 import type { LogLevel } from './worker-messages.ts';
 
 /** The maximum number of log lines queued for a busy host program. */

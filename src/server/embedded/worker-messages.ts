@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
-import { isSystemError, KvraftError, messageOf, type ErrorCode, type Outcome } from '../base/errors.ts';
-import type { ClusterConfig } from '../server/config.ts';
-import type { ServerStatus } from '../server/status.ts';
+import { isSystemError, KvraftError, messageOf, type ErrorCode, type Outcome } from '../../base/errors.ts';
+import type { ClusterConfig } from '../config.ts';
+import type { ServerStatus } from '../status.ts';
 
 /** The `workerData` of a server thread. */
 export interface WorkerSetup {

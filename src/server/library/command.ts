@@ -8,9 +8,9 @@
  *     lowest      f64           the lowest sequence number whose result is still awaited
  *     data        the rest      the application's command
  */
-import { bufferOf } from '../base/buffer-of.ts';
-import { KvraftError } from '../base/errors.ts';
-import type { MemberId } from '../raft/types.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { MemberId } from '../../replication/raft/types.ts';
 
 const KIND = { command: 1, expire: 2 } as const;
 const HEADER_BYTES = 25;

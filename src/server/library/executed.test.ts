@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memberId } from '../raft/types.ts';
+import { memberId } from '../../replication/raft/types.ts';
 import type { Command } from './command.ts';
 import { Executed } from './executed.ts';
 

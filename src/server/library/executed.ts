@@ -1,4 +1,4 @@
-import { serverOf } from '../raft/types.ts';
+import { serverOf } from '../../replication/raft/types.ts';
 import type { Command, Run } from './command.ts';
 
 /** The deduplication window of a server's latest run: the executed sequence numbers at or above `lowest`. */

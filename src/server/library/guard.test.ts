@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE_1 } from '../base/releases.ts';
-import type { PeerIdentity, Transport, TransportHandler } from '../net/transport.ts';
-import { virtualTime } from '../store/store.test-support.ts';
-import type { Wal } from '../wal/wal-types.ts';
+import { RELEASE_1 } from '../../base/releases.ts';
+import type { PeerIdentity, Transport, TransportHandler } from '../../replication/net/transport.ts';
+import { virtualTime } from '#test/support/replication/store/store.js';
+import type { Wal } from '../../replication/wal/wal-types.ts';
 import { Guard } from './guard.ts';
 
 test('errors thrown by a replica do not propagate to its callers', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LedgerSimulation } from './ledger-simulation.test-support.ts';
+import { LedgerSimulation } from '#test/support/server/library/ledger-simulation.js';
 
 const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 10));
 

@@ -1,15 +1,15 @@
-import { isSystemError, messageOf, refusedBySystem } from '../base/errors.ts';
-import { ExceptionLog } from '../base/guard.ts';
-import { silentLogger } from '../base/logger.ts';
-import { nodeClock } from '../base/node-clock.ts';
-import { TcpTransport } from '../net/tcp-transport.ts';
-import type { OpenPart } from '../replica/open-data-directory.ts';
-import { openClusterKeys } from '../server/cluster-secret.ts';
-import { listen } from '../server/lifecycle.ts';
-import { randomPrng } from '../base/random-prng.ts';
-import { serverPortWarnings } from '../server/reach.ts';
-import { prepareRebuild } from '../server/members/rebuild.ts';
-import { lockDirectory } from '../wal/directory-lock.ts';
+import { isSystemError, messageOf, refusedBySystem } from '../../base/errors.ts';
+import { ExceptionLog } from '../../base/guard.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { TcpTransport } from '../../replication/net/tcp-transport.ts';
+import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
+import { openClusterKeys } from '../cluster-secret.ts';
+import { listen } from '../lifecycle.ts';
+import { randomPrng } from '../../base/random-prng.ts';
+import { serverPortWarnings } from '../reach.ts';
+import { prepareRebuild } from '../members/rebuild.ts';
+import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import {
   checkGiven,
   checkLogger,

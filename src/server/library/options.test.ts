@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { openReplica } from './open-replica.ts';
-import { Ledger } from './ledger.test-support.ts';
+import { Ledger } from '#test/support/server/library/ledger.js';
 import type { OpenReplicaOptions } from './options.ts';
 
 const servers = [0, 1, 2].map((id) => ({ id, port: 7_000 + id }));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
-import type { ProposeOutcome, Replicator } from '../replica/replicator.ts';
-import { virtualTime } from '../store/store.test-support.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { ProposeOutcome, Replicator } from '../../replication/replica/replicator.ts';
+import { virtualTime } from '#test/support/replication/store/store.js';
 import { decodeCommand } from './command.ts';
 import { Proposer, type Answer } from './proposer.ts';
 import type { Execution } from './replicated-machine.ts';

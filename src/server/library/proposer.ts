@@ -1,8 +1,8 @@
-import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import { RingQueue } from '../base/ring-queue.ts';
-import type { ProposeOutcome, Replicator } from '../replica/replicator.ts';
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
+import type { ProposeOutcome, Replicator } from '../../replication/replica/replicator.ts';
 import { encodeCommand, type Run } from './command.ts';
 import type { Execution } from './replicated-machine.ts';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import { KvStateMachine } from '../kv/machine.ts';
-import { MemoryStorage } from '../kv/memory-storage.ts';
+import { KvStateMachine } from '../../state/machine.ts';
+import { MemoryStorage } from '../../state/memory-storage.ts';
 import { encodeCommand } from './command.ts';
-import { Ledger } from './ledger.test-support.ts';
+import { Ledger } from '#test/support/server/library/ledger.js';
 import { ReplicatedMachine } from './replicated-machine.ts';
 import type { StateMachine } from './state-machine.ts';
 

@@ -1,10 +1,10 @@
 import { crc32 } from 'node:zlib';
-import { assert } from '../base/assert.ts';
-import { KvraftError, messageOf } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import { givenBytes } from '../client/input.ts';
-import type { StateMachine as Replicated } from '../base/state-machine.ts';
-import { namespaces, type StateKey, type StateStorage } from '../store/store.ts';
+import { assert } from '../../base/assert.ts';
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import { givenBytes } from '../../client/input.ts';
+import type { StateMachine as Replicated } from '../../base/state-machine.ts';
+import { namespaces, type StateKey, type StateStorage } from '../../replication/store/store.ts';
 import { decodeCommand, EXPIRE } from './command.ts';
 import { Executed, type SavedWindow } from './executed.ts';
 import type { Context, StateMachine } from './state-machine.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Admission } from './admission.ts';
 import type { ConnectionStream } from './client-connection.ts';
 

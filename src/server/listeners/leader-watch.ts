@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 
 /** The interval for polling the leader while a request is waiting for one. */
 const askEveryMs = 20;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../protocols/text/connection.test-support.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { PacedWork } from './paced-work.ts';
 
 test('long tasks run in chunks, round-robin, over many iterations, and a short task does not wait', () => {

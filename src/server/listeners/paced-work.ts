@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 
 /** The time budget for all work in one event-loop iteration. At least one chunk always runs. */
 const TURN_MS_MAX = 2;

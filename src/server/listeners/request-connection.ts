@@ -1,5 +1,5 @@
-import { limits } from '../base/limits.ts';
-import type { ReplyBuffer } from '../wire/reply-buffer.ts';
+import { limits } from '../../base/limits.ts';
+import type { ReplyBuffer } from '../../api/wire/reply-buffer.ts';
 import { longAnswerBytes } from './admission.ts';
 import type { ClientConnection, ConnectionStream } from './client-connection.ts';
 import { FlowControl, type FlowLimits } from './flow-control.ts';

@@ -1,6 +1,6 @@
-import { assert } from '../base/assert.ts';
-import { leavesNothing, readsBack } from '../kv/operations.ts';
-import { isKeyOp } from '../kv/ops.ts';
+import { assert } from '../../base/assert.ts';
+import { leavesNothing, readsBack } from '../../api/operations.ts';
+import { isKeyOp } from '../../api/ops.ts';
 import type { WriteOp } from '../service/kv-service.ts';
 import type { Plan } from './request-handler.ts';
 

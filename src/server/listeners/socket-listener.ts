@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../base/clock.ts';
-import { unguarded } from '../base/guard.ts';
-import type { Logger } from '../base/logger.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { unguarded } from '../../base/guard.ts';
+import type { Logger } from '../../base/logger.ts';
 import type { Admission } from './admission.ts';
 import type { ClientConnection } from './client-connection.ts';
 import type { ClientPort, ClientPortOptions, ClientStream, StreamHandler } from './client-port.ts';

@@ -1,12 +1,12 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
-import type { Clock } from '../base/clock.ts';
-import { withDirectReads } from '../base/direct-socket.ts';
-import { messageOf, refusedBySystem } from '../base/errors.ts';
-import { ListeningPort } from '../base/listening-port.ts';
-import type { Logger } from '../base/logger.ts';
-import { acceptedConnection } from '../base/node-clock.ts';
+import type { Clock } from '../../base/clock.ts';
+import { withDirectReads } from '../../base/direct-socket.ts';
+import { messageOf, refusedBySystem } from '../../base/errors.ts';
+import { ListeningPort } from '../../base/listening-port.ts';
+import type { Logger } from '../../base/logger.ts';
+import { acceptedConnection } from '../../base/node-clock.ts';
 import type { Accept, ClientPort, ClientPortOptions } from './client-port.ts';
 import { Http1Server } from './http1/http1-server.ts';
 import { SocketStream } from './socket-stream.ts';

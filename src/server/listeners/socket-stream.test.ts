@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { nodeClock } from '../base/node-clock.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { SocketStream } from './socket-stream.ts';
 
 const MIB = 1024 * 1024;

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Clock } from '../base/clock.ts';
-import { descriptorOf, writeDirectly } from '../base/direct-socket.ts';
-import { RingQueue } from '../base/ring-queue.ts';
+import type { Clock } from '../../base/clock.ts';
+import { descriptorOf, writeDirectly } from '../../base/direct-socket.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Server } from './http1/http1-server.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Peer } from '../service/access/peer.ts';
 
 /** The client connections of one kind, TLS or plaintext, since the server started. */

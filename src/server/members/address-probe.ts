@@ -1,9 +1,9 @@
 import type { Timer } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { askAdmin } from '../../net/admin-client.ts';
-import { hasSamePorts, isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
-import type { ClusterKeys } from '../../net/tcp-sockets.ts';
-import type { AddressBook } from '../../replica/members/address-book.ts';
+import { askAdmin } from '../../replication/net/admin-client.ts';
+import { hasSamePorts, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { serverAddress } from '../addresses.ts';
 
 const ASK_MS_MAX = 1_000;

@@ -1,8 +1,8 @@
-import { generationOf, serverOf } from '../../raft/types.ts';
-import type { Transport } from '../../net/transport.ts';
-import type { ServerEndpoints } from '../../net/server-address.ts';
-import type { AddressBook } from '../../replica/members/address-book.ts';
-import type { Replica } from '../../replica/replica.ts';
+import { generationOf, serverOf } from '../../replication/raft/types.ts';
+import type { Transport } from '../../replication/net/transport.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { AddressBook } from '../../replication/replica/members/address-book.ts';
+import type { Replica } from '../../replication/replica/replica.ts';
 import type { ServerInput } from '../config-input.ts';
 import type { ClusterConfig } from '../config.ts';
 import { serverAt } from '../configured-address.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { createPrng } from '../../base/prng.ts';
-import type { ServerEndpoints } from '../../net/server-address.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { SimDisk } from '../../verification/sim/disk.ts';
 import { KnownAddresses } from './known-addresses.ts';
 

@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
-import type { ConfiguredAddresses, AddressBook } from '../../replica/members/address-book.ts';
-import type { Vfs } from '../../wal/vfs.ts';
+import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { ConfiguredAddresses, AddressBook } from '../../replication/replica/members/address-book.ts';
+import type { Vfs } from '../../replication/wal/vfs.ts';
 
 const FILE = 'places.json';
 

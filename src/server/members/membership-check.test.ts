@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memberId } from '../../raft/types.ts';
+import { memberId } from '../../replication/raft/types.ts';
 import { membershipOf } from './membership-check.ts';
 
 const other = { clusterId: 'c1', leaderId: 0, voters: [0, 1, 2], learners: [], members: [0, 1, 2] };

@@ -1,7 +1,7 @@
 import type { Timer } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import type { Address } from '../../net/tcp-sockets.ts';
-import { serverOf } from '../../raft/types.ts';
+import type { Address } from '../../replication/net/tcp-sockets.ts';
+import { serverOf } from '../../replication/raft/types.ts';
 import type { ServerStatus } from '../status.ts';
 import { statusesOf } from '../admin/client.ts';
 

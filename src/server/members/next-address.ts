@@ -1,5 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { ServerEndpoints } from '../../net/server-address.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { listenerName, type ListenerConfig } from '../config-listeners.ts';
 import { FIRST_PORTS } from '../plain-config.ts';
 import type { KnownAddress } from '../status.ts';

@@ -1,8 +1,8 @@
 import { KvraftError } from '../../base/errors.ts';
 import { describeTolerance, describeToleranceWith } from '../cluster/resilience.ts';
-import { isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
-import { addressText } from '../../net/tcp-sockets.ts';
-import { takenBy, type MemberChange } from '../../replica/members/changes.ts';
+import { isSameEndpoints, portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import { addressText } from '../../replication/net/tcp-sockets.ts';
+import { takenBy, type MemberChange } from '../../replication/replica/members/changes.ts';
 import type { KnownAddress } from '../status.ts';
 
 /** The current members of the cluster. */

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
-import type { Address } from '../../net/tcp-sockets.ts';
-import { generationOf, serverOf } from '../../raft/types.ts';
-import { Identity, type IdentitySetup } from '../../replica/members/identity.ts';
-import { nodeVfs } from '../../wal/node-vfs.ts';
+import type { Address } from '../../replication/net/tcp-sockets.ts';
+import { generationOf, serverOf } from '../../replication/raft/types.ts';
+import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { majorityServes, statusesOf } from '../admin/client.ts';
 import type { MonitorStatus, ServerStatus } from '../status.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memberId } from '../../raft/types.ts';
+import { memberId } from '../../replication/raft/types.ts';
 import { foundersDisagree, planRecovery, planRemovals, type ClusterView, type Volume } from './decisions.ts';
 
 const at = (host: string) => ({ host, logPort: 9_000, clients: [] });

@@ -1,7 +1,7 @@
 /** The membership decisions of a pod, as functions of the status that servers report. */
 import { KvraftError } from '../../base/errors.ts';
-import { generationOf, serverOf, type MemberId } from '../../raft/types.ts';
-import type { MemberChange } from '../../replica/members/changes.ts';
+import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
+import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import type { ServerStatus } from '../status.ts';
 
 export type ClusterView = Pick<

@@ -1,10 +1,10 @@
 /** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import type { Command } from '../kv/redis/command.ts';
-import { RedisError } from '../kv/redis/reply.ts';
-import { requestBytes, type RedisRequest } from '../kv/redis/request.ts';
-import { findCommand, namedKeys } from '../kv/redis/table.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { Command } from '../../state/redis/command.ts';
+import { RedisError } from '../../api/redis/reply.ts';
+import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
+import { findCommand, namedKeys } from '../../state/redis/table.ts';
 
 /** Returns an error unless the request is a block of data commands. This also keeps out the commands that only servers send. */
 export function blockFault(request: RedisRequest | null, valueBytesMax = Infinity): KvraftError | null {

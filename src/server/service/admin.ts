@@ -1,8 +1,8 @@
 /** The types that a protocol needs to send an administrative request. `server/admin/requests.ts` lists the requests. */
 import type { Principal } from './access/principal.ts';
 
-export type { ServerEntry } from '../replica/envelope.ts';
-export type { MemberChange } from '../replica/members/changes.ts';
+export type { ServerEntry } from '../../replication/replica/envelope.ts';
+export type { MemberChange } from '../../replication/replica/members/changes.ts';
 
 export interface AdminCaller {
   readonly principal: Principal;

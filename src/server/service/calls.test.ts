@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
-import { append, set } from '../kv/kv.test-support.ts';
-import type { Op } from '../kv/ops.ts';
-import { oneKey, type Transaction } from '../kv/transactions/transaction.ts';
-import { ManualClock } from '../protocols/text/connection.test-support.ts';
-import { GuardedStore } from './access/guarded-store.test-support.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { append, set } from '#test/support/state/kv.js';
+import type { Op } from '../../api/ops.ts';
+import { oneKey, type Transaction } from '../../api/transaction.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import type { WriteOutcome } from './requests.ts';
 
 const KIB = 1_024;

@@ -1,8 +1,8 @@
-import { KvraftError } from '../base/errors.ts';
-import { encodeAccessChange } from '../kv/access/access-change.ts';
-import { leavesNothing, readsBack } from '../kv/operations.ts';
-import { requestBytes } from '../kv/redis/request.ts';
-import type { KeyRange, Transaction } from '../kv/transactions/transaction.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { encodeAccessChange } from '../../api/access-change.ts';
+import { leavesNothing, readsBack } from '../../api/operations.ts';
+import { requestBytes } from '../../api/redis/request.ts';
+import type { KeyRange, Transaction } from '../../api/transaction.ts';
 import type { Principal } from './access/principal.ts';
 import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
 

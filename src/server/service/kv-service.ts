@@ -7,8 +7,8 @@ import type { Service } from './service.ts';
 
 export type KvService = Omit<Service, 'self'>;
 
-export type { StateBackup } from '../kv/backup.ts';
-export type { LeaderView } from '../replica/leader-contact.ts';
+export type { StateBackup } from '../../state/backup/backup.ts';
+export type { LeaderView } from '../../replication/replica/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export * from './requests.ts';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AccessScript } from '../kv/access/access-script.test-support.ts';
-import { set } from '../kv/kv.test-support.ts';
-import { KvStateMachine } from '../kv/machine.ts';
-import { MemoryStorage } from '../kv/memory-storage.ts';
-import { ManualClock } from '../protocols/text/connection.test-support.ts';
-import type { Reply } from '../kv/replies.ts';
-import type { Replicator } from '../replica/replicator.ts';
+import { AccessScript } from '#test/support/state/access/access-script.js';
+import { set } from '#test/support/state/kv.js';
+import { KvStateMachine } from '../../state/machine.ts';
+import { MemoryStorage } from '../../state/memory-storage.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import type { Reply } from '../../api/replies.ts';
+import type { Replicator } from '../../replication/replica/replicator.ts';
 import type { WriteOutcome } from './kv-service.ts';
-import { TestService } from './service.test-support.ts';
+import { TestService } from '#test/support/server/service/service.js';
 
 test('each denied write in a call gets its own error, even if its permission was revoked while it waited', () => {
   const clock = new ManualClock();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../base/limits.ts';
-import { Client, open, set } from '../kv/kv.test-support.ts';
-import { ManualClock } from '../protocols/text/connection.test-support.ts';
+import { limits } from '../../base/limits.ts';
+import { Client, open, set } from '#test/support/state/kv.js';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import type { Scan } from './read-view.ts';
-import { TestService } from './service.test-support.ts';
+import { TestService } from '#test/support/server/service/service.js';
 
 const all = { start: '', end: null, limit: 10, bytesMax: 1e6 };
 

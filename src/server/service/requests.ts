@@ -1,10 +1,10 @@
 /** The requests that protocols pass to the service, and their results. */
-import type { KvraftError } from '../base/errors.ts';
-import type { KeyRange, PermissionLevel } from '../kv/access/access-change.ts';
-import type { Fence, Op } from '../kv/ops.ts';
-import type { CollectionType } from '../kv/records.ts';
-import type { RedisRequest } from '../kv/redis/request.ts';
-import type { OpResult } from '../kv/replies.ts';
+import type { KvraftError } from '../../base/errors.ts';
+import type { KeyRange, PermissionLevel } from '../../api/access-change.ts';
+import type { Fence, Op } from '../../api/ops.ts';
+import type { CollectionType } from '../../state/keys/records.ts';
+import type { RedisRequest } from '../../api/redis/request.ts';
+import type { OpResult } from '../../api/replies.ts';
 
 export type WriteOp = Op;
 

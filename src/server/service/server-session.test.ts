@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
-import { append, remove } from '../kv/kv.test-support.ts';
-import type { BatchCommand, Op } from '../kv/ops.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { append, remove } from '#test/support/state/kv.js';
+import type { BatchCommand, Op } from '../../api/ops.ts';
 import type { WriteOutcome } from './kv-service.ts';
-import { Bench, opened, set } from './server-session.test-support.ts';
+import { Bench, opened, set } from '#test/support/server/service/server-session.js';
 
 test('an operation that the cluster version does not support is refused, but not because a server lags', () => {
   const bench = new Bench();

@@ -1,19 +1,19 @@
-import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import { StateBackup } from '../kv/backup.ts';
-import { encodeCommand, type Command } from '../kv/commands.ts';
-import type { KvStateMachine } from '../kv/machine.ts';
-import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
-import type { RequestOrigin } from '../kv/redis/request.ts';
-import type { OpResult, Reply } from '../kv/replies.ts';
-import { halfRestored } from '../kv/restore.ts';
-import type { LeaderView } from '../replica/leader-contact.ts';
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { StateBackup } from '../../state/backup/backup.ts';
+import { encodeCommand, type Command } from '../../state/commands.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
+import type { RequestOrigin } from '../../api/redis/request.ts';
+import type { OpResult, Reply } from '../../api/replies.ts';
+import { halfRestored } from '../../state/backup/restore.ts';
+import type { LeaderView } from '../../replication/replica/leader-contact.ts';
 import type {
   ProposeOutcome,
   ReadOutcome as BarrierOutcome,
   Replicator,
   StateHolder,
-} from '../replica/replicator.ts';
+} from '../../replication/replica/replicator.ts';
 import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';

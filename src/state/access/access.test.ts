@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE } from '../../base/releases.ts';
 import { encodeCommand, SERVER } from '../commands.ts';
-import { checkSaved, expire, open, register, run, set, type Opened } from '../kv.test-support.ts';
-import type { BatchCommand, Op } from '../ops.ts';
-import type { OpResult, Reply } from '../replies.ts';
-import { type AccessChange } from './access-change.ts';
+import { checkSaved, expire, open, register, run, set, type Opened } from '#test/support/state/kv.js';
+import type { BatchCommand, Op } from '../../api/ops.ts';
+import type { OpResult, Reply } from '../../api/replies.ts';
+import { type AccessChange } from '../../api/access-change.ts';
 
 const cost = [2, 1, 1] as const;
 const password = { salt: 'c2FsdA==', hash: 'aGFzaA==', cost };

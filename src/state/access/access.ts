@@ -2,11 +2,11 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
-import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
-import type { OpStatus } from '../replies.ts';
+import type { OpStatus } from '../../api/replies.ts';
 import type { StateHash } from '../state-hash.ts';
-import { type UserChange, type Grants } from './access-change.ts';
+import { type UserChange, type Grants } from '../../api/access-change.ts';
 import { NO_PERMISSIONS, Permissions } from './permissions.ts';
 
 export interface Token {

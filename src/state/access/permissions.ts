@@ -1,5 +1,5 @@
-import { prefixEnd } from '../transactions/transaction.ts';
-import type { Grants, KeyRange, PermissionLevel } from './access-change.ts';
+import { prefixEnd } from '../../api/transaction.ts';
+import type { Grants, KeyRange, PermissionLevel } from '../../api/access-change.ts';
 
 /** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
 export class Permissions {

@@ -1,7 +1,7 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
-import type { StateKey } from '../../store/store.ts';
-import { isUint } from '../fields.ts';
+import type { StateKey } from '../../replication/store/store.ts';
+import { isUint } from '../../api/fields.ts';
 import { namespaces } from '../namespaces.ts';
 import {
   hasFields,
@@ -12,7 +12,7 @@ import {
   isOptional,
   isPasswordHash,
   isTokenId,
-} from './access-change.ts';
+} from '../../api/access-change.ts';
 import { SETTINGS_KEY } from './access.ts';
 
 const isToken = hasFields({

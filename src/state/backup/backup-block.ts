@@ -8,8 +8,8 @@
  *
  * Numbers are little-endian.
  */
-import type { StateKey } from '../store/store.ts';
-import { namespaces } from './namespaces.ts';
+import type { StateKey } from '../../replication/store/store.ts';
+import { namespaces } from '../namespaces.ts';
 
 const HEADER_BYTES = 6;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HeldState } from '../store/store.ts';
-import { compress, decompress } from '../wire/backup/format.ts';
+import type { HeldState } from '../../replication/store/store.ts';
+import { compress, decompress } from './format.ts';
 import { decodeBlock } from './backup-block.ts';
-import { heldAt } from './backup.test-support.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from './backup.ts';
-import { Client, expire, open, remove, set } from './kv.test-support.ts';
-import { decodeRecord } from './records.ts';
+import { Client, expire, open, remove, set } from '#test/support/state/kv.js';
+import { decodeRecord } from '../keys/records.ts';
 
 /** Returns the key, value and expiry time of each entry in a backup. */
 function backedUp(held: HeldState, blockBytes = 1): [string, string, number][] {

@@ -1,15 +1,21 @@
-import type { HeldState, SavedState, StateKey } from '../store/store.ts';
-import { accessEntries } from './access/access.ts';
+import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
+import { accessEntries } from '../access/access.ts';
 import { encodeBlock, entryBytes, type BackupEntry } from './backup-block.ts';
-import { decodeLease, leaseKey } from './leases.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import { quotaEntries } from './quotas.ts';
-import { isHiddenBy, savedTombstones } from './range-tombstones.ts';
-import { changeRecord, collectionId, recordExpiresAtMs, recordLease, recordVersion } from './records.ts';
-import { pagesOf } from './redis/pages.ts';
+import { decodeLease, leaseKey } from '../leases/leases.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import { quotaEntries } from '../keys/quotas.ts';
+import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
+import {
+  changeRecord,
+  collectionId,
+  recordExpiresAtMs,
+  recordLease,
+  recordVersion,
+} from '../keys/records.ts';
+import { pagesOf } from '../redis/pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
-import { loadHeader } from './state-header.ts';
-import { withValues } from './values/saved-values.ts';
+import { loadHeader } from '../state-header.ts';
+import { withValues } from '../values/saved-values.ts';
 
 /** One block skips at most this many bytes of hidden records, each counting at least the minimum, so that it does not stall the server. */
 const SKIPPED_BYTES_MAX = 4 * 1024 * 1024;

@@ -18,8 +18,8 @@ import type { Hash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { brotliCompress, brotliDecompress, constants, crc32 } from 'node:zlib';
 import { limits } from '../../base/limits.ts';
-import type { BackupEntry } from '../../kv/backup-block.ts';
-import { namespaces } from '../../kv/namespaces.ts';
+import type { BackupEntry } from './backup-block.ts';
+import { namespaces } from '../namespaces.ts';
 
 export const MAGIC = 'kvraft backup 1\n';
 export const BLOCK_HEADER_BYTES = 13;

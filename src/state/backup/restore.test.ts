@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeAccessChange, type AccessChange, type QuotaChange } from './access/access-change.ts';
+import { encodeAccessChange, type AccessChange, type QuotaChange } from '../../api/access-change.ts';
 import { encodeBlock } from './backup-block.ts';
 import { StateBackup } from './backup.ts';
-import { heldAt } from './backup.test-support.ts';
-import type { ManagingCommand } from './commands.ts';
-import { checkSaved, Client, expire, open, run, set, textOf, type Opened } from './kv.test-support.ts';
-import type { KvStateMachine } from './machine.ts';
-import { encodeRecord } from './records.ts';
-import type { Reply } from './replies.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import type { ManagingCommand } from '../commands.ts';
+import { checkSaved, Client, expire, open, run, set, textOf, type Opened } from '#test/support/state/kv.js';
+import type { KvStateMachine } from '../machine.ts';
+import { encodeRecord } from '../keys/records.ts';
+import type { Reply } from '../../api/replies.ts';
 
 const BACKUP = 'ab'.repeat(16);
 const FAR = 2 ** 40;

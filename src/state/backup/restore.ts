@@ -1,14 +1,14 @@
-import { KvraftError } from '../base/errors.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
-import { limits } from '../base/limits.ts';
-import { SETTINGS_KEY, type Access, type AccessSettings } from './access/access.ts';
-import { isSavedAccess } from './access/saved-access.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import { limits } from '../../base/limits.ts';
+import { SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
+import { isSavedAccess } from '../access/saved-access.ts';
 import { decodeBlock, type BackupEntry } from './backup-block.ts';
-import type { ManagingCommand, RestoreCommand } from './commands.ts';
-import { keyBytesCeilingAt } from './key-sizes.ts';
-import type { KeySpace } from './key-space.ts';
-import { namespaces } from './namespaces.ts';
-import { Noted, notedIn } from './noted.ts';
+import type { ManagingCommand, RestoreCommand } from '../commands.ts';
+import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { namespaces } from '../namespaces.ts';
+import { Noted, notedIn } from '../noted.ts';
 import {
   changeRecord,
   collectionId,
@@ -20,13 +20,13 @@ import {
   recordExpiresAtMs,
   recordLease,
   recordVersion,
-} from './records.ts';
-import { quotaOf, type Quotas } from './quotas.ts';
-import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from './redis/pages.ts';
-import type { RedisState } from './redis/state.ts';
-import type { Removal } from './removal.ts';
-import type { Reply, RestoreReply } from './replies.ts';
-import type { StateHash } from './state-hash.ts';
+} from '../keys/records.ts';
+import { quotaOf, type Quotas } from '../keys/quotas.ts';
+import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../redis/pages.ts';
+import type { RedisState } from '../redis/state.ts';
+import type { Removal } from '../keys/removal.ts';
+import type { Reply, RestoreReply } from '../../api/replies.ts';
+import type { StateHash } from '../state-hash.ts';
 
 /** The error for reads and writes during a restore. */
 export const halfRestored = (): KvraftError =>

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { decodeBlock } from '../../kv/backup-block.ts';
+import { decodeBlock } from './backup-block.ts';
 import {
   compress,
   encodeBlock,

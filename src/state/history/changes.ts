@@ -1,7 +1,7 @@
-import type { StateKey } from '../../store/store.ts';
+import type { StateKey } from '../../replication/store/store.ts';
 import { ANY_KEY, NO_KEY, type Change, type ChangeEvent } from '../change-event.ts';
-import { decodeRecord, decodeWithHistory, recordKey, type RecordView } from '../records.ts';
-import type { KeyRange } from '../transactions/transaction.ts';
+import { decodeRecord, decodeWithHistory, recordKey, type RecordView } from '../keys/records.ts';
+import type { KeyRange } from '../../api/transaction.ts';
 import { changeTypeOf, entryType, isAnnounced, takesVersion } from './entry-log.ts';
 import type { History } from './history.ts';
 import type { MutableMoment } from './moment.ts';

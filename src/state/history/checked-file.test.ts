@@ -4,7 +4,7 @@ import { KvraftError } from '../../base/errors.ts';
 import { createPrng } from '../../base/prng.ts';
 import { FILES } from '../../base/state-files.ts';
 import { checkState } from '../check-state.ts';
-import { Client, open, remove, set } from '../kv.test-support.ts';
+import { Client, open, remove, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
 import type { MemoryStorage } from '../memory-storage.ts';
 

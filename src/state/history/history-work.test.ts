@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Client, open, remove, set } from '../kv.test-support.ts';
+import { Client, open, remove, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
-import type { Op } from '../ops.ts';
+import type { Op } from '../../api/ops.ts';
 import { EntryLog } from './entry-log.ts';
 
 const MIB = 1024 * 1024;

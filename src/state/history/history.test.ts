@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { append, bytes, checkSaved, Client, expire, open, remove, run, set } from '../kv.test-support.ts';
+import { append, bytes, checkSaved, Client, expire, open, remove, run, set } from '#test/support/state/kv.js';
 import type { Change } from '../change-event.ts';
 import type { KvStateMachine } from '../machine.ts';
-import { NaiveModel } from '../naive-model.test-support.ts';
-import type { Op } from '../ops.ts';
-import type { RecordView } from '../records.ts';
+import { NaiveModel } from '#test/support/state/naive-model.js';
+import type { Op } from '../../api/ops.ts';
+import type { RecordView } from '../keys/records.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 150 : 5_000;
 

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Layer } from '../../base/merge-layers.ts';
-import type { StateKey } from '../../store/store.ts';
+import type { StateKey } from '../../replication/store/store.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { CheckedFile } from './checked-file.ts';
 import { Buffers, entryType, type EntryType, isAnnounced } from './entry-log.ts';

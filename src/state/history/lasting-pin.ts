@@ -1,6 +1,6 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { KeyPin } from '../pinned-keys.ts';
-import { decodeRecord } from '../records.ts';
+import type { KeyPin } from '../keys/pinned-keys.ts';
+import { decodeRecord } from '../keys/records.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
 
 /**

@@ -1,11 +1,11 @@
 import { KvraftError } from '../../base/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
-import type { StateKey, StateStorage } from '../../store/store.ts';
-import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases/leases.ts';
 import { namespaces } from '../namespaces.ts';
-import { type RangePage, type RangeQuery, takePage } from '../range.ts';
-import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../range-tombstones.ts';
-import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from '../records.ts';
+import { type RangePage, type RangeQuery, takePage } from '../keys/range.ts';
+import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../keys/range-tombstones.ts';
+import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from '../keys/records.ts';
 import type { History } from './history.ts';
 import type { Moment } from './moment.ts';
 

@@ -1,4 +1,4 @@
-import { historyOf } from '../records.ts';
+import { historyOf } from '../keys/records.ts';
 import type { History } from './history.ts';
 import { OldKeys, type HistoryParts } from './old-keys.ts';
 

@@ -1,5 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { StateKey, StateStorage } from '../../store/store.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../namespaces.ts';
 import { CheckedFile } from './checked-file.ts';
 import type { Moment } from './moment.ts';

@@ -5,12 +5,12 @@
  * A few keys are removed at once. If there are too many for one log entry, they are only hidden, by a change that takes a version,
  * and `Removal` removes their records later. Before release 3, keys were hidden without a change.
  */
-import { assert } from '../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import type { KeySpace } from './key-space.ts';
-import type { Leases } from './leases.ts';
-import type { KvOptions } from './options.ts';
-import { removedBytes } from './redis/pages.ts';
-import type { KeyRange } from './transactions/transaction.ts';
+import type { Leases } from '../leases/leases.ts';
+import type { KvOptions } from '../options.ts';
+import { removedBytes } from '../redis/pages.ts';
+import type { KeyRange } from '../../api/transaction.ts';
 
 /** A log entry can use this many full allowances. */
 const ALLOWANCES_PER_ENTRY = 4;

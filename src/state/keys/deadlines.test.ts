@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { RELEASE } from '../base/releases.ts';
-import { type AccessChange } from './access/access-change.ts';
-import type { ManagingCommand } from './commands.ts';
-import { bytes, expire, open, register, run, type Opened } from './kv.test-support.ts';
-import { allOps, keyOps, type OpParts } from './op-arbitraries.test-support.ts';
+import { RELEASE } from '../../base/releases.ts';
+import { type AccessChange } from '../../api/access-change.ts';
+import type { ManagingCommand } from '../commands.ts';
+import { bytes, expire, open, register, run, type Opened } from '#test/support/state/kv.js';
+import { allOps, keyOps, type OpParts } from '#test/support/state/op-arbitraries.js';
 
 const options = { expiredKeysMax: 2, purgedRecordsMax: 2 };
 const backup = '0'.repeat(32);

@@ -2,8 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { ExpiryIndex, remainingSeconds } from './expiry.ts';
-import { append, cas, checkSaved, Client, expire, open, remove, set, textOf } from './kv.test-support.ts';
-import { MemoryStorage } from './memory-storage.ts';
+import {
+  append,
+  cas,
+  checkSaved,
+  Client,
+  expire,
+  open,
+  remove,
+  set,
+  textOf,
+} from '#test/support/state/kv.js';
+import { MemoryStorage } from '../memory-storage.ts';
 
 test('a key is removed by the first expire command at or after its expiry time', () => {
   const { machine, storage } = open();

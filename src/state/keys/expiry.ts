@@ -1,7 +1,7 @@
-import { lowerBound } from '../base/sorted-keys.ts';
-import type { StateKey, StateStorage, RangeOptions } from '../store/store.ts';
-import { parseSortableNumber, sortableNumber } from './binary.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
+import { lowerBound } from '../../base/sorted-keys.ts';
+import type { StateKey, StateStorage, RangeOptions } from '../../replication/store/store.ts';
+import { parseSortableNumber, sortableNumber } from '../binary.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
 
 /** The placeholder value of index entries. Some storages do not handle empty values well. */
 const NOTHING = Uint8Array.of(0);

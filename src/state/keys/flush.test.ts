@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkState } from './check-state.ts';
-import { append, checkSaved, Client, expire, open, set, textOf } from './kv.test-support.ts';
-import type { MemoryStorage } from './memory-storage.ts';
-import type { Op } from './ops.ts';
+import { checkState } from '../check-state.ts';
+import { append, checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
+import type { MemoryStorage } from '../memory-storage.ts';
+import type { Op } from '../../api/ops.ts';
 import { recordKey } from './records.ts';
 
 const flush: Op = { op: 'flush' };

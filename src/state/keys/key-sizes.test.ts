@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../base/limits.ts';
-import { assertKey } from '../store/keys.ts';
+import { limits } from '../../base/limits.ts';
+import { assertKey } from '../../replication/store/keys.ts';
 import { keyBytesCeilingAt, keyTooLong } from './key-sizes.ts';
-import { bytes, checkSaved, Client, open, run, set, textOf } from './kv.test-support.ts';
-import type { BatchCommand, Op } from './ops.ts';
-import type { TransactionStep } from './transactions/transaction.ts';
+import { bytes, checkSaved, Client, open, run, set, textOf } from '#test/support/state/kv.js';
+import type { BatchCommand, Op } from '../../api/ops.ts';
+import type { TransactionStep } from '../../api/transaction.ts';
 
 const transaction = (step: TransactionStep): Op => ({
   op: 'transaction',

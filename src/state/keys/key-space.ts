@@ -1,14 +1,14 @@
-import { assert } from '../base/assert.ts';
-import { limits } from '../base/limits.ts';
-import type { StateKey } from '../store/store.ts';
-import { rangeOf } from './access/permissions.ts';
-import type { ChangeLog } from './legacy/change-log.ts';
-import { ANY_KEY, NO_KEY, type ChangeType } from './change-event.ts';
-import type { History } from './history/history.ts';
+import { assert } from '../../base/assert.ts';
+import { limits } from '../../base/limits.ts';
+import type { StateKey } from '../../replication/store/store.ts';
+import { rangeOf } from '../access/permissions.ts';
+import type { ChangeLog } from '../legacy/change-log.ts';
+import { ANY_KEY, NO_KEY, type ChangeType } from '../change-event.ts';
+import type { History } from '../history/history.ts';
 import { ExpiryIndex } from './expiry.ts';
-import { member, type Leases } from './leases.ts';
+import { member, type Leases } from '../leases/leases.ts';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
 import type { Quotas } from './quotas.ts';
 import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
@@ -21,11 +21,11 @@ import {
   recordLease,
   recordVersion,
 } from './records.ts';
-import { REDIS_PREFIX } from './redis/request.ts';
-import type { RedisState } from './redis/state.ts';
-import type { StateHash } from './state-hash.ts';
-import { intersectionOf, onlyKeyOf, type KeyRange } from './transactions/transaction.ts';
-import type { ValueStorage } from './values/value-storage.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import type { RedisState } from '../redis/state.ts';
+import type { StateHash } from '../state-hash.ts';
+import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);
 

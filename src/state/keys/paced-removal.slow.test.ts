@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { bytes, checkSaved, Client, expire, open, set, textOf } from './kv.test-support.ts';
-import type { Opened } from './kv.test-support.ts';
-import type { KvStateMachine } from './machine.ts';
-import { allOps } from './op-arbitraries.test-support.ts';
-import type { Op } from './ops.ts';
-import type { KvOptions } from './options.ts';
-import type { OpResult } from './replies.ts';
+import { bytes, checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
+import type { Opened } from '#test/support/state/kv.js';
+import type { KvStateMachine } from '../machine.ts';
+import { allOps } from '#test/support/state/op-arbitraries.js';
+import type { Op } from '../../api/ops.ts';
+import type { KvOptions } from '../options.ts';
+import type { OpResult } from '../../api/replies.ts';
 
 const many = (count: number, more: Parameters<typeof set>[2], prefix = 'k'): Op[] =>
   Array.from({ length: count }, (_, i) => set(`${prefix}${100 + i}`, 'x', more));

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { bytes, Client, expire, open, set } from './kv.test-support.ts';
-import type { KvStateMachine } from './machine.ts';
-import { MemoryStorage } from './memory-storage.ts';
-import { allOps } from './op-arbitraries.test-support.ts';
+import { bytes, Client, expire, open, set } from '#test/support/state/kv.js';
+import type { KvStateMachine } from '../machine.ts';
+import { MemoryStorage } from '../memory-storage.ts';
+import { allOps } from '#test/support/state/op-arbitraries.js';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import type { RangePage, RangeQuery } from './range.ts';
-import { prefixEnd } from './transactions/transaction.ts';
+import { prefixEnd } from '../../api/transaction.ts';
 
 const all: RangeQuery = { start: '', end: null, limit: 1_000, bytesMax: 1e9 };
 

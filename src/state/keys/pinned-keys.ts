@@ -1,9 +1,9 @@
-import { KvraftError } from '../base/errors.ts';
-import type { Layer } from '../base/merge-layers.ts';
-import { mergeLayers } from '../base/merge-layers.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
-import { MemoryStorage } from './memory-storage.ts';
-import { namespaces } from './namespaces.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { Layer } from '../../base/merge-layers.ts';
+import { mergeLayers } from '../../base/merge-layers.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import { MemoryStorage } from '../memory-storage.ts';
+import { namespaces } from '../namespaces.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { takePage } from './range.ts';
 import { decodeRecord, recordKey } from './records.ts';

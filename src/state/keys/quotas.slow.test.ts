@@ -1,11 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { type QuotaChange, type QuotaLimits } from './access/access-change.ts';
-import { append, checkSaved, Client, expire, open, remove, set, type Opened } from './kv.test-support.ts';
-import type { KvStateMachine } from './machine.ts';
-import type { Op } from './ops.ts';
-import type { OpResult } from './replies.ts';
+import { type QuotaChange, type QuotaLimits } from '../../api/access-change.ts';
+import {
+  append,
+  checkSaved,
+  Client,
+  expire,
+  open,
+  remove,
+  set,
+  type Opened,
+} from '#test/support/state/kv.js';
+import type { KvStateMachine } from '../machine.ts';
+import type { Op } from '../../api/ops.ts';
+import type { OpResult } from '../../api/replies.ts';
 
 /** A release 2 state machine that counts two keys per batch. */
 class Bench {

@@ -3,10 +3,10 @@
  * every change to a key, and kept in memory between `load` and `save`.
  */
 import { crc32 } from 'node:zlib';
-import { bytesOf } from '../base/byte-strings.ts';
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import type { SavedState, StateKey, StateStorage } from '../store/store.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import {
   decodeAccessChange,
   encodeAccessChange,
@@ -14,12 +14,12 @@ import {
   type QuotaLimits,
   type ShownQuota,
   type Usage,
-} from './access/access-change.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import type { KvOptions } from './options.ts';
-import { prefixEnd, includesRange, type KeyRange } from './transactions/transaction.ts';
+} from '../../api/access-change.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
+import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
 import { contentBytes, recordKey, recordVersion } from './records.ts';
-import type { OpStatus } from './replies.ts';
+import type { OpStatus } from '../../api/replies.ts';
 
 /** A quota and its usage. */
 export interface Quota {

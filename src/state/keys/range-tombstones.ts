@@ -1,11 +1,11 @@
-import type { StateKey, StateStorage } from '../store/store.ts';
-import type { History } from './history/history.ts';
-import type { Moment } from './history/moment.ts';
-import { namespaces } from './namespaces.ts';
-import { Noted, notedIn } from './noted.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { History } from '../history/history.ts';
+import type { Moment } from '../history/moment.ts';
+import { namespaces } from '../namespaces.ts';
+import { Noted, notedIn } from '../noted.ts';
 import { recordVersion } from './records.ts';
-import type { StateHash } from './state-hash.ts';
-import { includesRange, isInRange, type KeyRange } from './transactions/transaction.ts';
+import type { StateHash } from '../state-hash.ts';
+import { includesRange, isInRange, type KeyRange } from '../../api/transaction.ts';
 
 /** Hides the records in its range that are older than `version`, until they have been removed. */
 export interface RangeTombstone extends KeyRange {

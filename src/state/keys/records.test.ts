@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { parseSortableNumber, sortableNumber, writeUint53 } from './binary.ts';
-import { append, bytes, cas, checkSaved, Client, open, set } from './kv.test-support.ts';
-import type { Op } from './ops.ts';
+import { parseSortableNumber, sortableNumber, writeUint53 } from '../binary.ts';
+import { append, bytes, cas, checkSaved, Client, open, set } from '#test/support/state/kv.js';
+import type { Op } from '../../api/ops.ts';
 import {
   appendToRecord,
   checkRecord,

@@ -23,12 +23,12 @@
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  */
 import { crc32 } from 'node:zlib';
-import type { CollectionType } from '../base/collections/commands.ts';
-import { KvraftError } from '../base/errors.ts';
-import type { StateKey } from '../store/store.ts';
-import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
-import { namespaces } from './namespaces.ts';
-import { marksOfType, TYPE_BITS, typeOfMarks } from './type-marks.ts';
+import type { CollectionType } from '../../base/collections/commands.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { StateKey } from '../../replication/store/store.ts';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
+import { namespaces } from '../namespaces.ts';
+import { marksOfType, TYPE_BITS, typeOfMarks } from '../../api/type-marks.ts';
 
 const MARKS = 23;
 const FLAGS = 24;

@@ -1,12 +1,12 @@
-import { assert } from '../base/assert.ts';
-import type { StateStorage } from '../store/store.ts';
+import { assert } from '../../base/assert.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
 import type { KeySpace } from './key-space.ts';
-import type { Leases } from './leases.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import type { KvOptions } from './options.ts';
+import type { Leases } from '../leases/leases.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
 import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from './records.ts';
-import { removedBytes } from './redis/pages.ts';
+import { removedBytes } from '../redis/pages.ts';
 
 /** The saved state of a `Removal`. */
 export interface RemovalState {

@@ -1,11 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { decodeCommand, encodeCommand } from './commands.ts';
-import { append, checkSaved, Client, expire, open, remove, run, set, textOf } from './kv.test-support.ts';
+import { decodeCommand, encodeCommand } from '../commands.ts';
+import {
+  append,
+  checkSaved,
+  Client,
+  expire,
+  open,
+  remove,
+  run,
+  set,
+  textOf,
+} from '#test/support/state/kv.js';
 import { decodeLease, encodeLease, type Lease } from './leases.ts';
-import type { Op } from './ops.ts';
-import type { OpResult } from './replies.ts';
+import type { Op } from '../../api/ops.ts';
+import type { OpResult } from '../../api/replies.ts';
 
 const grant = (ttlMs: number): Op => ({ op: 'lease-grant', ttlMs });
 const keepAlive = (lease: number): Op => ({ op: 'lease-keep-alive', lease });

@@ -1,7 +1,7 @@
-import { isClientName } from '../base/client-name.ts';
-import { KvraftError } from '../base/errors.ts';
-import type { Outage } from '../base/state-machine.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
+import { isClientName } from '../../base/client-name.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { Outage } from '../../base/state-machine.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import {
   parseSortableNumber,
   readUint53,
@@ -9,13 +9,13 @@ import {
   sortableNumber,
   writeUint53,
   writeUint64,
-} from './binary.ts';
-import { ExpiryIndex } from './expiry.ts';
-import { decodeKey, encodeKey } from './fields.ts';
-import type { History } from './history/history.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import type { KvOptions } from './options.ts';
-import type { StateHash } from './state-hash.ts';
+} from '../binary.ts';
+import { ExpiryIndex } from '../keys/expiry.ts';
+import { decodeKey, encodeKey } from '../../api/fields.ts';
+import type { History } from '../history/history.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
+import type { StateHash } from '../state-hash.ts';
 
 /** A TTL in log time that keys can be attached to. */
 export interface Lease {

@@ -7,7 +7,7 @@ import type { ChangeEvent, ChangeType } from '../change-event.ts';
 import { ChangeLog } from './change-log.ts';
 import { countChanges } from './change-segment.ts';
 import { MemoryStorage } from '../memory-storage.ts';
-import { decodeRecord, encodeRecord } from '../records.ts';
+import { decodeRecord, encodeRecord } from '../keys/records.ts';
 
 interface ModelEvent {
   readonly version: number;

@@ -1,13 +1,13 @@
 import { assert } from '../../base/assert.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
-import type { StateKey, StateStorage } from '../../store/store.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, sortableNumber } from '../binary.ts';
 import { ChangeQueue } from './change-queue.ts';
 import type { ChangeEvent, ChangeType } from '../change-event.ts';
 import { countChanges, countedBytes, decodeKeys, decodeSegment, skipChanges } from './change-segment.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
-import { decodeRecord } from '../records.ts';
+import { decodeRecord } from '../keys/records.ts';
 
 /** The version range of a segment in the storage. */
 interface SavedSegment {

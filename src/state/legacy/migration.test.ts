@@ -11,8 +11,8 @@ import {
   set,
   textOf,
   type Opened,
-} from '../kv.test-support.ts';
-import { hasHistory, historyOf, recordKey, type KeyHistory } from '../records.ts';
+} from '#test/support/state/kv.js';
+import { hasHistory, historyOf, recordKey, type KeyHistory } from '../keys/records.ts';
 
 const records = ({ storage }: Opened): [string, Uint8Array][] =>
   [...storage.range({ start: recordKey(''), end: 'l' })].map(([key, record]) => [key.slice(1), record]);

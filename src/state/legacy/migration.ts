@@ -1,7 +1,7 @@
-import type { StateStorage } from '../../store/store.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { changeRecord, hasHistory, recordKey } from '../records.ts';
+import { changeRecord, hasHistory, recordKey } from '../keys/records.ts';
 import type { StateHash } from '../state-hash.ts';
 
 /** The progress of migrating records to the current format. */

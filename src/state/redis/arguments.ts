@@ -1,7 +1,7 @@
 /** Reads the arguments of Redis commands, with the errors that Redis gives. */
-import { parseDouble, parseInt64, parseInteger } from './numbers.ts';
-import { RedisError } from './reply.ts';
-import { DATABASES } from './request.ts';
+import { parseDouble, parseInt64, parseInteger } from '../../api/redis/numbers.ts';
+import { RedisError } from '../../api/redis/reply.ts';
+import { DATABASES } from '../../api/redis/request.ts';
 
 /** A command's name and arguments. The arity has been checked, so the first few are typed as present. */
 export type Args = readonly [string, string, string, string, string, string, ...string[]];

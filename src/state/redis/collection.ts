@@ -11,8 +11,8 @@
 import { bufferOf } from '../../base/buffer-of.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { writeUint53 } from '../binary.ts';
-import { COLLECTION, collectionId, rawValue, type CollectionType } from '../records.ts';
-import { hashText, Malformed, Reader, sortable32, Writer } from './encoding.ts';
+import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
+import { hashText, Malformed, Reader, sortable32, Writer } from '../../api/redis/encoding.ts';
 import type { PageStore } from './pages.ts';
 import { copyNode, decodeNode, Tree, type Node, type Pages } from './tree.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';

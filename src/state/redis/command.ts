@@ -1,8 +1,8 @@
 /** A row of the table of Redis commands. */
 import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';
-import { parseInteger } from './numbers.ts';
-import type { Reply } from './reply.ts';
+import { parseInteger } from '../../api/redis/numbers.ts';
+import type { Reply } from '../../api/redis/reply.ts';
 import { COST, costOfBytes } from './work.ts';
 
 /** Which arguments are keys. `first`, `last` and `step` are what COMMAND reports; `find` covers the keys that they cannot describe. */

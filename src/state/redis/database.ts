@@ -6,13 +6,13 @@ import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
-import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../records.ts';
-import type { CollectionType } from '../records.ts';
-import { isInRange, type KeyRange } from '../transactions/transaction.ts';
+import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
+import type { CollectionType } from '../keys/records.ts';
+import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import { fail } from './arguments.ts';
 import { Collection } from './collection.ts';
-import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from './reply.ts';
-import { databasePrefix, type Blocked, type KeyAccess } from './request.ts';
+import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
+import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, costOfSorting, type Work } from './work.ts';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { heldAt } from '../backup.test-support.ts';
-import { StateBackup } from '../backup.ts';
-import { append, cas, checkSaved, open, remove, run, set, textOf } from '../kv.test-support.ts';
-import type { Op } from '../ops.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import { StateBackup } from '../backup/backup.ts';
+import { append, cas, checkSaved, open, remove, run, set, textOf } from '#test/support/state/kv.js';
+import type { Op } from '../../api/ops.ts';
 import { collectionOfPage } from './pages.ts';
 import {
   assertError,
@@ -13,7 +13,7 @@ import {
   Redis,
   replyOf,
   type Parsed,
-} from './redis.test-support.ts';
+} from '#test/support/state/redis/redis.js';
 
 const numbers = (count: number, width = 0): string[] =>
   Array.from({ length: count }, (_, i) => String(i).padEnd(width, '.'));

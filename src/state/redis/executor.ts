@@ -1,11 +1,11 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import { bytesOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
-import type { StateStorage } from '../../store/store.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { readUint53 } from '../binary.ts';
-import type { KeySpace } from '../key-space.ts';
+import type { KeySpace } from '../keys/key-space.ts';
 import { namespaces } from '../namespaces.ts';
 import {
   COLLECTION,
@@ -15,18 +15,18 @@ import {
   rawValue,
   recordVersion,
   type CollectionType,
-} from '../records.ts';
-import { failed, type OpResult } from '../replies.ts';
-import { put } from '../run-op.ts';
-import type { Txn } from '../txn.ts';
+} from '../keys/records.ts';
+import { failed, type OpResult } from '../../api/replies.ts';
+import { put } from '../txn/run-op.ts';
+import type { Txn } from '../txn/txn.ts';
 import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { plainSetTtlMs } from './commands/strings.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
-import { Malformed, Writer } from './encoding.ts';
+import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { scriptCount } from './lua/script-store.ts';
-import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from './reply.ts';
+import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from '../../api/redis/reply.ts';
 import {
   databasePrefix,
   type Blocked,
@@ -34,7 +34,7 @@ import {
   type RedisRequest,
   type RequestOrigin,
   type WatchedKey,
-} from './request.ts';
+} from '../../api/redis/request.ts';
 import type { RedisState } from './state.ts';
 import { findCommand, unknownCommand } from './table.ts';
 import { Aborted, COST, UNITS_PER_MS, Work } from './work.ts';

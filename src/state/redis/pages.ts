@@ -8,12 +8,12 @@
 import { crc32 } from 'node:zlib';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { RangeOptions, SavedState, StateKey, StateStorage } from '../../store/store.ts';
+import type { RangeOptions, SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
-import { collectionId, contentBytes } from '../records.ts';
+import { collectionId, contentBytes } from '../keys/records.ts';
 import type { StateHash } from '../state-hash.ts';
-import { Writer } from './encoding.ts';
+import { Writer } from '../../api/redis/encoding.ts';
 import { encodeNode, type Node } from './tree.ts';
 
 const CRC_BYTES = 4;

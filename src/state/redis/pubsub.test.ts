@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkSaved, open } from '../kv.test-support.ts';
+import { checkSaved, open } from '#test/support/state/kv.js';
 import { countsCommand, eventsCommand } from './commands/pubsub.ts';
 import { matchesCheaply, normalizeEvents, SUBSCRIPTIONS_TTL_MS } from './pubsub.ts';
-import { assertError, Redis } from './redis.test-support.ts';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
 const update = (redis: Redis, ...args: Parameters<typeof countsCommand>): string =>
   redis.send({ commands: [countsCommand(...args)] }).status;

@@ -9,11 +9,11 @@
  *     <server> 0x20 <topic>     the number of the server's clients that subscribe to the topic
  */
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import type { StateStorage } from '../../store/store.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { StateHash } from '../state-hash.ts';
 import { matchesGlob } from './glob.ts';
-import { databasePrefix, REDIS_PREFIX } from './request.ts';
+import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 
 /** A topic is one of these letters, followed by a channel name or a pattern. */
 export const CHANNEL = 'c';

@@ -1,6 +1,6 @@
 /** A sorted set: a dictionary from members to scores, and a tree whose keys are a score followed by a member. */
 import { Dictionary, type Collection } from './collection.ts';
-import { parseSortable32, sortable32 } from './encoding.ts';
+import { parseSortable32, sortable32 } from '../../api/redis/encoding.ts';
 import type { Tree } from './tree.ts';
 
 export type Scored = readonly [member: string, score: number];

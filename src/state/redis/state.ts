@@ -3,16 +3,16 @@
  * reaches the log, so a cluster that does not use the port pays almost nothing.
  */
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
-import type { KeyRange } from '../access/access-change.ts';
+import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { KeyRange } from '../../api/access-change.ts';
 import { rangeOf } from '../access/permissions.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
-import { collectionId, contentBytes, recordVersion } from '../records.ts';
+import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
 import type { StateHash } from '../state-hash.ts';
-import { encodeNumber, hashText, Reader } from './encoding.ts';
+import { encodeNumber, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore } from './pages.ts';
 import { PubSub } from './pubsub.ts';
-import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from './request.ts';
+import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from '../../api/redis/request.ts';
 import { ChargedScripts } from './work.ts';
 
 /** The counters in the order of `counters`, and then the versions of `#created`. */

@@ -11,8 +11,8 @@
  */
 import { fail } from './arguments.ts';
 import type { Collection } from './collection.ts';
-import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from './encoding.ts';
-import type { Reply } from './reply.ts';
+import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from '../../api/redis/encoding.ts';
+import type { Reply } from '../../api/redis/reply.ts';
 import type { Tree } from './tree.ts';
 
 /** The milliseconds in the high 64 bits, and the sequence number in the low ones. */

@@ -15,10 +15,10 @@ import { streamGroupCommands } from './commands/stream-groups.ts';
 import { streamInfoCommands } from './commands/stream-info.ts';
 import { streamCommands } from './commands/streams.ts';
 import { stringCommands } from './commands/strings.ts';
-import { parseInteger } from './numbers.ts';
+import { parseInteger } from '../../api/redis/numbers.ts';
 import { channelKey } from './pubsub.ts';
-import { RedisError } from './reply.ts';
-import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from './request.ts';
+import { RedisError } from '../../api/redis/reply.ts';
+import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from '../../api/redis/request.ts';
 
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {

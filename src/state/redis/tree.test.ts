@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { MemoryStorage } from '../memory-storage.ts';
-import { encodeRecord } from '../records.ts';
+import { encodeRecord } from '../keys/records.ts';
 import { StateHash } from '../state-hash.ts';
 import { Collection } from './collection.ts';
 import { PageStore } from './pages.ts';

@@ -9,7 +9,7 @@
  *
  * Numbers and text are as in `encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
  */
-import { Malformed, type Reader, type Writer } from './encoding.ts';
+import { Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;

@@ -2,13 +2,13 @@
  * The storage format of sessions: one entry per session under its id, followed by one entry per recorded
  * reply under the id and request number. A save therefore writes only what has changed.
  */
-import { KvraftError } from '../base/errors.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
-import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from './binary.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import type { OpResult } from './replies.ts';
-import { decodeResults, encodeResults } from './replies.ts';
-import type { HashedSession } from './state-hash.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../binary.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { OpResult } from '../../api/replies.ts';
+import { decodeResults, encodeResults } from '../../api/replies.ts';
+import type { HashedSession } from '../state-hash.ts';
 
 const SESSION_BYTES = 16;
 /** The encoded size of a session with an owner. */

@@ -1,9 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BatchCommand } from './ops.ts';
-import type { KvStateMachine } from './machine.ts';
-import { append, checkSaved, Client, expire, open, register, run, set, textOf } from './kv.test-support.ts';
-import type { Reply } from './replies.ts';
+import type { BatchCommand } from '../../api/ops.ts';
+import type { KvStateMachine } from '../machine.ts';
+import {
+  append,
+  checkSaved,
+  Client,
+  expire,
+  open,
+  register,
+  run,
+  set,
+  textOf,
+} from '#test/support/state/kv.js';
+import type { Reply } from '../../api/replies.ts';
 
 const request = (number: number, lowest: number, more: Partial<BatchCommand> = {}): BatchCommand => ({
   command: 'batch',

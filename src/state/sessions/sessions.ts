@@ -1,11 +1,11 @@
-import { assert } from '../base/assert.ts';
-import type { StateStorage } from '../store/store.ts';
-import type { KvOptions } from './options.ts';
+import { assert } from '../../base/assert.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
+import type { KvOptions } from '../options.ts';
 import { type Linked, RecencyList } from './recency-list.ts';
-import { failed, type OpResult, resultsBytes } from './replies.ts';
+import { failed, type OpResult, resultsBytes } from '../../api/replies.ts';
 import type { SavedSession } from './session-storage.ts';
 import { deleteReply, deleteSession, loadSessions, saveReply, saveSession } from './session-storage.ts';
-import type { HashedSession, Share, StateHash } from './state-hash.ts';
+import type { HashedSession, Share, StateHash } from '../state-hash.ts';
 
 type SessionOptions = Pick<
   KvOptions,

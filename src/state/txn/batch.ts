@@ -1,9 +1,9 @@
 /** Plain and atomic batches: the two ways to run operations on a transaction. */
-import { assert } from '../base/assert.ts';
-import { rowOf } from './operations.ts';
-import { type BatchCommand, type Fence, type KeyOp, type Op, isKeyOp } from './ops.ts';
-import { recordVersion } from './records.ts';
-import { failed, type OpResult } from './replies.ts';
+import { assert } from '../../base/assert.ts';
+import { rowOf } from '../../api/operations.ts';
+import { type BatchCommand, type Fence, type KeyOp, type Op, isKeyOp } from '../../api/ops.ts';
+import { recordVersion } from '../keys/records.ts';
+import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 import { handlerOf } from './handlers.ts';
 

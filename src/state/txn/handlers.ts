@@ -1,9 +1,9 @@
 /** The function that applies each operation of the table in `operations.ts`. */
-import type { OpName } from './operations.ts';
-import type { Op } from './ops.ts';
-import type { OpResult } from './replies.ts';
+import type { OpName } from '../../api/operations.ts';
+import type { Op } from '../../api/ops.ts';
+import type { OpResult } from '../../api/replies.ts';
 import * as functions from './run-op.ts';
-import { runTransaction } from './transactions/run-transaction.ts';
+import { runTransaction } from './run-transaction.ts';
 import type { Txn } from './txn.ts';
 
 type Handler<O extends Op = Op> = (txn: Txn, op: O) => OpResult;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EXPIRED } from './fields.ts';
-import { append, bytes, cas, checkSaved, Client, expire, open, set, textOf } from './kv.test-support.ts';
-import type { IncrementOp, InvalidateOp, VisitOp } from './ops.ts';
-import { mark } from './records.ts';
+import { EXPIRED } from '../../api/fields.ts';
+import { append, bytes, cas, checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
+import type { IncrementOp, InvalidateOp, VisitOp } from '../../api/ops.ts';
+import { mark } from '../keys/records.ts';
 
 const visit = (key: string, more: Partial<VisitOp> = {}): VisitOp => ({
   op: 'visit',

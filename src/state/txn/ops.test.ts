@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { append, bytes, cas, checkSaved, Client, open, remove, set, textOf } from './kv.test-support.ts';
+import { append, bytes, cas, checkSaved, Client, open, remove, set, textOf } from '#test/support/state/kv.js';
 
 test('set creates a key and replaces its value', () => {
   const { machine } = open();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { limits } from '../base/limits.ts';
-import { decodeCommand, encodeCommand } from './commands.ts';
-import { open, run, set } from './kv.test-support.ts';
-import type { BatchCommand, Op } from './ops.ts';
+import { limits } from '../../base/limits.ts';
+import { decodeCommand, encodeCommand } from '../commands.ts';
+import { open, run, set } from '#test/support/state/kv.js';
+import type { BatchCommand, Op } from '../../api/ops.ts';
 import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './plain-batch.ts';
 
 const uint = fc.oneof(fc.maxSafeNat(), fc.nat(300), fc.constant(Number.MAX_SAFE_INTEGER));

@@ -23,10 +23,10 @@
  * A uint is an integer below 2^53 in LEB128: groups of seven bits, lowest first, with the high bit set in all
  * but the last. It must use as few bytes as possible, so every batch has exactly one encoding.
  */
-import { bufferOf } from '../base/buffer-of.ts';
-import { limits } from '../base/limits.ts';
-import { isUint } from './fields.ts';
-import type { BatchCommand, Op, When } from './ops.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import { limits } from '../../base/limits.ts';
+import { isUint } from '../../api/fields.ts';
+import type { BatchCommand, Op, When } from '../../api/ops.ts';
 
 export const PLAIN_BATCH = 0xc1;
 

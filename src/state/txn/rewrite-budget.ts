@@ -1,4 +1,4 @@
-import type { KvOptions } from './options.ts';
+import type { KvOptions } from '../options.ts';
 
 type RewriteLimits = Pick<KvOptions, 'longValueBytes' | 'rewrittenBytesMax'>;
 

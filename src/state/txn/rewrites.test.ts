@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeCommand } from './commands.ts';
-import { append, cas, Client, open, register, remove, set, textOf } from './kv.test-support.ts';
-import type { Op } from './ops.ts';
-import type { OpResult } from './replies.ts';
+import { encodeCommand } from '../commands.ts';
+import { append, cas, Client, open, register, remove, set, textOf } from '#test/support/state/kv.js';
+import type { Op } from '../../api/ops.ts';
+import type { OpResult } from '../../api/replies.ts';
 
 const limited = { longValueBytes: 100, rewrittenBytesMax: 1_000 };
 const LONG = 'x'.repeat(400);

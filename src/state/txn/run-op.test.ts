@@ -1,9 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fnv1a } from '../base/fnv1a.ts';
-import { append, bytes, cas, checkSaved, Client, open, remove, run, set, textOf } from './kv.test-support.ts';
-import type { CheckOp, GetsetOp, IncrementOp, PutHashOp, TouchOp } from './ops.ts';
-import type { OpResult } from './replies.ts';
+import { fnv1a } from '../../base/fnv1a.ts';
+import {
+  append,
+  bytes,
+  cas,
+  checkSaved,
+  Client,
+  open,
+  remove,
+  run,
+  set,
+  textOf,
+} from '#test/support/state/kv.js';
+import type { CheckOp, GetsetOp, IncrementOp, PutHashOp, TouchOp } from '../../api/ops.ts';
+import type { OpResult } from '../../api/replies.ts';
 
 const increment = (key: string, by: bigint, more: Partial<IncrementOp> = {}): IncrementOp => ({
   op: 'increment',

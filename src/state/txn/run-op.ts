@@ -2,10 +2,10 @@
  * What each operation does: a function of a transaction and the operation, listed in `handlers.ts`. A function that
  * fails must return before it writes. The transaction enforces quotas, budgets and reply limits.
  */
-import { fnv1a } from '../base/fnv1a.ts';
-import { isQuotaChange } from './access/access-change.ts';
-import { EXPIRED } from './fields.ts';
-import type * as ops from './ops.ts';
+import { fnv1a } from '../../base/fnv1a.ts';
+import { isQuotaChange } from '../../api/access-change.ts';
+import { EXPIRED } from '../../api/fields.ts';
+import type * as ops from '../../api/ops.ts';
 import {
   appendToRecord,
   changeRecord,
@@ -21,8 +21,8 @@ import {
   typeMarks,
   valueBytes,
   type RecordView,
-} from './records.ts';
-import { failed, type OpResult } from './replies.ts';
+} from '../keys/records.ts';
+import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 
 const NOTHING = new Uint8Array(0);

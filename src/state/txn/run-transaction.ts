@@ -1,9 +1,9 @@
 /** The `transaction` operation: evaluates the conditions, then runs the chosen steps and commits all of them or none. */
-import type { TransactionOp } from '../ops.ts';
-import { historyOf, isCollection, recordLease, recordValue, recordVersion } from '../records.ts';
-import { failed, type OpResult, type OpStatus } from '../replies.ts';
-import { put } from '../run-op.ts';
-import type { Txn } from '../txn.ts';
+import type { TransactionOp } from '../../api/ops.ts';
+import { historyOf, isCollection, recordLease, recordValue, recordVersion } from '../keys/records.ts';
+import { failed, type OpResult, type OpStatus } from '../../api/replies.ts';
+import { put } from './run-op.ts';
+import type { Txn } from './txn.ts';
 import { satisfies, selectKeys } from './select-keys.ts';
 import {
   comparedBy,
@@ -17,8 +17,8 @@ import {
   type Transaction,
   type TransactionResult,
   type TransactionStep,
-} from './transaction.ts';
-import { encodeResult, OWN_VERSION } from './transaction-codec.ts';
+} from '../../api/transaction.ts';
+import { encodeResult, OWN_VERSION } from '../../api/transaction-codec.ts';
 
 const NOTHING = new Uint8Array(0);
 /** With `omitsLarge`, the share of the reply limit that a transaction's keys and values can use. */

@@ -1,4 +1,4 @@
-import type { Comparison, FoundKey, Selection } from './transaction.ts';
+import type { Comparison, FoundKey, Selection } from '../../api/transaction.ts';
 
 const isWithin = (value: number, min: number, max: number): boolean =>
   value >= min && (max === 0 || value <= max);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Packr } from 'msgpackr/pack';
-import { bytes, Client, open, register, run, set } from './kv.test-support.ts';
-import type { Op } from './ops.ts';
-import type { OpResult } from './replies.ts';
-import { oneKey } from './transactions/transaction.ts';
-import { allOf } from './transactions/transactions.test-support.ts';
+import { bytes, Client, open, register, run, set } from '#test/support/state/kv.js';
+import type { Op } from '../../api/ops.ts';
+import type { OpResult } from '../../api/replies.ts';
+import { oneKey } from '../../api/transaction.ts';
+import { allOf } from '#test/support/state/txn/transactions.js';
 
 const touch: Op = { op: 'touch', key: 'a', ttlMs: 1_000 };
 

@@ -6,22 +6,22 @@
  * limits here are replicated behaviour: a change needs a new release.
  */
 
-import { assert } from '../base/assert.ts';
-import type { Access } from './access/access.ts';
-import type { Allowance, AtomicRemoval } from './atomic-removal.ts';
-import type { KeySpace } from './key-space.ts';
-import type { Leases } from './leases.ts';
-import type { BatchCommand, KeyOp } from './ops.ts';
-import type { KvOptions } from './options.ts';
-import type { Quotas, RecordChange } from './quotas.ts';
-import { RANGE_TOMBSTONES_MAX } from './range-tombstones.ts';
-import { permanentRecord, transientRecords, type RecordOptions } from './records.ts';
-import { removedBytes } from './redis/pages.ts';
-import type { RedisRequest } from './redis/request.ts';
+import { assert } from '../../base/assert.ts';
+import type { Access } from '../access/access.ts';
+import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import type { Leases } from '../leases/leases.ts';
+import type { BatchCommand, KeyOp } from '../../api/ops.ts';
+import type { KvOptions } from '../options.ts';
+import type { Quotas, RecordChange } from '../keys/quotas.ts';
+import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
+import { permanentRecord, transientRecords, type RecordOptions } from '../keys/records.ts';
+import { removedBytes } from '../redis/pages.ts';
+import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
-import type { Removal } from './removal.ts';
-import { failed, type OpResult } from './replies.ts';
-import { isInRange, type KeyRange } from './transactions/transaction.ts';
+import type { Removal } from '../keys/removal.ts';
+import { failed, type OpResult } from '../../api/replies.ts';
+import { isInRange, type KeyRange } from '../../api/transaction.ts';
 
 /** The maximum number of stored keys that one transaction may scan. More would stall all other requests. */
 const SCANNED_KEYS_MAX = 100_000;

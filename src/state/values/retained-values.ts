@@ -1,5 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { StateKey, StateStorage } from '../../store/store.ts';
+import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { readUint53, writeUint53 } from '../binary.ts';
 import { namespaces } from '../namespaces.ts';
 import { decodeReference, LOCATION_BYTES, type Reference, writeLocation } from './reference.ts';

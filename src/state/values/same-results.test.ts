@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { RELEASE } from '../../base/releases.ts';
-import { bytes, checkSaved, Client, expire, open, run, set } from '../kv.test-support.ts';
+import { bytes, checkSaved, Client, expire, open, run, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
-import { allOps, type OpParts } from '../op-arbitraries.test-support.ts';
-import type { Op } from '../ops.ts';
+import { allOps, type OpParts } from '#test/support/state/op-arbitraries.js';
+import type { Op } from '../../api/ops.ts';
 import { getSaved } from './saved-values.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 80 : 3_000;

@@ -1,5 +1,5 @@
 import { readChunks } from '../../base/state-files.ts';
-import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../namespaces.ts';
 import { decodeReference, fileName, isReference, verified } from './reference.ts';
 import type { SavedQueue } from './retained-values.ts';

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { StateFile, StateFiles } from '../../base/state-files.ts';
-import type { StateKey } from '../../store/store.ts';
+import type { StateKey } from '../../replication/store/store.ts';
 import { type Buffers, EntryLog } from '../history/entry-log.ts';
 import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../keyed-entry.ts';
 import { damagedFile, fileName, type Reference, verified } from './reference.ts';

@@ -8,13 +8,13 @@ import { after, test } from 'node:test';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { createPrng } from '../../base/prng.ts';
-import { takeCrashImages } from '../../store/crash-images.test-support.ts';
-import { StoreUnderTest } from '../../store/lmdb-faults.test-support.ts';
-import { drain, installed } from '../../store/store.test-support.ts';
-import { exploreFaults } from '../../verification/fault-injection.test-support.ts';
-import { StateBackup } from '../backup.ts';
+import { takeCrashImages } from '#test/support/replication/store/crash-images.js';
+import { StoreUnderTest } from '#test/support/replication/store/lmdb-faults.js';
+import { drain, installed } from '#test/support/replication/store/store.js';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
+import { StateBackup } from '../backup/backup.ts';
 import { isValueFile } from './reference.ts';
-import { openWorkload, verifyDirectory, Workload } from './workload.test-support.ts';
+import { openWorkload, verifyDirectory, Workload } from '#test/support/state/values/workload.js';
 
 const root = fs.mkdtempSync(`${os.tmpdir()}/kvraft-values-`);
 after(() => fs.rmSync(root, { recursive: true }));
@@ -68,10 +68,10 @@ test('a process that is killed while it collects garbage and shrinks its files l
   const kills = Number(process.env['KILLS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 20 : 2));
   for (let kill = 0; kill < kills; kill++) {
     const directory = `${root}/killed-${kill >> 2}`;
-    const child = fork(fileURLToPath(new URL('workload.test-support.js', import.meta.url)), [
-      'until-killed',
-      directory,
-    ]);
+    const child = fork(
+      fileURLToPath(new URL('../../test/support/state/values/workload.js', import.meta.url)),
+      ['until-killed', directory],
+    );
     const exit = once(child, 'exit');
     const durable: number[] = [];
     child.on('message', (index) => durable.push(index as number));

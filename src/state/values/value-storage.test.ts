@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { chunkKey } from '../../base/state-files.ts';
-import { heldAt } from '../backup.test-support.ts';
-import { StateBackup } from '../backup.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import { StateBackup } from '../backup/backup.ts';
 import { checkState } from '../check-state.ts';
 import {
   bytes,
@@ -15,7 +15,7 @@ import {
   run,
   set,
   textOf,
-} from '../kv.test-support.ts';
+} from '#test/support/state/kv.js';
 import { MemoryStorage } from '../memory-storage.ts';
 import { fileName, isValueFile, REFERENCE_BYTES } from './reference.ts';
 import { getSaved } from './saved-values.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { StateFiles } from '../../base/state-files.ts';
-import type { RangeOptions, StateKey, StateStorage } from '../../store/store.ts';
+import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { Buffers } from '../history/entry-log.ts';
 import { prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';

@@ -1,7 +1,7 @@
 import type { Prng } from '../../base/prng.ts';
-import type { FieldKind } from '../../kv/fields.ts';
-import type { AnyRow, NamedField } from '../../kv/operations.ts';
-import type { Op } from '../../kv/ops.ts';
+import type { FieldKind } from '../../api/fields.ts';
+import type { AnyRow, NamedField } from '../../api/operations.ts';
+import type { Op } from '../../api/ops.ts';
 
 /** The sources of values for random operations, one for each kind of field. */
 export type Draws = Readonly<Record<'key' | Exclude<FieldKind, 'boolean' | 'choice'>, () => unknown>>;

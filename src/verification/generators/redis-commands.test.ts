@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
-import { checkSaved } from '../../kv/kv.test-support.ts';
-import type { Op } from '../../kv/ops.ts';
-import { assertSameInBatches, Redis, replyOf } from '../../kv/redis/redis.test-support.ts';
-import { RedisError } from '../../kv/redis/reply.ts';
-import { commands, findCommand } from '../../kv/redis/table.ts';
+import { checkSaved } from '#test/support/state/kv.js';
+import type { Op } from '../../api/ops.ts';
+import { assertSameInBatches, Redis, replyOf } from '#test/support/state/redis/redis.js';
+import { RedisError } from '../../api/redis/reply.ts';
+import { commands, findCommand } from '../../state/redis/table.ts';
 import { RedisCommands } from './redis-commands.ts';
 import { redisSyntax } from './redis-syntax.ts';
 

@@ -1,6 +1,6 @@
 /** Draws random Redis commands from the command table. They share a few keys and members, so most of them find data. */
 import type { Prng } from '../../base/prng.ts';
-import { commandGroups } from '../../kv/redis/table.ts';
+import { commandGroups } from '../../state/redis/table.ts';
 import { redisSyntax } from './redis-syntax.ts';
 
 export interface RedisProfile {

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import type { MemberId } from '../../raft/types.ts';
+import type { MemberId } from '../../replication/raft/types.ts';
 
 /**
  * A copy of the terms in one member's log as last observed, so that the check after each step costs time

@@ -1,14 +1,14 @@
 import { assert } from '../../base/assert.ts';
-import type { MemberId } from '../../raft/types.ts';
-import type { PrimaryBackup } from '../../primary-backup/primary-backup.ts';
+import type { MemberId } from '../../replication/raft/types.ts';
+import type { PrimaryBackup } from '../../replication/primary-backup/primary-backup.ts';
 import {
   sameIncarnation,
   type Incarnation,
   type PrepareOk,
   type ServerMessage,
   type View,
-} from '../../primary-backup/types.ts';
-import { isAcknowledged, type ViewState } from '../../primary-backup/view-state.ts';
+} from '../../replication/primary-backup/types.ts';
+import { isAcknowledged, type ViewState } from '../../replication/primary-backup/view-state.ts';
 
 interface Known {
   readonly view: number;

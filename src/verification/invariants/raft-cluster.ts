@@ -1,4 +1,4 @@
-import { describeMember } from '../../raft/describe.ts';
+import { describeMember } from '../../replication/raft/describe.ts';
 import {
   check,
   checkConfStep,
@@ -13,7 +13,7 @@ import {
 } from './raft-node.ts';
 import type { DurableState, NodeSummary, ObservedNode } from './raft-node.ts';
 import { LogMirror } from './log-mirror.ts';
-import type { AppendEntriesResponse, Entry, MemberId, Message } from '../../raft/types.ts';
+import type { AppendEntriesResponse, Entry, MemberId, Message } from '../../replication/raft/types.ts';
 
 /** A member's state when it was last observed. A crashed member keeps its last observation. */
 interface Observation {

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
-import { describeConfState, describeMember } from '../../raft/describe.ts';
-import type { ConfState, Entry, MemberId, Message, Role } from '../../raft/types.ts';
-import { NO_MEMBER } from '../../raft/types.ts';
+import { describeConfState, describeMember } from '../../replication/raft/describe.ts';
+import type { ConfState, Entry, MemberId, Message, Role } from '../../replication/raft/types.ts';
+import { NO_MEMBER } from '../../replication/raft/types.ts';
 
 /**
  * Invariants of a single Raft core: its state, its log, each state transition, and its messages compared with

@@ -22,9 +22,9 @@ import {
   logOf,
   requestVote,
   vote,
-} from '../../raft/test/messages.ts';
-import type { ConfState, Entry } from '../../raft/types.ts';
-import { NO_MEMBER } from '../../raft/types.ts';
+} from '#test/support/replication/raft/messages.js';
+import type { ConfState, Entry } from '../../replication/raft/types.ts';
+import { NO_MEMBER } from '../../replication/raft/types.ts';
 
 /** Builds a fake core state, valid or not. */
 function fake(

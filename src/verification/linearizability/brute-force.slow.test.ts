@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { checkHistory } from './checker.ts';
-import { generateHistory } from './generator.test-support.ts';
+import { generateHistory } from '#test/support/verification/linearizability/generator.js';
 import { formatHistory, parseHistory } from './history-json.ts';
 import {
   resultStatuses,
@@ -12,7 +12,7 @@ import {
   type OperationKind,
   type OperationResult,
 } from './history.ts';
-import { history } from './handmade.test-support.ts';
+import { history } from '#test/support/verification/linearizability/handmade.js';
 import { kinds } from './kinds.ts';
 
 /** The state of one key, implemented from the documentation and sharing no code with the models under test. */

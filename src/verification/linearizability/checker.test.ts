@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory } from './checker.ts';
 import type { ModelName, Operation } from './history.ts';
-import { generateHistory } from './generator.test-support.ts';
-import { append, get, history, operation, put } from './handmade.test-support.ts';
+import { generateHistory } from '#test/support/verification/linearizability/generator.js';
+import { append, get, history, operation, put } from '#test/support/verification/linearizability/handmade.js';
 
 /** Overlapping appends that force an exhaustive search, because the read needs one more append than exists. */
 function hardKey(key: string): Operation[] {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import type { History, ModelName } from './history.ts';
 import { formatHistory, parseHistory } from './history-json.ts';
-import { generateHistory } from './generator.test-support.ts';
+import { generateHistory } from '#test/support/verification/linearizability/generator.js';
 import { textOfBytes } from './text.ts';
 
 const parse = (...lines: (object | string)[]): History =>

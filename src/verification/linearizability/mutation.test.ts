@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory, type CheckResult } from './checker.ts';
 import type { History, ModelName, Operation, OperationResult } from './history.ts';
-import { generateHistory } from './generator.test-support.ts';
+import { generateHistory } from '#test/support/verification/linearizability/generator.js';
 
 const SEEDS = Array.from({ length: 25 }, (_, seed) => seed);
 

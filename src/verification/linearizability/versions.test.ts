@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory, type CheckResult } from './checker.ts';
 import type { HistoryHeader, Operation } from './history.ts';
-import { history, operation, type Span } from './handmade.test-support.ts';
+import { history, operation, type Span } from '#test/support/verification/linearizability/handmade.js';
 
 const check = (operations: readonly Operation[], header: HistoryHeader = {}): CheckResult =>
   checkHistory(history(operations, { model: 'versioned', ...header }));

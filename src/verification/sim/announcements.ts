@@ -1,5 +1,5 @@
-import { ANY_KEY } from '../../kv/change-event.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
+import { ANY_KEY } from '../../state/change-event.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
 
 const byWorld = new WeakMap<object, Set<number>>();
 

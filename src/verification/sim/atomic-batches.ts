@@ -7,7 +7,7 @@ import {
   type KeyInvocation,
   type RecordedCall,
 } from '../linearizability/index.ts';
-import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type { WriteOp, WriteResult } from '../../server/service/kv-service.ts';
 import { writeOp, writeResult } from './operations.ts';
 
 const TTL_MS_MAX = 2_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
-import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
+import type { ClientConnection, ConnectionStream } from '../../server/listeners/client-connection.ts';
 import { ClientPipe } from './client-pipe.ts';
 import type { PipeServer } from './pipe-server-end.ts';
 import { SimNetwork } from './network.ts';

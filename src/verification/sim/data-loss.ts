@@ -1,7 +1,7 @@
 import type { Prng } from '../../base/prng.ts';
-import { namespaces } from '../../store/store.ts';
-import { readLog } from '../../wal/recovery.ts';
-import type { ConfState } from '../../raft/types.ts';
+import { namespaces } from '../../replication/store/store.ts';
+import { readLog } from '../../replication/wal/recovery.ts';
+import type { ConfState } from '../../replication/raft/types.ts';
 import type { VulnerableCluster } from './membership-faults.ts';
 import type { SimServer } from './sim-server.ts';
 import type { WorldOptions } from './world-options.ts';

@@ -1,6 +1,6 @@
-import { isServerMessage, type PeerMessage } from '../../net/transport.ts';
-import { describeViewMessage, describeServerMessage } from '../../primary-backup/describe.ts';
-import { describeMessage } from '../../raft/describe.ts';
+import { isServerMessage, type PeerMessage } from '../../replication/net/transport.ts';
+import { describeViewMessage, describeServerMessage } from '../../replication/primary-backup/describe.ts';
+import { describeMessage } from '../../replication/raft/describe.ts';
 
 /** Formats a message between two machines as one line of the trace. */
 export function describePeerMessage(from: number, to: number, message: PeerMessage): string {

@@ -1,5 +1,5 @@
 import { createPrng, type Prng } from '../../base/prng.ts';
-import type { WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type { WriteOp, WriteOutcome, WriteResult } from '../../server/service/kv-service.ts';
 import { callServer, type Ending } from './call-server.ts';
 import { CounterLog } from './counter-log.ts';
 import { FurtherOperations } from './further-operations.ts';

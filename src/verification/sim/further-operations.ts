@@ -1,7 +1,7 @@
 import type { Prng } from '../../base/prng.ts';
 import { drawOp, type Draws } from '../generators/op-draws.ts';
-import { table, type AnyRow } from '../../kv/operations.ts';
-import type { Op } from '../../kv/ops.ts';
+import { table, type AnyRow } from '../../api/operations.ts';
+import type { Op } from '../../api/ops.ts';
 
 const KEYS = 6;
 const TTL_MS_MAX = 3_000;

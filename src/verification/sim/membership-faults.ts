@@ -1,7 +1,12 @@
 import type { Prng } from '../../base/prng.ts';
-import { applyConfChange } from '../../raft/confchange/apply.ts';
-import { type ConfChangeStep, type ConfState, type MemberId, serverOf } from '../../raft/types.ts';
-import type { MemberChange } from '../../replica/members/changes.ts';
+import { applyConfChange } from '../../replication/raft/confchange/apply.ts';
+import {
+  type ConfChangeStep,
+  type ConfState,
+  type MemberId,
+  serverOf,
+} from '../../replication/raft/types.ts';
+import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import type { SimServer } from './sim-server.ts';
 
 const ASK_MS_MAX = 1_000;

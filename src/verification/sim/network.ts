@@ -1,8 +1,13 @@
 import { crc32 } from 'node:zlib';
 import type { Prng } from '../../base/prng.ts';
 import { RELEASE_1 } from '../../base/releases.ts';
-import { generationOf, serverOf, type MemberId } from '../../raft/types.ts';
-import type { PeerIdentity, PeerMessage, Transport, TransportHandler } from '../../net/transport.ts';
+import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
+import type {
+  PeerIdentity,
+  PeerMessage,
+  Transport,
+  TransportHandler,
+} from '../../replication/net/transport.ts';
 import type { SimProcess } from './process.ts';
 import type { Scheduling } from './scheduler.ts';
 

@@ -5,7 +5,7 @@ import {
   type ModelName,
   type OperationResult,
 } from '../linearizability/index.ts';
-import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type { WriteOp, WriteResult } from '../../server/service/kv-service.ts';
 
 const NOTHING = new Uint8Array(0);
 

@@ -1,7 +1,7 @@
 import { RingQueue } from '../../base/ring-queue.ts';
-import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import type { Peer } from '../../service/access/peer.ts';
-import type { AcceptedConnection } from '../../protocols/rpc/rpc-service.ts';
+import type { ConnectionStream } from '../../server/listeners/client-connection.ts';
+import type { Peer } from '../../server/service/access/peer.ts';
+import type { AcceptedConnection } from '../../server/protocols/rpc/rpc-service.ts';
 import type { SimProcess } from './process.ts';
 
 /** A server, as seen by a client's connection. */

@@ -1,15 +1,15 @@
-import type { Gate } from '../../service/access/gate.ts';
+import type { Gate } from '../../server/service/access/gate.ts';
 import { limits } from '../../base/limits.ts';
-import { Admission } from '../../listeners/admission.ts';
-import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import { RpcService, type AcceptedConnection } from '../../protocols/rpc/rpc-service.ts';
+import { Admission } from '../../server/listeners/admission.ts';
+import type { ConnectionStream } from '../../server/listeners/client-connection.ts';
+import { RpcService, type AcceptedConnection } from '../../server/protocols/rpc/rpc-service.ts';
 import type { PipeServer } from './pipe-server-end.ts';
 import type { SimProcess } from './process.ts';
 import type { SimNetwork } from './network.ts';
 import type { WorkloadServer } from './workload-request.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
-import type { RpcServiceOptions } from '../../protocols/rpc/rpc-call.ts';
-import type { ServiceSetup } from '../../service/service.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import type { RpcServiceOptions } from '../../server/protocols/rpc/rpc-call.ts';
+import type { ServiceSetup } from '../../server/service/service.ts';
 
 /** A server of either engine, with the parts that the specialized clients use. */
 export type ClientServer = WorkloadServer & {

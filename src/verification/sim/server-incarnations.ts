@@ -1,4 +1,4 @@
-import { generationOf, NO_MEMBER, serverOf, type ConfState } from '../../raft/types.ts';
+import { generationOf, NO_MEMBER, serverOf, type ConfState } from '../../replication/raft/types.ts';
 import type { VulnerableCluster } from './membership-faults.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { SimServer } from './sim-server.ts';

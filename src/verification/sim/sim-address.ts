@@ -1,4 +1,4 @@
-import type { ServerEndpoints } from '../../net/server-address.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 
 const PORT_BASE = 1_000;
 

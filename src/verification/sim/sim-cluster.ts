@@ -1,11 +1,11 @@
 import { messageOf } from '../../base/errors.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { isRaftMessage, type PeerMessage } from '../../net/transport.ts';
+import { isRaftMessage, type PeerMessage } from '../../replication/net/transport.ts';
 import { ClusterInvariants } from '../invariants/raft-cluster.ts';
-import { members } from '../../raft/confchange/apply.ts';
-import { jointVoteResult } from '../../raft/quorum.ts';
-import { generationOf, NO_MEMBER, type ConfState, type MemberId } from '../../raft/types.ts';
-import type { Position } from '../../store/store.ts';
+import { members } from '../../replication/raft/confchange/apply.ts';
+import { jointVoteResult } from '../../replication/raft/quorum.ts';
+import { generationOf, NO_MEMBER, type ConfState, type MemberId } from '../../replication/raft/types.ts';
+import type { Position } from '../../replication/store/store.ts';
 import { DataLoss } from './data-loss.ts';
 import { SimFailure } from './failure.ts';
 import { MembershipFaults } from './membership-faults.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ValueFile } from '../../kv/values/value-file.ts';
+import { ValueFile } from '../../state/values/value-file.ts';
 import { faultKinds, type WorldOptions } from './world-options.ts';
-import { runSeeds } from './run-seeds.test-support.ts';
+import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { Scheduler } from './scheduler.ts';
 import { runWorld } from './world.ts';
 

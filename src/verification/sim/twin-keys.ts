@@ -1,12 +1,7 @@
 import type { Prng } from '../../base/prng.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
-import {
-  oneKey,
-  type Selection,
-  type Transaction,
-  type TransactionStep,
-} from '../../kv/transactions/transaction.ts';
-import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import { oneKey, type Selection, type Transaction, type TransactionStep } from '../../api/transaction.ts';
+import type { WriteOp, WriteResult } from '../../server/service/kv-service.ts';
 
 const TWINS = ['twin-a', 'twin-b'] as const;
 

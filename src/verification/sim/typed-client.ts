@@ -1,9 +1,9 @@
 import { createPrng, type Prng } from '../../base/prng.ts';
 import type { Outcome } from '../../base/errors.ts';
 import { ClientCore } from '../../client/core.ts';
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../api/wire/credentials.ts';
 import type { OperationResult } from '../linearizability/index.ts';
-import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply } from '../../api/rpc/rpc-replies.ts';
 import { ClientPipe } from './client-pipe.ts';
 import type { PipeServer } from './pipe-server-end.ts';
 import { SimFailure } from './failure.ts';

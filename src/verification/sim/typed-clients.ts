@@ -1,7 +1,7 @@
 import { createPrng, type Prng } from '../../base/prng.ts';
 import type { ClientCore } from '../../client/core.ts';
 import { checkHistory, HistoryRecorder } from '../linearizability/index.ts';
-import type { WriteOp } from '../../service/kv-service.ts';
+import type { WriteOp } from '../../server/service/kv-service.ts';
 import { announcementsOf } from './announcements.ts';
 import { isAccessError } from './access/access-setting.ts';
 import { TYPED_USER } from './access/named-clients.ts';

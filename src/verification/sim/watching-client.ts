@@ -9,13 +9,8 @@ import {
   type RpcRangePage,
   type RpcRecord,
   type RpcWatchPage,
-} from '../../protocols/rpc/wire/rpc-replies.ts';
-import {
-  prefixEnd,
-  type Past,
-  type RangeRequest,
-  type RpcRequest,
-} from '../../protocols/rpc/wire/rpc-requests.ts';
+} from '../../api/rpc/rpc-replies.ts';
+import { prefixEnd, type Past, type RangeRequest, type RpcRequest } from '../../api/rpc/rpc-requests.ts';
 import { SimFailure } from './failure.ts';
 import type { PastLog } from './past-log.ts';
 import type { SimProcess } from './process.ts';

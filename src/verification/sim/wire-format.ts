@@ -1,6 +1,6 @@
 import { bufferOf } from '../../base/buffer-of.ts';
 import { FRAME_HEADER_BYTES } from '../../base/frame.ts';
-import { MessageEncoder, decodeMessage } from '../../net/peer-codec.ts';
+import { MessageEncoder, decodeMessage } from '../../replication/net/peer-codec.ts';
 import type { WireFormat } from './network.ts';
 
 /** The production peer message encoding, without the frame headers. */

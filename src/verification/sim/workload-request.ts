@@ -1,10 +1,10 @@
 import type { Timer } from '../../base/clock.ts';
 import type { Invocation, ModelName, OperationResult, RecordedCall } from '../linearizability/index.ts';
-import type { WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type { WriteOp, WriteOutcome, WriteResult } from '../../server/service/kv-service.ts';
 import { readResult, writeOp, writeResult } from './operations.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { OpenParts, SimMachine } from './machine.ts';
-import type { Service } from '../../service/service.ts';
+import type { Service } from '../../server/service/service.ts';
 
 /** A server that clients talk to. */
 export type WorkloadServer = Pick<SimMachine<OpenParts>, 'id' | 'process' | 'onEnd'> & {

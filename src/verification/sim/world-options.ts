@@ -1,8 +1,8 @@
 import { limits } from '../../base/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import type { HistoryLimits } from '../../kv/history/history.ts';
-import type { KvOptions } from '../../kv/options.ts';
-import type { ReplicaOptions } from '../../replica/options.ts';
+import type { HistoryLimits } from '../../state/history/history.ts';
+import type { KvOptions } from '../../state/options.ts';
+import type { ReplicaOptions } from '../../replication/replica/options.ts';
 import type { DiskFaults } from './disk.ts';
 import type { NetworkFaults } from './network.ts';
 

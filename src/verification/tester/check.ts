@@ -1,4 +1,4 @@
-import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
+import type { TextDialect } from '../../server/protocols/text/wire/text-dialects.ts';
 import type { System } from './system.ts';
 
 /** One conformance check that the tester runs against a system. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { textDialects, type TextDialectName } from '../../protocols/text/wire/text-dialects.ts';
+import { textDialects, type TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
 import { ReplyReader, type Reply } from './reply.ts';
 
 function read(name: TextDialectName, ...chunks: readonly string[]): Reply[] {

@@ -1,4 +1,4 @@
-import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
+import type { TextDialect } from '../../server/protocols/text/wire/text-dialects.ts';
 
 export type ErrorName = 'malformed' | 'not-found' | 'version' | 'internal';
 

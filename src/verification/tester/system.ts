@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
+import type { TextDialect } from '../../server/protocols/text/wire/text-dialects.ts';
 import { Client } from './client.ts';
 import { CheckFailure, expectThat, Inapplicable } from './failure.ts';
 import { showReply } from './reply.ts';

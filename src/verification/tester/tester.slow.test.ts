@@ -3,10 +3,10 @@ import { describe, test } from 'node:test';
 import type { Clock } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
-import { textDialects, type TextDialectName } from '../../protocols/text/wire/text-dialects.ts';
+import { textDialects, type TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
 import type { Check } from './check.ts';
-import { faults, type Fault, type FaultSpec } from './faults.test-support.ts';
-import { ModelCluster } from './model-cluster.test-support.ts';
+import { faults, type Fault, type FaultSpec } from '#test/support/verification/tester/faults.js';
+import { ModelCluster } from '#test/support/verification/tester/model-cluster.js';
 import { allChecks, chooseChecks, runChecks, type CheckResult } from './run.ts';
 import { System, type SystemOptions } from './system.ts';
 

@@ -1,5 +1,5 @@
-import { nodeClock } from '../base/node-clock.ts';
-import type { Scheduling } from '../verification/sim/scheduler.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import type { Scheduling } from '../sim/scheduler.ts';
 
 /** Node.js timers take at least one millisecond, so shorter delays are deferred to the event loop instead. */
 const TIMER_MS_MIN = 1;

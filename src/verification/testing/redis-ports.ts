@@ -1,16 +1,16 @@
-import { limits } from '../base/limits.ts';
-import { silentLogger } from '../base/logger.ts';
-import { nodeClock } from '../base/node-clock.ts';
-import { Admission } from '../listeners/admission.ts';
-import type { ClientStream } from '../listeners/client-port.ts';
-import { SocketPort } from '../listeners/socket-port.ts';
-import { announceFailovers } from '../protocols/redis/commands/sentinel.ts';
-import type { RedisAddress, RedisSetup } from '../protocols/redis/redis-client.ts';
-import { RedisConnection } from '../protocols/redis/redis-connection.ts';
-import { ScanCursors } from '../protocols/redis/scan-cursors.ts';
-import type { Service } from '../service/service.ts';
-import type { SimProcess } from '../verification/sim/process.ts';
-import type { SimServer } from '../verification/sim/sim-server.ts';
+import { limits } from '../../base/limits.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { Admission } from '../../server/listeners/admission.ts';
+import type { ClientStream } from '../../server/listeners/client-port.ts';
+import { SocketPort } from '../../server/listeners/socket-port.ts';
+import { announceFailovers } from '../../server/protocols/redis/commands/sentinel.ts';
+import type { RedisAddress, RedisSetup } from '../../server/protocols/redis/redis-client.ts';
+import { RedisConnection } from '../../server/protocols/redis/redis-connection.ts';
+import { ScanCursors } from '../../server/protocols/redis/scan-cursors.ts';
+import type { Service } from '../../server/service/service.ts';
+import type { SimProcess } from '../sim/process.ts';
+import type { SimServer } from '../sim/sim-server.ts';
 
 const HOST = '127.0.0.1';
 

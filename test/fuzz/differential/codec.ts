@@ -2,7 +2,12 @@
  * The tester's own protobuf and JSON codecs. They share only the schema with the server, so that a bug in the server's codecs cannot
  * cancel itself out. Every integer is a bigint, bytes are Latin-1 strings, and decoded messages omit default values.
  */
-import { isEnum, messageIn, type Message, type MessageField } from '../../../protocols/etcd/wire/message.ts';
+import {
+  isEnum,
+  messageIn,
+  type Message,
+  type MessageField,
+} from '#dist/server/protocols/etcd/wire/message.js';
 
 export type Value = string | bigint | boolean | readonly Value[] | Fields;
 export interface Fields {

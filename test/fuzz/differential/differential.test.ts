@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../../base/prng.ts';
-import { isEnum, messageIn, type Message } from '../../../protocols/etcd/wire/message.ts';
+import { createPrng } from '#dist/base/prng.js';
+import { isEnum, messageIn, type Message } from '#dist/server/protocols/etcd/wire/message.js';
 import { isFields, itemsOf, type Fields } from './codec.ts';
 import { compare } from './compare.ts';
 import { methods } from './endpoint.ts';

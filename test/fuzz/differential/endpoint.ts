@@ -1,8 +1,8 @@
 /** A client for one server, on the HTTP/2 and HTTP/1.1 implementations of Node.js. */
 import { Agent, request as httpRequest } from 'node:http';
 import { connect, constants, type ClientHttp2Session } from 'node:http2';
-import { nodeClock } from '../../../base/node-clock.ts';
-import { services, type Method } from '../../../protocols/etcd/wire/services.ts';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { services, type Method } from '#dist/server/protocols/etcd/wire/services.js';
 import { HOST } from '../server/fuzzed-server.ts';
 import { fromJson, fromProtobuf, toJson, toProtobuf, type Fields, type JsonStyle } from './codec.ts';
 

@@ -6,7 +6,7 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import type { Server } from 'node:net';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nodeClock } from '../../../base/node-clock.ts';
+import { nodeClock } from '#dist/base/node-clock.js';
 import { HOST, openSink, portOf, sleep, type FindPorts } from '../server/fuzzed-server.ts';
 import { text } from './codec.ts';
 import { Endpoint, errorOf } from './endpoint.ts';
@@ -31,7 +31,7 @@ const START_MS_MAX = 60_000;
 /** Syncs cost nothing in memory. */
 export const DATA_PARENT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
-/** The program that `test/programs/install.mjs` installs, or else the one on the path. */
+/** The program that `test/third-party/programs/install.mjs` installs, or else the one on the path. */
 export function installedProgram(name: string): string {
   const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
   const installed = join(cache, 'kvraft', 'programs', 'bin', name);

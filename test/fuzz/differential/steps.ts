@@ -2,7 +2,7 @@
  * Draws sequences of requests. A sequence depends only on its seed: values that depend on the servers' state are references, which are
  * resolved when the step runs. Any subsequence is therefore valid too, which makes shrinking simple.
  */
-import type { Prng } from '../../../base/prng.ts';
+import type { Prng } from '#dist/base/prng.js';
 import { pick, pickWeighted, repeat } from '../choices.ts';
 import { show, type JsonStyle } from './codec.ts';
 import { methods } from './endpoint.ts';

@@ -3,7 +3,7 @@
  * `differences.ts` does not list. One pair of servers runs many sequences, and is emptied between them.
  */
 import { join } from 'node:path';
-import type { Prng } from '../../../base/prng.ts';
+import type { Prng } from '#dist/base/prng.js';
 import type { FuzzProtocol } from '../fuzz.ts';
 import { ephemeralPorts } from '../server/fuzzed-server.ts';
 import { SequenceRun } from './sequence-run.ts';

@@ -1,5 +1,5 @@
 /** Sends commands to Redis and to kvraft, and compares the replies as exactly as each command's contract allows. */
-import { option } from '../../../kv/redis/arguments.ts';
+import { option } from '#dist/state/redis/arguments.js';
 import { differences, relativeTtls, withoutFields } from './differences.ts';
 import { rowOf, type Args, type Endpoint, type Step } from './endpoints.ts';
 import { isError, isNull, mapScalars, rowsOf, show, type Frame } from './frames.ts';

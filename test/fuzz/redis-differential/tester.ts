@@ -3,9 +3,9 @@
  * that `differences.ts` does not list.
  */
 import { join } from 'node:path';
-import type { Prng } from '../../../base/prng.ts';
-import type { RespVersion } from '../../../kv/redis/reply.ts';
-import { RedisCommands } from '../../generators/redis-commands.ts';
+import type { Prng } from '#dist/base/prng.js';
+import type { RespVersion } from '#dist/api/redis/reply.js';
+import { RedisCommands } from '#dist/verification/generators/redis-commands.js';
 import { repeat } from '../choices.ts';
 import { installedProgram } from '../differential/servers.ts';
 import type { FuzzProtocol } from '../fuzz.ts';

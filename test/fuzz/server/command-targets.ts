@@ -1,9 +1,15 @@
 /** The commands of the text protocol and of both memcached protocols, from the tables of their parsers. */
-import type { Prng } from '../../../base/prng.ts';
-import { binaryForms, type BinaryForm } from '../../../protocols/memcached/wire/memcached-binary-forms.ts';
-import { BINARY_REQUEST, HEADER_BYTES } from '../../../protocols/memcached/wire/memcached-binary-requests.ts';
-import { MemcachedLine } from '../../../protocols/memcached/wire/memcached-line.ts';
-import { commands } from '../../../protocols/text/wire/text-line.ts';
+import type { Prng } from '#dist/base/prng.js';
+import {
+  binaryForms,
+  type BinaryForm,
+} from '#dist/server/protocols/memcached/wire/memcached-binary-forms.js';
+import {
+  BINARY_REQUEST,
+  HEADER_BYTES,
+} from '#dist/server/protocols/memcached/wire/memcached-binary-requests.js';
+import { MemcachedLine } from '#dist/server/protocols/memcached/wire/memcached-line.js';
+import { commands } from '#dist/server/protocols/text/wire/text-line.js';
 import { pick, repeat } from '../choices.ts';
 import type { FuzzedServer, PortName } from './fuzzed-server.ts';
 import { tokenFor, type Result, type Target } from './target.ts';

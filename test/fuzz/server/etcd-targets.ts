@@ -1,6 +1,6 @@
 /** The methods of the etcd API over gRPC and JSON, from the table of services and the definitions of their messages. */
-import type { Prng } from '../../../base/prng.ts';
-import { encodeFields } from '../../../protocols/etcd/wire/hpack.ts';
+import type { Prng } from '#dist/base/prng.js';
+import { encodeFields } from '#dist/server/protocols/etcd/wire/hpack.js';
 import {
   FRAME_BYTES_MAX,
   frameFlag,
@@ -10,9 +10,14 @@ import {
   PREFACE,
   setting,
   uint32,
-} from '../../../protocols/etcd/wire/http2-frames.ts';
-import { isEnum, messageIn, type Message, type MessageField } from '../../../protocols/etcd/wire/message.ts';
-import { services, type Method } from '../../../protocols/etcd/wire/services.ts';
+} from '#dist/server/protocols/etcd/wire/http2-frames.js';
+import {
+  isEnum,
+  messageIn,
+  type Message,
+  type MessageField,
+} from '#dist/server/protocols/etcd/wire/message.js';
+import { services, type Method } from '#dist/server/protocols/etcd/wire/services.js';
 import { pick, repeat } from '../choices.ts';
 import { HOST, type FuzzedServer } from './fuzzed-server.ts';
 import { httpRequest } from './http-targets.ts';

@@ -4,8 +4,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Timer } from '../../../base/clock.ts';
-import { nodeClock } from '../../../base/node-clock.ts';
+import type { Timer } from '#dist/base/clock.js';
+import { nodeClock } from '#dist/base/node-clock.js';
 
 export const HOST = '127.0.0.1';
 /** The server aborts when its heap outgrows this. */

@@ -1,5 +1,5 @@
 /** The routes of the HTTP API, from the OpenAPI description that the server generates from its table of routes. */
-import type { Prng } from '../../../base/prng.ts';
+import type { Prng } from '#dist/base/prng.js';
 import { pick, repeat } from '../choices.ts';
 import { HOST, type FuzzedServer } from './fuzzed-server.ts';
 import { leftOpen, tokenFor, type Target } from './target.ts';

@@ -1,9 +1,9 @@
 /** The handshake and the administrative requests of the LogPort, from their table. */
-import { FRAME_HEADER_BYTES } from '../../../base/frame.ts';
-import { unpack } from '../../../base/msgpack.ts';
-import type { Prng } from '../../../base/prng.ts';
-import { encodeHello } from '../../../net/handshake.ts';
-import { adminRequests } from '../../../server/admin/requests.ts';
+import { FRAME_HEADER_BYTES } from '#dist/base/frame.js';
+import { unpack } from '#dist/base/msgpack.js';
+import type { Prng } from '#dist/base/prng.js';
+import { encodeHello } from '#dist/replication/net/handshake.js';
+import { adminRequests } from '#dist/server/admin/requests.js';
 import { pick } from '../choices.ts';
 import { HOST, type FuzzedServer } from './fuzzed-server.ts';
 import { valueOf, type Schema } from './http-targets.ts';

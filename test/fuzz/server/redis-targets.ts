@@ -1,8 +1,8 @@
 /** The commands of the Redis protocol, from its command tables. Each target covers several, because there are hundreds. */
-import type { Prng } from '../../../base/prng.ts';
-import { encodeReply } from '../../../kv/redis/reply.ts';
-import { commandGroups } from '../../../kv/redis/table.ts';
-import { portCommandGroups } from '../../../protocols/redis/dispatch.ts';
+import type { Prng } from '#dist/base/prng.js';
+import { encodeReply } from '#dist/api/redis/reply.js';
+import { commandGroups } from '#dist/state/redis/table.js';
+import { portCommandGroups } from '#dist/server/protocols/redis/dispatch.js';
 import { pick, pickWeighted, repeat } from '../choices.ts';
 import { tokenFor, type Target } from './target.ts';
 import { extremeNumber, oddText, perhapsTruncated, smallNumber, word } from './values.ts';

@@ -1,18 +1,13 @@
 /** The requests of the RPC protocol, from its table of codecs, and the operations of a batch, from the table of operations. */
-import { Fields } from '../../../base/fields.ts';
-import { FRAME_HEADER_BYTES, FrameDecoder, sealFrame } from '../../../base/frame.ts';
-import { unpack } from '../../../base/msgpack.ts';
-import type { Prng } from '../../../base/prng.ts';
-import { decoded } from '../../../base/errors.ts';
-import { table, type AnyRow, type NamedField } from '../../../kv/operations.ts';
-import {
-  allClientFeatures,
-  encodeHello,
-  RPC_PREAMBLE,
-  RPC_VERSION,
-} from '../../../protocols/rpc/wire/rpc-handshake.ts';
-import { rpcLimits } from '../../../protocols/rpc/wire/rpc-limits.ts';
-import { codecs, encodeRequest, type RpcRequestType } from '../../../protocols/rpc/wire/rpc-requests.ts';
+import { Fields } from '#dist/base/fields.js';
+import { FRAME_HEADER_BYTES, FrameDecoder, sealFrame } from '#dist/base/frame.js';
+import { unpack } from '#dist/base/msgpack.js';
+import type { Prng } from '#dist/base/prng.js';
+import { decoded } from '#dist/base/errors.js';
+import { table, type AnyRow, type NamedField } from '#dist/api/operations.js';
+import { allClientFeatures, encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
+import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
+import { codecs, encodeRequest, type RpcRequestType } from '#dist/api/rpc/rpc-requests.js';
 import { pick, repeat } from '../choices.ts';
 import type { ExchangeOptions, FuzzedServer } from './fuzzed-server.ts';
 import { leftOpen, tokenFor, type Result, type Target } from './target.ts';

@@ -1,5 +1,5 @@
-import { nodeClock } from '../../../base/node-clock.ts';
-import type { Prng } from '../../../base/prng.ts';
+import { nodeClock } from '#dist/base/node-clock.js';
+import type { Prng } from '#dist/base/prng.js';
 import { repeat } from '../choices.ts';
 import type { FuzzProtocol } from '../fuzz.ts';
 import { commandTargets } from './command-targets.ts';

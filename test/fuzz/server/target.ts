@@ -1,4 +1,4 @@
-import type { Prng } from '../../../base/prng.ts';
+import type { Prng } from '#dist/base/prng.js';
 import type { ExchangeOptions, FuzzedServer } from './fuzzed-server.ts';
 
 /** One route, method or command. */

@@ -1,6 +1,6 @@
 /** Requests as trees of values: generators build plausible trees, `mutated` damages them, and each format has an encoder. */
-import { pack, arrayHead } from '../../../base/msgpack.ts';
-import type { Prng } from '../../../base/prng.ts';
+import { pack, arrayHead } from '#dist/base/msgpack.js';
+import type { Prng } from '#dist/base/prng.js';
 import { pick, pickWeighted } from '../choices.ts';
 
 /** Empty arrays or objects inside each other, deeper than a recursive encoder could write them. */

@@ -3,15 +3,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { askAdmin } from '#dist/net/admin-client.js';
-import { services } from '#dist/protocols/etcd/wire/services.js';
+import { askAdmin } from '#dist/replication/net/admin-client.js';
+import { services } from '#dist/server/protocols/etcd/wire/services.js';
 import type { adminRequests } from '#dist/server/admin/requests.js';
 import type { ServerStatus } from '#dist/server/status.js';
-import { Program } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { executableOf, ProcessCluster, until } from '../support/processes.ts';
+import { Program } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { executableOf, ProcessCluster, until } from '../../support/processes.ts';
 
-const ROOT = join(import.meta.dirname, '..', '..', '..');
+const ROOT = join(import.meta.dirname, '..', '..', '..', '..');
 
 let cluster: ProcessCluster;
 let http: string;

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'kvraft/client';
-import { kvraft } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 test('the audit log records the configured client and operator actions on every port', async () => {
   const httpPorts = await freePorts(3);

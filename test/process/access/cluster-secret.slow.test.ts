@@ -3,12 +3,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect, type Client } from 'kvraft/client';
-import { secretKey, type ClusterSecret } from '#dist/net/cluster-secret.js';
-import { full } from '../support/full.ts';
-import { kvraft, kvraftIn } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { RELEASE_1, releasedBuild, whyNotBuildable } from '../support/released.ts';
-import { root } from '../support/root.ts';
+import { secretKey, type ClusterSecret } from '#dist/replication/net/cluster-secret.js';
+import { full } from '../../support/full.ts';
+import { kvraft, kvraftIn } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { RELEASE_1, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { root } from '../../support/root.ts';
 
 const OLD = 'the-old-secret-of-the-cluster-of-this-test';
 const NEW = 'the-new-secret-of-the-cluster-of-this-test';

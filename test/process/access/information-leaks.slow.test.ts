@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import type { Op } from '#dist/kv/ops.js';
-import { STORED, type Entry, type Fixture, type Protocol, type Reply } from '../support/policy/entry.ts';
-import { rpc, setOp, type RpcConnection } from '../support/policy/rpc.ts';
-import { newToken, PolicyServer, protocols, setRole } from '../support/policy/server.ts';
+import type { Op } from '#dist/api/ops.js';
+import { STORED, type Entry, type Fixture, type Protocol, type Reply } from '../../support/policy/entry.ts';
+import { rpc, setOp, type RpcConnection } from '../../support/policy/rpc.ts';
+import { newToken, PolicyServer, protocols, setRole } from '../../support/policy/server.ts';
 
 /** A substring of every key and prefix that the user cannot read. */
 const MARK = 'zebra';

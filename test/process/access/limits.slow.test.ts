@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { limits } from '#dist/base/limits.js';
 import { connect, type Client } from '#dist/client/index.js';
-import type { AccessChange, RangeGrant } from '#dist/kv/access/access-change.js';
-import type { Op } from '#dist/kv/ops.js';
-import type { Reply } from '../support/policy/entry.ts';
-import { bytes, etcdJson, grpc, type EtcdConnection } from '../support/policy/etcd.ts';
-import { http, type HttpConnection } from '../support/policy/http.ts';
-import { rpc, setOp } from '../support/policy/rpc.ts';
-import { newToken, PolicyServer, setPassword, setRole } from '../support/policy/server.ts';
+import type { AccessChange, RangeGrant } from '#dist/api/access-change.js';
+import type { Op } from '#dist/api/ops.js';
+import type { Reply } from '../../support/policy/entry.ts';
+import { bytes, etcdJson, grpc, type EtcdConnection } from '../../support/policy/etcd.ts';
+import { http, type HttpConnection } from '../../support/policy/http.ts';
+import { rpc, setOp } from '../../support/policy/rpc.ts';
+import { newToken, PolicyServer, setPassword, setRole } from '../../support/policy/server.ts';
 
 const KIB = 1_024;
 const MIB = KIB * KIB;
@@ -53,7 +53,7 @@ const numbersIn = (text: string): number[] =>
   );
 
 test('docs/guarantees.md agrees with the table of limits', () => {
-  const manual = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../../docs/guarantees.md', import.meta.url), 'utf8');
   const rows = [...manual.slice(manual.indexOf('## Limits')).matchAll(/^\| (.+?) +\|(.*\d.*)/gm)];
   assert.deepEqual(
     Object.fromEntries(rows.map(([, name, values = '']) => [name, numbersIn(values)])),

@@ -6,9 +6,9 @@ import Memcached from 'memcached';
 import { Client as MemjsClient } from 'memjs';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
-import { GuardedStore } from '#dist/service/access/guarded-store.test-support.js';
-import { Admission } from '#dist/listeners/admission.js';
-import { memcachedListener } from '#dist/protocols/memcached/memcached-listener.js';
+import { GuardedStore } from '../../support/server/service/access/guarded-store.ts';
+import { Admission } from '#dist/server/listeners/admission.js';
+import { memcachedListener } from '#dist/server/protocols/memcached/memcached-listener.js';
 
 const python = '/usr/bin/python3';
 const has = (command: string, ...args: readonly string[]): boolean => spawnSync(command, args).status === 0;

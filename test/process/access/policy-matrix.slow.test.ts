@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { limits } from '#dist/base/limits.js';
-import type { AccessChange } from '#dist/kv/access/access-change.js';
-import { table } from '#dist/kv/operations.js';
-import { databasePrefix } from '#dist/kv/redis/request.js';
-import { MemcachedLine } from '#dist/protocols/memcached/wire/memcached-line.js';
+import type { AccessChange } from '#dist/api/access-change.js';
+import { table } from '#dist/api/operations.js';
+import { databasePrefix } from '#dist/api/redis/request.js';
+import { MemcachedLine } from '#dist/server/protocols/memcached/wire/memcached-line.js';
 import { etcdPages } from '#dist/server/etcd-pages.js';
-import { memcached } from '../support/policy/commands.ts';
+import { memcached } from '../../support/policy/commands.ts';
 import {
   baseName,
   ranks,
@@ -22,13 +22,13 @@ import {
   type Reply,
   type Trait,
   type Verdict,
-} from '../support/policy/entry.ts';
-import { pages } from '../support/policy/etcd.ts';
-import { http, HttpConnection } from '../support/policy/http.ts';
-import { httpRedis, rpcRedis } from '../support/policy/redis-blocks.ts';
-import { redisChannels, redisCommandNames, redisKeys } from '../support/policy/redis.ts';
-import { operations, setOp } from '../support/policy/rpc.ts';
-import { newToken, PolicyServer, protocols, setPassword, setRole } from '../support/policy/server.ts';
+} from '../../support/policy/entry.ts';
+import { pages } from '../../support/policy/etcd.ts';
+import { http, HttpConnection } from '../../support/policy/http.ts';
+import { httpRedis, rpcRedis } from '../../support/policy/redis-blocks.ts';
+import { redisChannels, redisCommandNames, redisKeys } from '../../support/policy/redis.ts';
+import { operations, setOp } from '../../support/policy/rpc.ts';
+import { newToken, PolicyServer, protocols, setPassword, setRole } from '../../support/policy/server.ts';
 
 const AUDITED = 'data/audited/';
 const VALUE_BYTES_MAX = 2_000;
@@ -404,7 +404,7 @@ test('every HTTP route, etcd page, public operation, memcached command and Redis
 });
 
 test('docs/security.md lists exactly the requests that need no login', () => {
-  const manual = readFileSync(new URL('../../../docs/security.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../../docs/security.md', import.meta.url), 'utf8');
   const section = /### Requests that need no login\n(.*?)\n#/s.exec(manual)?.[1] ?? '';
   const documented = [...section.matchAll(/^\| (\w+) +\|(.*)/gm)].flatMap(([, family = '', names = '']) =>
     [...names.matchAll(/`(.+?)`/g)].map(([, name]) => `${family.toLowerCase()}: ${name}`),

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { chmodSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { kvraft } from '../support/command.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { kvraft } from '../../support/command.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 /** The paths of a directory and of everything below it. */
 const pathsIn = (folder: string): string[] => [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Client, type QuotaInfo } from '#dist/client/index.js';
-import { kvraftIn } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { kvraftIn } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const addressesOf = ({ servers }: ProcessCluster): string[] =>
   servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);

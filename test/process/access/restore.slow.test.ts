@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { kvraftIn } from '../support/command.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { kvraftIn } from '../../support/command.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 const ada = { user: 'ada', password: 'secret' };
 let folder: string;

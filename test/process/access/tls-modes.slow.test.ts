@@ -7,12 +7,12 @@ import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'kvraft';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { openTls } from '#dist/tls/open-tls.js';
-import { kvraft } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { openTls } from '#dist/base/tls/open-tls.js';
+import { kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const host = '127.0.0.1';
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { openTls } from '#dist/tls/open-tls.js';
-import { freePorts } from '../support/ports.ts';
-import { blocksOf, exchangesOf, play, readDocument, runCommands } from '../support/printed-session.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { openTls } from '#dist/base/tls/open-tls.js';
+import { freePorts } from '../../support/ports.ts';
+import { blocksOf, exchangesOf, play, readDocument, runCommands } from '../../support/printed-session.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 /** The "Users" section of a documentation page. */
 function aboutUsers(name: string): string {

@@ -11,8 +11,8 @@ import {
   type ConnectOptions,
   type WatchEvent,
 } from '#dist/client/index.js';
-import { commandIn, kvraftIn, type CommandResult, type Surroundings } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { commandIn, kvraftIn, type CommandResult, type Surroundings } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const ada = { user: 'ada', password: 'a secret: with ünïque letters' };
 const bob = { user: 'bob', password: 'word' };

@@ -3,9 +3,9 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Program } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { Program } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 test('scheduled backups wait for a cluster that starts later, and can be stopped meanwhile', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

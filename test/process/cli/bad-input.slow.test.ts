@@ -13,8 +13,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { kvraft, type CommandResult } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { kvraft, type CommandResult } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const MIB = 1024 * 1024;
 

@@ -5,9 +5,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GLIBC_TUNABLES } from '#dist/cli/server-environment.js';
-import { Command, kvraft, type CommandResult } from '../support/command.ts';
-import { isAlive, ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { Command, kvraft, type CommandResult } from '../../support/command.ts';
+import { isAlive, ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 /** Asserts that the command failed with a one-line message and no stack trace. */
 function assertRefused(result: CommandResult, code: number, message: RegExp): void {

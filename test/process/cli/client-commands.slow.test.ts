@@ -8,11 +8,11 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Command, kvraft, type CommandResult } from '../support/command.ts';
-import { full } from '../support/full.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { Command, kvraft, type CommandResult } from '../../support/command.ts';
+import { full } from '../../support/full.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 

@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Command, kvraft } from '../support/command.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { isAlive, ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { Command, kvraft } from '../../support/command.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { isAlive, ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 describe('kvraft cluster', () => {
   let cluster: ProcessCluster;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { root } from '../support/root.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 const ESCAPE = '\x1b[';

@@ -4,10 +4,10 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { kvraftIn } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { kvraftIn } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 /** Disables the half-second limit for looking up keys, which a busy machine can exceed. */

@@ -8,7 +8,7 @@ import { DeclaredUsers } from '#dist/cli/declared-users.js';
 import { connectAsOwner } from '#dist/cli/owner-client.js';
 import { parseConfig } from '#dist/server/config.js';
 import { startServer } from '#dist/server/start-server.js';
-import { freePorts } from '../support/ports.ts';
+import { freePorts } from '../../support/ports.ts';
 
 const TIMEOUT_MS = 60_000;
 

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
-import { kvraftIn, type CommandResult } from '../support/command.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { kvraftIn, type CommandResult } from '../../support/command.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Command, kvraft } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Command, kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 /** Commands that exit with 1 because a key is missing, a condition fails or a lock is held. */
 const questions = [

@@ -4,14 +4,14 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import type { ServerStatus } from '#dist/server/status.js';
-import { commandIn, kvraftIn, Program, withoutDelayNotices } from '../support/command.ts';
-import { run } from '../support/installed.ts';
-import { freePorts } from '../support/ports.ts';
-import { executableOf, until } from '../support/processes.ts';
-import { programFile, whyWithout } from '../support/programs.ts';
-import { root } from '../support/root.ts';
+import { commandIn, kvraftIn, Program, withoutDelayNotices } from '../../support/command.ts';
+import { run } from '../../support/installed.ts';
+import { freePorts } from '../../support/ports.ts';
+import { executableOf, until } from '../../support/processes.ts';
+import { programFile, whyWithout } from '../../support/programs.ts';
+import { root } from '../../support/root.ts';
 
 /** An empty temporary working directory. */
 class TempDirectory {

@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { loadCommands } from '#dist/cli/commands.js';
 import { candidatesFor } from '#dist/cli/completion-command.js';
 import { configureHelp } from '#dist/cli/help.js';
-import { kvraft } from '../support/command.ts';
+import { kvraft } from '../../support/command.ts';
 
 const COLUMNS = 80;
 const SCREEN_LINES = 40;

@@ -5,9 +5,9 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 const hasScript = spawnSync('script', ['--version']).status === 0;

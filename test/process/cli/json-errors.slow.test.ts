@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { kvraft, type CommandResult } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { kvraft, type CommandResult } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 /** Parses every line of standard error as JSON. */
 const linesOf = ({ stderr }: CommandResult): Record<string, unknown>[] =>

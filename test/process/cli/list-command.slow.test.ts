@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { kvraft, type CommandResult } from '../support/command.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { kvraft, type CommandResult } from '../../support/command.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 test('ls shows the store as folders', async () => {
   await using cluster = await ProcessCluster.create(1);

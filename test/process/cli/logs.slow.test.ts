@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
-import { executableOf, ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { executableOf, ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
-const CHATTERBOX = join(import.meta.dirname, '..', 'support', 'chatterbox.js');
+const CHATTERBOX = join(import.meta.dirname, '..', '..', 'support', 'chatterbox.js');
 /** More lines than the pipe and the process can buffer. */
 const LINES = 30_000;
 /** Matches the warning about dropped lines, in JSON and in terminal format. */

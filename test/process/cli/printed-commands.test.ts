@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { allCommands } from '../support/command-table.ts';
-import { root } from '../support/root.ts';
+import { allCommands } from '../../support/command-table.ts';
+import { root } from '../../support/root.ts';
 
 test('every command that a message suggests has the subcommand and the options that it names', async () => {
   const commands = await allCommands();

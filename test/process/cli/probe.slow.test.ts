@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { exitCodes } from '#dist/cli/exit-codes.js';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { openTls } from '#dist/tls/open-tls.js';
-import { kvraft, kvraftIn } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { openTls } from '#dist/base/tls/open-tls.js';
+import { kvraft, kvraftIn } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 test('probe distinguishes a ready server, a live server and a stopped server', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { encodeWelcome } from '#dist/protocols/rpc/wire/rpc-handshake.js';
-import { encodeReply } from '#dist/protocols/rpc/wire/rpc-replies.js';
-import { kvraft, kvraftIn } from '../support/command.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { encodeWelcome } from '#dist/api/rpc/rpc-handshake.js';
+import { encodeReply } from '#dist/api/rpc/rpc-replies.js';
+import { kvraft, kvraftIn } from '../../support/command.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 interface Shown {
   readonly servers: readonly { readonly id: number; readonly up: boolean; readonly clusterId?: string }[];

@@ -6,10 +6,10 @@ import { delimiter, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { GLIBC_TUNABLES } from '#dist/cli/server-environment.js';
-import { run } from '../support/installed.ts';
-import { nodes, skipWithout } from '../support/platforms.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { run } from '../../support/installed.ts';
+import { nodes, skipWithout } from '../../support/platforms.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const moduleUrl = (path: string): string => pathToFileURL(join(root, 'dist', path)).href;
 

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Command, kvraft } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { Command, kvraft } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const bin = join(root, 'bin');
 const EXECUTABLE = join(bin, 'kvraft.js');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
-import { kvraft } from '../support/command.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { kvraft } from '../../support/command.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 test('the latency breakdown of slow requests is shown, and unreachable servers are reported', async () => {
   await using cluster = await ProcessCluster.create(3);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Command } from '../support/command.ts';
+import { Command } from '../../support/command.ts';
 
 test('soak summarizes the results of many seeds', async () => {
   using soak = new Command('soak', '--seeds', '6', '--first-seed', '4', '--workers', '2');

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { Command, kvraft, type CommandResult } from '../support/command.ts';
-import { full } from '../support/full.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { Command, kvraft, type CommandResult } from '../../support/command.ts';
+import { full } from '../../support/full.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 const PATIENCE_MS = 180_000;
-const BROKEN = join(import.meta.dirname, '..', 'support', 'broken-server.js');
+const BROKEN = join(import.meta.dirname, '..', '..', 'support', 'broken-server.js');
 
 interface Report {
   readonly passed: number;

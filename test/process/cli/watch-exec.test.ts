@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { Command, kvraft } from '../support/command.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { Command, kvraft } from '../../support/command.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 test('watch --exec passes a change to the command without shell interpolation', async () => {
   await using cluster = await ProcessCluster.create(1);

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { connect, KvraftError, type Client } from '#dist/client/index.js';
-import { encodeHello, RPC_PREAMBLE } from '#dist/protocols/rpc/wire/rpc-handshake.js';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
+import { encodeHello, RPC_PREAMBLE } from '#dist/api/rpc/rpc-handshake.js';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
 
 const codeOf = async (call: Promise<unknown>): Promise<string> => {
   try {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Client, type WatchEvent } from '#dist/client/index.js';
-import { Appenders } from '../support/appenders.ts';
-import { full } from '../support/full.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Appenders } from '../../support/appenders.ts';
+import { full } from '../../support/full.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const LEADER_KILLS = full ? 30 : 6;
 const CLIENTS = 3;

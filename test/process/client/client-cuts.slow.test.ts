@@ -11,9 +11,9 @@ import { randomPrng } from '#dist/base/random-prng.js';
 import { connect, KvraftError } from '#dist/client/index.js';
 import { openClient } from '#dist/client/open-client.js';
 import { tcpDial } from '#dist/client/tcp-dial.js';
-import { full } from '../support/full.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
+import { full } from '../../support/full.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
 
 /** More bytes than the exchange has in either direction. */
 const CUT_MAX = 180;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, KvraftError, type Client } from '#dist/client/index.js';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 /** Longer than any failover. */
 const TTL_MS = 30_000;

@@ -4,15 +4,15 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KEYS, picker, play } from '#dist/adapters/model.test-support.js';
+import { KEYS, picker, play } from '../../support/client/adapters/model.ts';
 import {
   createCacheHandler,
   createUseCacheHandler,
   type NextCacheHandler,
   type NextUseCacheHandler,
-} from '#dist/adapters/next-cache.js';
-import { startTestCluster } from '#dist/testing/index.js';
-import { next, platforms, skipWithout } from '../support/platforms.ts';
+} from '#dist/client/adapters/next-cache.js';
+import { startTestCluster } from '#dist/verification/testing/index.js';
+import { next, platforms, skipWithout } from '../../support/platforms.ts';
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client({ timeout: 60_000 });

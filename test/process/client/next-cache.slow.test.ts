@@ -5,11 +5,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Program } from '../support/command.ts';
-import { root } from '../support/root.ts';
-import { next, platforms, skipWithout } from '../support/platforms.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Program } from '../../support/command.ts';
+import { root } from '../../support/root.ts';
+import { next, platforms, skipWithout } from '../../support/platforms.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const BUILD_MS_MAX = 180_000;
 

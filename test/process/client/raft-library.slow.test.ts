@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openReplica } from 'kvraft/raft';
-import { full } from '../support/full.ts';
-import { LedgerCluster } from '../support/ledger-cluster.ts';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { full } from '../../support/full.ts';
+import { LedgerCluster } from '../../support/ledger-cluster.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 test('commands are applied once on all replicas while leaders are killed and restarted', async () => {
   await using cluster = await LedgerCluster.create();
@@ -126,7 +126,7 @@ test(
     while (Number(ports[2]) - Number(ports[0]) !== 2);
     const child = spawn(
       process.execPath,
-      [join(import.meta.dirname, '..', '..', 'examples', 'job-queue.js')],
+      [join(import.meta.dirname, '..', '..', '..', 'examples', 'job-queue.js')],
       {
         env: { ...process.env, EXAMPLE_PORTS_FROM: String(ports[0]) },
         stdio: ['ignore', 'pipe', 'inherit'],

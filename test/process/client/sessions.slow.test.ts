@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FrameDecoder } from '#dist/base/frame.js';
 import { limits } from '#dist/base/limits.js';
-import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/protocols/rpc/wire/rpc-handshake.js';
-import { rpcLimits } from '#dist/protocols/rpc/wire/rpc-limits.js';
-import { decodeReply } from '#dist/protocols/rpc/wire/rpc-replies.js';
-import { encodeRequest } from '#dist/protocols/rpc/wire/rpc-requests.js';
-import { kvraft } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
+import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
+import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
+import { decodeReply } from '#dist/api/rpc/rpc-replies.js';
+import { encodeRequest } from '#dist/api/rpc/rpc-requests.js';
+import { kvraft } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
 
 /** All requests at once can keep a slow leader busy for longer than the election timeout. */
 const AT_ONCE = 1_000;

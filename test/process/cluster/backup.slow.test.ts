@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect, type Client, type Entry } from '#dist/client/index.js';
-import { Command, kvraft, type CommandResult } from '../support/command.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Command, kvraft, type CommandResult } from '../../support/command.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 /** Enough keys that a restore is still in progress when it is interrupted. */
 const KEYS = 30_000;

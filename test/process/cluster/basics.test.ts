@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 describe('every server of a running cluster', () => {
   let cluster: ProcessCluster;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '../support/full.ts';
-import { writePastTheLog } from '../support/past-the-log.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { Workload } from '../support/workload.ts';
+import { full } from '../../support/full.ts';
+import { writePastTheLog } from '../../support/past-the-log.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { Workload } from '../../support/workload.ts';
 
 const MIB = 1024 * 1024;
 const ROUNDS = full ? 2 : 1;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '../support/full.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { Workload } from '../support/workload.ts';
+import { full } from '../../support/full.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { Workload } from '../../support/workload.ts';
 
 const SERVERS = full ? 5 : 3;
 const LEADER_KILLS = full ? 20 : 3;

@@ -13,9 +13,9 @@ import type { ConfigInput } from '#dist/server/config-input.js';
 import { parseConfig } from '#dist/server/config.js';
 import { startServer } from '#dist/server/start-server.js';
 import type { ServerStatus } from '#dist/server/status.js';
-import { createServer } from '#dist/embedded/create-server.js';
-import type { EmbeddedServer } from '#dist/embedded/embedded-server.js';
-import { freePorts } from '../support/ports.ts';
+import { createServer } from '#dist/server/embedded/create-server.js';
+import type { EmbeddedServer } from '#dist/server/embedded/embedded-server.js';
+import { freePorts } from '../../support/ports.ts';
 
 const full = process.env['KVRAFT_TEST_FULL'] === '1';
 

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { kvraft } from '../support/command.ts';
-import { full } from '../support/full.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { SmallDisk } from '../support/small-disk.ts';
+import { kvraft } from '../../support/command.ts';
+import { full } from '../../support/full.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { SmallDisk } from '../../support/small-disk.ts';
 
 const MIB = 1024 * 1024;
 /** The first log segment is smaller than the later ones. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { ProcessCluster } from '../support/processes.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 const KEYS = 500;
 const ROUNDS = 20;

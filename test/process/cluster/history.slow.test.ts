@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect, type Client, type KeyChange } from '#dist/client/index.js';
-import { kvraft, type CommandResult } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { kvraft, type CommandResult } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 let cluster: ProcessCluster;
 let db: Client;

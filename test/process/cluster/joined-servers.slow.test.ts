@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { commandIn, kvraftIn, type Program } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { commandIn, kvraftIn, type Program } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'word' };
 

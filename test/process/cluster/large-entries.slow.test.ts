@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
-process.env['NODE_OPTIONS'] = `--import=${new URL('../support/slow-values.js', import.meta.url).href}`;
+process.env['NODE_OPTIONS'] = `--import=${new URL('../../support/slow-values.js', import.meta.url).href}`;
 
 /** Each write takes 2 ms to apply, so together they exceed every failure detection timeout. */
 const WRITES = 1_200;

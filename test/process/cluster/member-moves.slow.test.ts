@@ -3,11 +3,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
-import { Bystander } from '../support/bystander.ts';
-import { kvraft } from '../support/command.ts';
-import { done, listMembers, runPrintedCommand } from '../support/members.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { Bystander } from '../../support/bystander.ts';
+import { kvraft } from '../../support/command.ts';
+import { done, listMembers, runPrintedCommand } from '../../support/members.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const HOST = '127.0.0.1';
 /** The consecutive syncs that a request waits for in a leadership transfer: the term, a vote, the first entry, and its own. */

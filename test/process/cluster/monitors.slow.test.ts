@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { VIEW_SERVER_IDS_FROM } from '#dist/replica/view-server-ids.js';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { until } from '../support/processes.ts';
+import { VIEW_SERVER_IDS_FROM } from '#dist/replication/replica/view-server-ids.js';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { until } from '../../support/processes.ts';
 
 const GENERATION = 65_536;
 

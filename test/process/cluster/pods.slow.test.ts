@@ -11,8 +11,8 @@ import { statusesOf } from '#dist/server/admin/client.js';
 import { PodConfig } from '#dist/server/pod/pod-config.js';
 import { Pod, type PodSetup } from '#dist/server/pod/pod.js';
 import type { ServerStatus } from '#dist/server/status.js';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
 
 const TIMEOUT_MS = 90_000;
 const READY = /"ready":true/;

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import { kvraft } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { RawSocket } from '../support/raw-socket.ts';
-import { TextClient } from '../support/text-client.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
+import { TextClient } from '../../support/text-client.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 async function ask(port: number, request: string): Promise<string> {
   const client = await TextClient.connect(port);

@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { createPrng } from '#dist/base/prng.js';
-import { Command, kvraft } from '../support/command.ts';
-import { full } from '../support/full.ts';
-import { freePorts } from '../support/ports.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { until } from '../support/processes.ts';
-import { Proxy } from '../support/proxy.ts';
-import { PutHashChain } from '../support/put-hash-chain.ts';
-import { Workload } from '../support/workload.ts';
+import { Command, kvraft } from '../../support/command.ts';
+import { full } from '../../support/full.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { until } from '../../support/processes.ts';
+import { Proxy } from '../../support/proxy.ts';
+import { PutHashChain } from '../../support/put-hash-chain.ts';
+import { Workload } from '../../support/workload.ts';
 
 const KILLS = full ? 20 : 2;
 
@@ -204,7 +204,7 @@ test(
     const ports = await freePorts(1);
     // The example uses three ranges of three ports, starting at a port that was just free.
     const env = { ...process.env, EXAMPLE_PORTS_FROM: String(Math.min(ports[0] ?? 0, 65_000)) };
-    const example = join(import.meta.dirname, '..', '..', 'examples', 'primary-backup.js');
+    const example = join(import.meta.dirname, '..', '..', '..', 'examples', 'primary-backup.js');
     const { stdout } = await promisify(execFile)(process.execPath, [example], { env, timeout: 120_000 });
     assert.match(stdout, /the added server took over: view \d+, primary 2/);
     assert.match(stdout, /the diary says one;two;three;four;\n$/);

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { Workload } from '../support/workload.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { Workload } from '../../support/workload.ts';
 
 const MIB = 1024 * 1024;
 

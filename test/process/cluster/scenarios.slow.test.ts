@@ -1,11 +1,11 @@
 /** Runs the twelve Raft fault scenarios on real processes, with proxies for network faults and SIGKILL for crashes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '../support/full.ts';
-import { UNRELIABLE } from '../support/proxy.ts';
-import { ProcessStage, until, type ClientsOf } from '../support/scenarios/process-stage.ts';
-import { RpcKvClients } from '../support/scenarios/rpc-kv-clients.ts';
-import { TextKvClients } from '../support/scenarios/text-kv-clients.ts';
+import { full } from '../../support/full.ts';
+import { UNRELIABLE } from '../../support/proxy.ts';
+import { ProcessStage, until, type ClientsOf } from '../../support/scenarios/process-stage.ts';
+import { RpcKvClients } from '../../support/scenarios/rpc-kv-clients.ts';
+import { TextKvClients } from '../../support/scenarios/text-kv-clients.ts';
 
 interface Scenario {
   readonly name: string;

@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
-import { TextClient } from '../support/text-client.ts';
-import { root } from '../support/root.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
+import { TextClient } from '../../support/text-client.ts';
+import { root } from '../../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { CLIENT_REFERENCE, clientReference } from '../support/client-reference.ts';
+import { CLIENT_REFERENCE, clientReference } from '../../support/client-reference.ts';
 
 test('the client reference matches the type declarations', async () => {
   const page = await clientReference();

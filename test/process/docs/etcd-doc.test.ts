@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { etcdAnswers } from '#dist/protocols/etcd/etcd-answers.js';
-import { backendOf, openStore } from '#dist/protocols/etcd/etcd.test-support.js';
-import { services, type Method } from '#dist/protocols/etcd/wire/services.js';
-import { differences } from '#dist/verification/fuzz/differential/differences.js';
-import { root } from '../support/root.ts';
+import { etcdAnswers } from '#dist/server/protocols/etcd/etcd-answers.js';
+import { backendOf, openStore } from '../../support/server/protocols/etcd/etcd.ts';
+import { services, type Method } from '#dist/server/protocols/etcd/wire/services.js';
+import { differences } from '../../fuzz/differential/differences.ts';
+import { root } from '../../support/root.ts';
 
 interface Row {
   readonly options: string;

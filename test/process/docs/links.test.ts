@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { test } from 'node:test';
-import { root } from '../support/root.ts';
+import { root } from '../../support/root.ts';
 
 /** Directories of installed, generated or stored files. */
 const SKIPPED = /^(\..*|node_modules|dist|data)$/;

@@ -5,12 +5,12 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { withoutDelayNotices } from '../support/command.ts';
-import { run } from '../support/installed.ts';
-import { blocks } from '../support/pages.ts';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { withoutDelayNotices } from '../../support/command.ts';
+import { run } from '../../support/installed.ts';
+import { blocks } from '../../support/pages.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 /** Runs a shell command against the servers, and returns its output. */
 type Client = (command: string) => Promise<string>;

@@ -4,12 +4,12 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { blocks, createProject } from '../support/pages.ts';
-import { root } from '../support/root.ts';
-import { freePorts } from '../support/ports.ts';
-import { withElapsedTtl } from '../support/printed-session.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import { TextClient } from '../support/text-client.ts';
+import { blocks, createProject } from '../../support/pages.ts';
+import { root } from '../../support/root.ts';
+import { freePorts } from '../../support/ports.ts';
+import { withElapsedTtl } from '../../support/printed-session.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { TextClient } from '../../support/text-client.ts';
 
 const run = promisify(execFile);
 

@@ -3,11 +3,11 @@ import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
-import { kvraftIn, Program } from '../support/command.ts';
-import { createProject } from '../support/pages.ts';
-import { root } from '../support/root.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { kvraftIn, Program } from '../../support/command.ts';
+import { createProject } from '../../support/pages.ts';
+import { root } from '../../support/root.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const page = readFileSync(join(root, 'docs', 'recipes.md'), 'utf8');
 

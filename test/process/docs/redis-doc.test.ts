@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { REDIS_PAGE, redisPage } from '../support/redis-reference.ts';
+import { REDIS_PAGE, redisPage } from '../../support/redis-reference.ts';
 
 test('the Redis page lists the current commands and differences', async () => {
   const page = await redisPage();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { root } from '../support/root.ts';
+import { root } from '../../support/root.ts';
 
 for (const page of ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'docs/internals/membership.md']) {
   test(`every source path in ${page} exists`, () => {

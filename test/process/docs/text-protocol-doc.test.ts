@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { textDialectNames } from '#dist/protocols/text/wire/text-dialects.js';
-import { freePorts } from '../support/ports.ts';
-import { blocksOf, exchangesOf, play, readDocument } from '../support/printed-session.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { textDialectNames } from '#dist/server/protocols/text/wire/text-dialects.js';
+import { freePorts } from '../../support/ports.ts';
+import { blocksOf, exchangesOf, play, readDocument } from '../../support/printed-session.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 const document = readDocument('text-protocol.md');
 

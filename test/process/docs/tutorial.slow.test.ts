@@ -4,11 +4,11 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { commandIn, type Program } from '../support/command.ts';
-import { createProject } from '../support/pages.ts';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
-import { root } from '../support/root.ts';
+import { commandIn, type Program } from '../../support/command.ts';
+import { createProject } from '../../support/pages.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const run = promisify(execFile);
 

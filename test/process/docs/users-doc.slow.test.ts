@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { root } from '../support/root.ts';
-import { executableOf, ProcessCluster, until } from '../support/processes.ts';
+import { root } from '../../support/root.ts';
+import { executableOf, ProcessCluster, until } from '../../support/processes.ts';
 
 const run = promisify(execFile);
 

@@ -7,9 +7,9 @@ import { describe, test } from 'node:test';
 import { parse, parseAllDocuments } from 'yaml';
 import { parseConfig } from '#dist/server/config.js';
 import { programVersion } from '#dist/server/program-version.js';
-import { chart, helm, valueArguments } from '../support/helm.ts';
-import { programFile, whyWithout } from '../support/programs.ts';
-import { root } from '../support/root.ts';
+import { chart, helm, valueArguments } from '../../support/helm.ts';
+import { programFile, whyWithout } from '../../support/programs.ts';
+import { root } from '../../support/root.ts';
 
 interface Manifest {
   readonly kind: string;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Program } from '../support/command.ts';
-import { createProject } from '../support/pages.ts';
-import { root } from '../support/root.ts';
+import { Program } from '../../support/command.ts';
+import { createProject } from '../../support/pages.ts';
+import { root } from '../../support/root.ts';
 
 const clientPackage = join(root, 'dist', 'kvraft-client');
 

@@ -13,10 +13,10 @@ import { createServer } from 'kvraft';
 import { loadCommands } from '#dist/cli/commands.js';
 import { ownId } from '#dist/cli/own-id.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { imageVariables as environment } from '../support/kubelet.ts';
-import { freePorts } from '../support/ports.ts';
-import { root } from '../support/root.ts';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { imageVariables as environment } from '../../support/kubelet.ts';
+import { freePorts } from '../../support/ports.ts';
+import { root } from '../../support/root.ts';
 
 const read = (name: string): string => readFileSync(join(root, 'deploy', name), 'utf8');
 

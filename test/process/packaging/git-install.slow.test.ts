@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { assertRuns, install, installClient, pack } from '../support/installed.ts';
-import { root } from '../support/root.ts';
+import { assertRuns, install, installClient, pack } from '../../support/installed.ts';
+import { root } from '../../support/root.ts';
 
 test('the package builds and runs when it is installed from git', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

@@ -7,34 +7,35 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
 const importers = [
-  'listeners/group-execution.ts',
-  'listeners/socket-listener.ts',
-  'protocols/new/commands.ts',
-  'protocols/new/new-listener.ts',
-  'protocols/new/wire/parser.ts',
-  'protocols/etcd/answers/kv-answers.ts',
-  'protocols/etcd/kv/range-reader.ts',
+  'server/listeners/group-execution.ts',
+  'server/listeners/socket-listener.ts',
+  'server/protocols/new/commands.ts',
+  'server/protocols/new/new-listener.ts',
+  'server/protocols/new/wire/parser.ts',
+  'server/protocols/etcd/answers/kv-answers.ts',
+  'server/protocols/etcd/kv/range-reader.ts',
 ];
 const refused = [
-  'replica/replicator.ts',
-  'store/store.ts',
-  'kv/machine.ts',
-  'kv/backup.ts',
-  'kv/history/history.ts',
-  'kv/new-module.ts',
-  'service/service.ts',
-  'service/read-view.ts',
-  'service/access/policy.ts',
-  'service/new-module.ts',
+  'replication/replica/replicator.ts',
+  'replication/store/store.ts',
+  'state/machine.ts',
+  'state/backup/backup.ts',
+  'state/history/history.ts',
+  'state/new-module.ts',
+  'server/service/service.ts',
+  'server/service/read-view.ts',
+  'server/service/access/policy.ts',
+  'server/service/new-module.ts',
 ];
 
 test('the linter keeps protocols and listeners away from the state machine, the replica and the internals of the service', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-lint-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const { overrides } = (await import(pathToFileURL('oxlint.config.mjs').href)).default;
-  writeFileSync(join(directory, 'rules.json'), JSON.stringify({ plugins: ['typescript'], overrides }));
+  const rules = { plugins: ['typescript'], jsPlugins: [resolve('scripts/layers-plugin.mjs')], overrides };
+  writeFileSync(join(directory, 'rules.json'), JSON.stringify(rules));
   for (const importer of importers) {
-    const allowed = ['kv/ops.ts', ...(importer.includes('/wire/') ? [] : ['service/kv-service.ts'])];
+    const allowed = ['api/ops.ts', ...(importer.includes('/wire/') ? [] : ['server/service/kv-service.ts'])];
     const lines = [...refused, ...allowed].map((target, at) => {
       const path = relative(dirname(importer), target).replaceAll('\\', '/');
       return `import type { T${at} } from '${path}';\n`;
@@ -52,7 +53,7 @@ test('the linter keeps protocols and listeners away from the state machine, the 
     'src',
   ];
   const { stdout, stderr } = spawnSync(process.execPath, linter, { cwd: directory, encoding: 'utf8' });
-  const found = [...stdout.matchAll(/^src[\\/](.*?):(\d+):.*no-restricted-imports/gm)].map(
+  const found = [...stdout.matchAll(/^src[\\/](.*?):(\d+):.*layers\(direction\)/gm)].map(
     ([, file = '', line]) =>
       `${file.replaceAll('\\', '/')} ${refused[Number(line) - 1] ?? 'an allowed module'}`,
   );

@@ -3,8 +3,8 @@ import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { full } from '../support/full.ts';
-import { root } from '../support/root.ts';
+import { full } from '../../support/full.ts';
+import { root } from '../../support/root.ts';
 
 function run(folder: string, command: string, ...args: string[]): string {
   try {
@@ -29,7 +29,7 @@ describe('the published package', { skip: full ? false : 'only in the full tests
 
   test("passes Keyv's own tests, and works with cache-manager, NestJS, unstorage and Vitest", () => {
     const project = join(folder, 'libraries');
-    cpSync(join(root, 'test', 'installed'), project, { recursive: true });
+    cpSync(join(root, 'test', 'third-party', 'installed'), project, { recursive: true });
     run(project, 'npm', 'ci', '--silent', '--ignore-scripts', '--no-audit', '--no-fund');
     run(project, 'npm', 'install', '--silent', '--ignore-scripts', '--no-save', '--no-audit', tarball);
     writeFileSync(

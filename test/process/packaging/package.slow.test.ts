@@ -4,8 +4,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { builtinModules, isBuiltin } from 'node:module';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
-import { graphOf } from '../support/modules.ts';
-import { root } from '../support/root.ts';
+import { graphOf } from '../../support/modules.ts';
+import { root } from '../../support/root.ts';
 
 interface Manifest {
   readonly version: string;

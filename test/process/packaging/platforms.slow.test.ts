@@ -3,12 +3,12 @@ import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { openTls } from '#dist/tls/open-tls.js';
-import { assertRuns, install, installClient, pack, run } from '../support/installed.ts';
-import { root } from '../support/root.ts';
-import { nodes, otherRuntimes, skipWithout } from '../support/platforms.ts';
-import { ProcessCluster } from '../support/processes.ts';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { openTls } from '#dist/base/tls/open-tls.js';
+import { assertRuns, install, installClient, pack, run } from '../../support/installed.ts';
+import { root } from '../../support/root.ts';
+import { nodes, otherRuntimes, skipWithout } from '../../support/platforms.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -27,7 +27,7 @@ test('the client package installs no dependencies', () => {
 });
 
 test("a TypeScript program compiles against the package's types and runs", async () => {
-  cpSync(join(root, 'test', 'installed', 'consumer'), project, { recursive: true });
+  cpSync(join(root, 'test', 'third-party', 'installed', 'consumer'), project, { recursive: true });
   await run(project, process.execPath, [join(root, 'node_modules', 'typescript', 'bin', 'tsc'), '-p', '.']);
   assert.equal(await run(project, process.execPath, ['dist/main.js']), 'hello from a program\n');
 });

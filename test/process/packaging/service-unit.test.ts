@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { exitCodes } from '#dist/cli/exit-codes.js';
-import { root } from '../support/root.ts';
+import { root } from '../../support/root.ts';
 
 const file = join(root, 'deploy', 'kvraft.service');
 const unit = readFileSync(file, 'utf8');

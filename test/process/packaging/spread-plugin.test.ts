@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { build, type Plugin } from 'rolldown';
-import { root } from '../support/root.ts';
+import { root } from '../../support/root.ts';
 
 const SOURCE = `
   export const text = 'ü 😀 { ...a, b }';

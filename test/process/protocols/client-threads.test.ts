@@ -10,12 +10,12 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { connect, createServer } from 'kvraft';
-import { Authority } from '#dist/tls/authority.test-support.js';
-import { openTls } from '#dist/tls/open-tls.js';
-import { nodes, skipWithout } from '../support/platforms.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { openTls } from '#dist/base/tls/open-tls.js';
+import { nodes, skipWithout } from '../../support/platforms.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { TextClient } from '../support/text-client.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { TextClient } from '../../support/text-client.ts';
 
 describe('a cluster whose servers speak several dialects', () => {
   let cluster: ProcessCluster;

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Bystander } from '../support/bystander.ts';
-import { full } from '../support/full.ts';
-import { ProcessCluster } from '../support/processes.ts';
-import type { TextClient } from '../support/text-client.ts';
+import { Bystander } from '../../support/bystander.ts';
+import { full } from '../../support/full.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import type { TextClient } from '../../support/text-client.ts';
 
 const MIB = 1024 * 1024;
 const LOAD_MS = full ? 60_000 : 8_000;
@@ -45,7 +45,7 @@ test('600 clients that request large values and read slowly do not delay other c
   const bystanders = await Promise.all(
     [leader, follower].map((id) => Bystander.start(cluster.address(id).ClientPort, read)),
   );
-  const load = fork(join(import.meta.dirname, '..', 'support', 'slow-readers.js'), [
+  const load = fork(join(import.meta.dirname, '..', '..', 'support', 'slow-readers.js'), [
     port,
     '600',
     String(LONG_KEYS),

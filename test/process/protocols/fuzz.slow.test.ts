@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fuzz } from '#dist/verification/fuzz/fuzz.js';
-import { ServerFuzzer } from '#dist/verification/fuzz/server/server-fuzzer.js';
-import { full } from '../support/full.ts';
-import { freePorts } from '../support/ports.ts';
+import { fuzz } from '../../fuzz/fuzz.ts';
+import { ServerFuzzer } from '../../fuzz/server/server-fuzzer.ts';
+import { full } from '../../support/full.ts';
+import { freePorts } from '../../support/ports.ts';
 
 test('a server survives malformed requests to every route, method and command', async () => {
   const fuzzer = new ServerFuzzer(freePorts);

@@ -12,20 +12,20 @@ import { KvraftError } from '#dist/base/errors.js';
 import { packFrame } from '#dist/base/frame.js';
 import { Guard } from '#dist/base/guard.js';
 import { silentLogger } from '#dist/base/logger.js';
-import { encodeHello as logPortHello } from '#dist/net/handshake.js';
-import { encodeFields } from '#dist/protocols/etcd/wire/hpack.js';
-import { frameFlag, frameType, FrameWriter, PREFACE } from '#dist/protocols/etcd/wire/http2-frames.js';
-import { encodeMessage } from '#dist/protocols/etcd/wire/protobuf.js';
-import { services, type Method } from '#dist/protocols/etcd/wire/services.js';
-import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/protocols/rpc/wire/rpc-handshake.js';
-import { encodeRequest, type RpcRequest } from '#dist/protocols/rpc/wire/rpc-requests.js';
+import { encodeHello as logPortHello } from '#dist/replication/net/handshake.js';
+import { encodeFields } from '#dist/server/protocols/etcd/wire/hpack.js';
+import { frameFlag, frameType, FrameWriter, PREFACE } from '#dist/server/protocols/etcd/wire/http2-frames.js';
+import { encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
+import { services, type Method } from '#dist/server/protocols/etcd/wire/services.js';
+import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
+import { encodeRequest, type RpcRequest } from '#dist/api/rpc/rpc-requests.js';
 import { parseConfig } from '#dist/server/config.js';
 import type { RunningServer } from '#dist/server/server.js';
 import { startServer } from '#dist/server/start-server.js';
-import { freePorts } from '../support/ports.ts';
-import { until } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
-import { root } from '../support/root.ts';
+import { freePorts } from '../../support/ports.ts';
+import { until } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
+import { root } from '../../support/root.ts';
 
 const [clientPort = 0, logPort = 0, httpPort = 0, etcdPort = 0, memcachedPort = 0, redisPort = 0] =
   await freePorts(6);
@@ -45,11 +45,16 @@ const unhandled = /^(HttpListener|HttpConnection|GrpcCounts|RpcService)\.|\.(pre
 async function plantEverywhere(): Promise<void> {
   const dist = join(root, 'dist');
   const files = [
-    ...readdirSync(join(dist, 'protocols'), { recursive: true, encoding: 'utf8' }).map((file) =>
-      join('protocols', file),
+    ...readdirSync(join(dist, 'server', 'protocols'), { recursive: true, encoding: 'utf8' }).map((file) =>
+      join('server', 'protocols', file),
     ),
-    ...['listeners/request-connection.js', 'listeners/group-execution.js', 'net/tcp-incoming.js'],
-  ].filter((file) => /(?<!\.test|-support)\.js$/.test(file));
+    ...readdirSync(join(dist, 'api', 'rpc')).map((file) => join('api', 'rpc', file)),
+    ...[
+      'server/listeners/request-connection.js',
+      'server/listeners/group-execution.js',
+      'replication/net/tcp-incoming.js',
+    ],
+  ].filter((file) => /(?<!\.test)\.js$/.test(file));
   for (const file of files) {
     const exported = (await import(pathToFileURL(join(dist, file)).href)) as Record<
       string,

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, describe, test } from 'node:test';
-import { full } from '../support/full.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
-import type { TextClient } from '../support/text-client.ts';
+import { full } from '../../support/full.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
+import type { TextClient } from '../../support/text-client.ts';
 
 const MIB = 1024 * 1024;
 const IDLE_CONNECTIONS = full ? 10_000 : 2_000;

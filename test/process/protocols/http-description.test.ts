@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { Ajv2020, type AnySchemaObject } from 'ajv/dist/2020.js';
 import { connect } from '#dist/client/index.js';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 interface Parameter {
   readonly name: string;

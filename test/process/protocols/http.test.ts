@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { test } from 'node:test';
-import { freePorts } from '../support/ports.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { blocksOf, readDocument, runCommands } from '../support/printed-session.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { blocksOf, readDocument, runCommands } from '../../support/printed-session.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 interface Served {
   readonly cluster: ProcessCluster;

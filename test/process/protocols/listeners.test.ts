@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { test } from 'node:test';
-import { kvraft } from '../support/command.ts';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { TextClient } from '../support/text-client.ts';
+import { kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { TextClient } from '../../support/text-client.ts';
 
 test('a server serves clients on every configured port, and status lists all of them', async () => {
   const [configured = 0, given = 0, redirecting = 0] = await freePorts(3);

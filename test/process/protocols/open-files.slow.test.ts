@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { RawSocket } from '../support/raw-socket.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { RawSocket } from '../../support/raw-socket.ts';
 
 /** Enough keys that a checkpoint opens a file of its own. */
 const MANY_KEYS = 1_500;

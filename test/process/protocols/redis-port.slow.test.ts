@@ -1,10 +1,10 @@
-/** The Redis port of real servers. src/protocols/redis/ has the tests of its commands. */
+/** The Redis port of real servers. src/server/protocols/redis/ has the tests of its commands. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CLOSED, RawRedis } from '#dist/protocols/redis/redis.test-support.js';
-import { freePorts } from '../support/ports.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 /** Uses everything that involves a second server. */
 async function useTwoServers([first = 0, second = 0]: readonly number[], masterName: string): Promise<void> {

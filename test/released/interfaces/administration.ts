@@ -1,4 +1,4 @@
-import { askAdmin } from '#dist/net/admin-client.js';
+import { askAdmin } from '#dist/replication/net/admin-client.js';
 import { shapeOf, type Interface } from './interface.ts';
 
 const TIMEOUT_MS = 5_000;

@@ -1,6 +1,7 @@
 import { Command, type Option } from 'commander';
 import type * as Commands from '#dist/cli/commands.js';
-import { moduleOf, setOf, type Interface } from './interface.ts';
+import { moduleOf } from '../../support/built-module.ts';
+import { setOf, type Interface } from './interface.ts';
 
 /** The cap for variadic commands. All other commands take fewer arguments. */
 const ARGUMENTS_MAX = 5;

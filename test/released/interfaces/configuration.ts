@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import type * as Config from '#dist/server/config.js';
 import type { ConfigInput } from '#dist/server/config-input.js';
 import { DeclarationFiles } from './declaration-files.ts';
-import { moduleOf, type Interface } from './interface.ts';
+import { moduleOf } from '../../support/built-module.ts';
+import type { Interface } from './interface.ts';
 
 /** The pretended location of the file. Relative paths are resolved against it. */
 const FILE = '/etc/kvraft/config.json';

@@ -4,7 +4,8 @@ import type * as Servers from '#dist/cli/client/servers.js';
 import type * as History from '#dist/cli/client/shell-history.js';
 import type * as OwnId from '#dist/cli/own-id.js';
 import type * as Config from '#dist/server/config.js';
-import { moduleOf, type Interface } from './interface.ts';
+import { moduleOf } from '../../support/built-module.ts';
+import type { Interface } from './interface.ts';
 
 type Environment = Readonly<Record<string, string>>;
 

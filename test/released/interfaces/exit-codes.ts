@@ -1,6 +1,7 @@
 import type * as Errors from '#dist/base/errors.js';
 import type * as ExitCodes from '#dist/cli/exit-codes.js';
-import { moduleOf, type Interface } from './interface.ts';
+import { moduleOf } from '../../support/built-module.ts';
+import type { Interface } from './interface.ts';
 
 /** The generic failure code. It is not recorded, because a later version may use a more specific one. */
 const FAILED = 1;

@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type * as Linearizability from '#dist/verification/linearizability/index.js';
-import { moduleOf, type Interface } from './interface.ts';
+import { moduleOf } from '../../support/built-module.ts';
+import type { Interface } from './interface.ts';
 
 const lines = (...values: readonly object[]): string =>
   values.map((value) => JSON.stringify(value)).join('\n');

@@ -1,5 +1,3 @@
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Subject } from './subject.ts';
 
 /** A public interface of kvraft, whose responses must stay compatible with those of every release. */
@@ -21,10 +19,6 @@ export interface Answering<Request> {
   answer(request: Request): unknown;
   close?(): Promise<void> | void;
 }
-
-/** Imports a module of a build, assuming that it has the current types. */
-export const moduleOf = <Module>(build: string, path: string): Promise<Module> =>
-  import(pathToFileURL(join(build, 'dist', path)).href) as Promise<Module>;
 
 /** Replaces values with their types, for values that differ between runs. */
 export function shapeOf(value: unknown): unknown {

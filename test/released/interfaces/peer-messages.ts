@@ -1,9 +1,10 @@
 import * as fc from 'fast-check';
-import type * as Handshake from '#dist/net/handshake.js';
-import type * as PeerCodec from '#dist/net/peer-codec.js';
-import { messageOfType, messageTypes } from '#dist/net/peer-messages.test-support.js';
-import type { PeerIdentity } from '#dist/net/transport.js';
-import { moduleOf, type Interface } from './interface.ts';
+import type * as Handshake from '#dist/replication/net/handshake.js';
+import type * as PeerCodec from '#dist/replication/net/peer-codec.js';
+import { messageOfType, messageTypes } from '../../support/replication/net/peer-messages.ts';
+import type { PeerIdentity } from '#dist/replication/net/transport.js';
+import { moduleOf } from '../../support/built-module.ts';
+import type { Interface } from './interface.ts';
 
 /** A frame in hexadecimal, including its header. */
 type Frame = { readonly hello: string } | { readonly answer: string } | { readonly message: string };
@@ -30,9 +31,9 @@ export const peerMessages: Interface<Frame> = {
   async requests({ build }) {
     const { encodeHello, encodeWelcome, encodeRefusal } = await moduleOf<typeof Handshake>(
       build,
-      'net/handshake.js',
+      'replication/net/handshake.js',
     );
-    const { MessageEncoder } = await moduleOf<typeof PeerCodec>(build, 'net/peer-codec.js');
+    const { MessageEncoder } = await moduleOf<typeof PeerCodec>(build, 'replication/net/peer-codec.js');
     return [
       ...(['control', 'bulk'] as const).map((kind) => ({
         hello: hex(encodeHello({ kind, identity, expectServer: 2 })),
@@ -58,8 +59,11 @@ export const peerMessages: Interface<Frame> = {
   async open({ build }) {
     const { decodeAnswer, decodeHello, encodeHello, encodeRefusal, encodeWelcome, isSpoken } = await moduleOf<
       typeof Handshake
-    >(build, 'net/handshake.js');
-    const { decodeMessage, MessageEncoder } = await moduleOf<typeof PeerCodec>(build, 'net/peer-codec.js');
+    >(build, 'replication/net/handshake.js');
+    const { decodeMessage, MessageEncoder } = await moduleOf<typeof PeerCodec>(
+      build,
+      'replication/net/peer-codec.js',
+    );
     return {
       answer(frame) {
         if ('hello' in frame) {

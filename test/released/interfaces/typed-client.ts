@@ -1,5 +1,6 @@
 import type * as Library from 'kvraft/client';
-import { moduleOf, shapeOf, type Interface } from './interface.ts';
+import { moduleOf } from '../../support/built-module.ts';
+import { shapeOf, type Interface } from './interface.ts';
 import { Versions } from './versions.ts';
 
 /** A client call and its arguments. `take` is the number of items to read from a range or watch. */

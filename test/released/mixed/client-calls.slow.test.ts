@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { kvraftDriver } from '#dist/adapters/unstorage.js';
+import { kvraftDriver } from '#dist/client/adapters/unstorage.js';
 import { connect } from '#dist/client/index.js';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { releasedBuild, earlierReleases, whyNotBuildable } from '../support/released.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
 
 for (const { release, commit } of earlierReleases) {
   test(

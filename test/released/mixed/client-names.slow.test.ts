@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import type { HoldingPage } from '#dist/server/cluster/holders.js';
-import { freePorts } from '../support/ports.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
-import { releasedBuild, earlierReleases, whyNotBuildable } from '../support/released.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
 
 const OLD = 0;
 const NEW = 1;

@@ -1,7 +1,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { until } from '../support/processes.ts';
+import { until } from '../../support/processes.ts';
 import type { Hold } from './lockers.ts';
 
 export interface ClientJob {

@@ -1,6 +1,6 @@
 import type { Prng } from '#dist/base/prng.js';
 import type { Invocation, OperationKind, OperationResult } from '#dist/verification/linearizability/index.js';
-import { TextClient, type TextReply } from '../support/text-client.ts';
+import { TextClient, type TextReply } from '../../support/text-client.ts';
 import type { Caller } from './caller.ts';
 
 const RETRY_MS = 20;

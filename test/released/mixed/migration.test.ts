@@ -7,11 +7,11 @@ import { createPrng } from '#dist/base/prng.js';
 import { connect, type Client } from '#dist/client/index.js';
 import { checkFilled, fill } from './filled-keys.ts';
 import { MixedCluster } from './mixed-cluster.ts';
-import { kvraft } from '../support/command.ts';
-import { full } from '../support/full.ts';
-import { until } from '../support/processes.ts';
-import { RELEASE_1, releasedBuild, whyNotBuildable } from '../support/released.ts';
-import { root } from '../support/root.ts';
+import { kvraft } from '../../support/command.ts';
+import { full } from '../../support/full.ts';
+import { until } from '../../support/processes.ts';
+import { RELEASE_1, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { root } from '../../support/root.ts';
 
 const skip = full ? whyNotBuildable(RELEASE_1) : 'only in the full tests';
 const today = root;

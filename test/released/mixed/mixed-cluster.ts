@@ -1,7 +1,7 @@
-import { writePastTheLog } from '../support/past-the-log.ts';
-import { freePorts } from '../support/ports.ts';
-import { PrimaryBackupCluster } from '../support/primary-backup.ts';
-import { ProcessCluster, until } from '../support/processes.ts';
+import { writePastTheLog } from '../../support/past-the-log.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
 
 export const engines = ['raft', 'primary-backup'] as const;
 export type Engine = (typeof engines)[number];

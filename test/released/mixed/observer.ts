@@ -1,6 +1,6 @@
 import { createHash, type Hash } from 'node:crypto';
 import type { Client, Entry, WatchEvent } from '#dist/client/index.js';
-import { until } from '../support/processes.ts';
+import { until } from '../../support/processes.ts';
 
 /** A checksum of the changes that one watch has reported. */
 class Checksum {

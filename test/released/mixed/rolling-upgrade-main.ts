@@ -4,7 +4,7 @@
  */
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
-import { earlierReleases, whyNotBuildable } from '../support/released.ts';
+import { earlierReleases, whyNotBuildable } from '../../support/released.ts';
 import { engines } from './mixed-cluster.ts';
 import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 

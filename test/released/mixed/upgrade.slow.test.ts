@@ -1,6 +1,6 @@
 /** One short rolling upgrade from every release, on both engines. `mixed-versions.test.ts` has the long scenarios. */
 import { test } from 'node:test';
-import { earlierReleases, whyNotBuildable } from '../support/released.ts';
+import { earlierReleases, whyNotBuildable } from '../../support/released.ts';
 import { engines } from './mixed-cluster.ts';
 import { rollingUpgrade, shortPlan } from './rolling-upgrade.ts';
 

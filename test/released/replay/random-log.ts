@@ -1,21 +1,16 @@
 /** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import type { AccessChange } from '#dist/kv/access/access-change.js';
-import { encodeCommand, SERVER } from '#dist/kv/commands.js';
-import { EXPIRED } from '#dist/kv/fields.js';
+import type { AccessChange } from '#dist/api/access-change.js';
+import { encodeCommand, SERVER } from '#dist/state/commands.js';
+import { EXPIRED } from '#dist/api/fields.js';
 import { drawOp, type Draws } from '#dist/verification/generators/op-draws.js';
 import { RedisCommands } from '#dist/verification/generators/redis-commands.js';
-import { table } from '#dist/kv/operations.js';
-import type { BatchCommand, Op } from '#dist/kv/ops.js';
-import type { KvOptions } from '#dist/kv/options.js';
-import type { RedisRequest } from '#dist/kv/redis/request.js';
-import { comparedBy, oneKey, relations } from '#dist/kv/transactions/transaction.js';
-import type {
-  Comparison,
-  KeyRange,
-  Transaction,
-  TransactionStep,
-} from '#dist/kv/transactions/transaction.js';
+import { table } from '#dist/api/operations.js';
+import type { BatchCommand, Op } from '#dist/api/ops.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { RedisRequest } from '#dist/api/redis/request.js';
+import { comparedBy, oneKey, relations } from '#dist/api/transaction.js';
+import type { Comparison, KeyRange, Transaction, TransactionStep } from '#dist/api/transaction.js';
 import type { Twins } from './twins.ts';
 
 const KEYS = ['a', 'a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'];

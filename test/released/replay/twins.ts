@@ -1,16 +1,15 @@
 /** Runs the current state machine and that of a released build side by side. They must agree after each command. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { decodeCommand } from '#dist/kv/commands.js';
-import { open, type Opened } from '#dist/kv/kv.test-support.js';
-import type { KvStateMachine } from '#dist/kv/machine.js';
-import type { MemoryStorage } from '#dist/kv/memory-storage.js';
-import { namespaces, prefixRange } from '#dist/kv/namespaces.js';
-import type { Op } from '#dist/kv/ops.js';
-import type { KvOptions } from '#dist/kv/options.js';
-import { encodeResults, type Reply } from '#dist/kv/replies.js';
-import { decodeResult } from '#dist/kv/transactions/transaction-codec.js';
+import { decodeCommand } from '#dist/state/commands.js';
+import { open, type Opened } from '../../support/state/kv.ts';
+import type { KvStateMachine } from '#dist/state/machine.js';
+import type { MemoryStorage } from '#dist/state/memory-storage.js';
+import { namespaces, prefixRange } from '#dist/state/namespaces.js';
+import type { Op } from '#dist/api/ops.js';
+import type { KvOptions } from '#dist/state/options.js';
+import { encodeResults, type Reply } from '#dist/api/replies.js';
+import { decodeResult } from '#dist/api/transaction-codec.js';
+import { moduleOf } from '../../support/built-module.ts';
 
 /** The parts of a released build that are compared. Their signatures have not changed. */
 export interface Released {
@@ -20,11 +19,9 @@ export interface Released {
 }
 
 export async function loadReleased(release: number, build: string): Promise<Released> {
-  const load = async <Module>(name: string): Promise<Module> =>
-    (await import(pathToFileURL(join(build, 'dist', 'kv', name)).href)) as Module;
-  const machines = await load<{ KvStateMachine: typeof KvStateMachine }>('machine.js');
-  const storages = await load<{ MemoryStorage: typeof MemoryStorage }>('memory-storage.js');
-  const replies = await load<Pick<Released, 'encodeResults'>>('replies.js');
+  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(build, 'state/machine.js');
+  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(build, 'state/memory-storage.js');
+  const replies = await moduleOf<Pick<Released, 'encodeResults'>>(build, 'api/replies.js');
   return {
     release,
     encodeResults: replies.encodeResults,

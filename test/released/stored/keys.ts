@@ -1,15 +1,15 @@
-import { parseSortableNumber } from '#dist/kv/binary.js';
-import { checkState, checkValueFiles } from '#dist/kv/check-state.js';
-import type { ChangeEvent } from '#dist/kv/change-event.js';
-import { decodeLease, type Lease } from '#dist/kv/leases.js';
-import type { KvStateMachine } from '#dist/kv/machine.js';
-import { namespaces, prefixRange } from '#dist/kv/namespaces.js';
-import { savedTombstones } from '#dist/kv/range-tombstones.js';
-import { decodeRecord, mark, type RecordView } from '#dist/kv/records.js';
-import type { OpResult } from '#dist/kv/replies.js';
-import { loadSessions, type SavedSession } from '#dist/kv/session-storage.js';
-import { loadHeader } from '#dist/kv/state-header.js';
-import type { StateStorage } from '#dist/store/store.js';
+import { parseSortableNumber } from '#dist/state/binary.js';
+import { checkState, checkValueFiles } from '#dist/state/check-state.js';
+import type { ChangeEvent } from '#dist/state/change-event.js';
+import { decodeLease, type Lease } from '#dist/state/leases/leases.js';
+import type { KvStateMachine } from '#dist/state/machine.js';
+import { namespaces, prefixRange } from '#dist/state/namespaces.js';
+import { savedTombstones } from '#dist/state/keys/range-tombstones.js';
+import { decodeRecord, mark, type RecordView } from '#dist/state/keys/records.js';
+import type { OpResult } from '#dist/api/replies.js';
+import { loadSessions, type SavedSession } from '#dist/state/sessions/session-storage.js';
+import { loadHeader } from '#dist/state/state-header.js';
+import type { StateStorage } from '#dist/replication/store/store.js';
 import { listed, shown } from './shown.ts';
 
 /** The whole state of the key-value store. All times are log time. */

@@ -1,6 +1,6 @@
-import { encodeOp } from '#dist/kv/op-codec.js';
-import type { Op } from '#dist/kv/ops.js';
-import { parseResult, type OpResult } from '#dist/kv/replies.js';
+import { encodeOp } from '#dist/api/op-codec.js';
+import type { Op } from '#dist/api/ops.js';
+import { parseResult, type OpResult } from '#dist/api/replies.js';
 import { RpcConnection } from '../interfaces/rpc-connection.ts';
 
 /** The position of a batch in a session. */

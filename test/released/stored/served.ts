@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { connect, type Client, type Credentials } from 'kvraft';
 import { silentLogger } from '#dist/base/logger.js';
-import type { EngineName } from '#dist/replica/members/identity.js';
+import type { EngineName } from '#dist/replication/replica/members/identity.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
 import { startViewServer } from '#dist/server/view-server.js';
 import { startServer } from '#dist/server/start-server.js';

@@ -1,27 +1,27 @@
-import { KvraftError } from '../base/errors.ts';
-import { createPrng, type Prng } from '../base/prng.ts';
-import { KvStateMachine } from '../kv/machine.ts';
-import { MemoryStorage } from '../kv/memory-storage.ts';
-import type { KvOptions } from '../kv/options.ts';
-import type { Reply } from '../kv/replies.ts';
-import { Admission } from '../listeners/admission.ts';
-import { RpcService } from '../protocols/rpc/rpc-service.ts';
-import type { EngineStatus } from '../protocols/rpc/rpc-call.ts';
-import { TestService } from '../service/service.test-support.ts';
+import { KvraftError } from '#dist/base/errors.js';
+import { createPrng, type Prng } from '#dist/base/prng.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { Reply } from '#dist/api/replies.js';
+import { Admission } from '#dist/server/listeners/admission.js';
+import { RpcService } from '#dist/server/protocols/rpc/rpc-service.js';
+import type { EngineStatus } from '#dist/server/protocols/rpc/rpc-call.js';
+import { TestService } from '../server/service/service.ts';
 import type {
   HoldOutcome,
   ProposeOutcome,
   ReadOutcome,
   Replicator,
   StateHolder,
-} from '../replica/replicator.ts';
-import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
-import { SimProcess } from '../verification/sim/process.ts';
-import { Scheduler } from '../verification/sim/scheduler.ts';
-import type { ServerAddress } from './address.ts';
-import { ClientCore, type CoreOptions } from './core.ts';
-import type { ClientStream, Dial, StreamHandler } from './dial.ts';
-import { FakePipe } from './fake-pipe.test-support.ts';
+} from '#dist/replication/replica/replicator.js';
+import type { RpcServerAddress } from '#dist/api/rpc/rpc-handshake.js';
+import { SimProcess } from '#dist/verification/sim/process.js';
+import { Scheduler } from '#dist/verification/sim/scheduler.js';
+import type { ServerAddress } from '#dist/client/address.js';
+import { ClientCore, type CoreOptions } from '#dist/client/core.js';
+import type { ClientStream, Dial, StreamHandler } from '#dist/client/dial.js';
+import { FakePipe } from './fake-pipe.ts';
 
 export const CLUSTER_ID = '0123456789abcdef0123456789abcdef';
 const FIRST_PORT = 8_000;

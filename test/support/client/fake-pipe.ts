@@ -1,7 +1,7 @@
-import type { Prng } from '../base/prng.ts';
-import type { ConnectionStream } from '../listeners/client-connection.ts';
-import type { Scheduler } from '../verification/sim/scheduler.ts';
-import type { ClientStream, StreamHandler } from './dial.ts';
+import type { Prng } from '#dist/base/prng.js';
+import type { ConnectionStream } from '#dist/server/listeners/client-connection.js';
+import type { Scheduler } from '#dist/verification/sim/scheduler.js';
+import type { ClientStream, StreamHandler } from '#dist/client/dial.js';
 
 interface ServerSide {
   received(chunk: Buffer): void;

@@ -1,8 +1,8 @@
-import type { KvraftError } from '../base/errors.ts';
-import { parseReply, type OpResult, type RpcRecord } from '../protocols/rpc/wire/rpc-replies.ts';
-import type { ClientCore } from './core.ts';
-import type { FakeCluster } from './fake-cluster.test-support.ts';
-import type { CallOutcome, PendingCall } from './pending-call.ts';
+import type { KvraftError } from '#dist/base/errors.js';
+import { parseReply, type OpResult, type RpcRecord } from '#dist/api/rpc/rpc-replies.js';
+import type { ClientCore } from '#dist/client/core.js';
+import type { FakeCluster } from './fake-cluster.ts';
+import type { CallOutcome, PendingCall } from '#dist/client/pending-call.js';
 
 /** A call and its result. */
 export class ScriptedCall {

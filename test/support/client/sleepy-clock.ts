@@ -1,5 +1,5 @@
-import type { Clock } from '../base/clock.ts';
-import type { FakeCluster } from './fake-cluster.test-support.ts';
+import type { Clock } from '#dist/base/clock.js';
+import type { FakeCluster } from './fake-cluster.ts';
 
 /** The clock of a machine that can be suspended. While it is, monotonic time stops and timers do not fire. */
 export function sleepyClock(cluster: FakeCluster): {

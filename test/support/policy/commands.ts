@@ -1,13 +1,16 @@
 /** The text protocol, and memcached's text, meta and binary protocols. */
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
-import { binaryForms, type BinaryForm } from '#dist/protocols/memcached/wire/memcached-binary-forms.js';
+import {
+  binaryForms,
+  type BinaryForm,
+} from '#dist/server/protocols/memcached/wire/memcached-binary-forms.js';
 import {
   binaryStatus,
   BINARY_REQUEST,
   HEADER_BYTES,
-} from '#dist/protocols/memcached/wire/memcached-binary-requests.js';
-import type { TextRequest } from '#dist/protocols/text/wire/text-requests.js';
+} from '#dist/server/protocols/memcached/wire/memcached-binary-requests.js';
+import type { TextRequest } from '#dist/server/protocols/text/wire/text-requests.js';
 import {
   DELTA,
   entry,

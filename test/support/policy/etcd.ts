@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
 import { connect, type ClientHttp2Session } from 'node:http2';
-import { revisionOf } from '#dist/protocols/etcd/etcd-backend.js';
-import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '#dist/protocols/etcd/wire/grpc-messages.js';
-import { fromJson, toJson } from '#dist/protocols/etcd/wire/json.js';
-import { decodeMessage, encodeMessage } from '#dist/protocols/etcd/wire/protobuf.js';
-import { services, type Method, type Services } from '#dist/protocols/etcd/wire/services.js';
-import { prefixEnd } from '#dist/kv/transactions/transaction.js';
+import { revisionOf } from '#dist/server/protocols/etcd/etcd-backend.js';
+import {
+  GrpcMessageReader,
+  PREFIX_BYTES,
+  writePrefix,
+} from '#dist/server/protocols/etcd/wire/grpc-messages.js';
+import { fromJson, toJson } from '#dist/server/protocols/etcd/wire/json.js';
+import { decodeMessage, encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
+import { services, type Method, type Services } from '#dist/server/protocols/etcd/wire/services.js';
+import { prefixEnd } from '#dist/api/transaction.js';
 import {
   baseName,
   entry,

@@ -1,5 +1,5 @@
 /** Redis commands through HTTP and RPC. They are protocols of their own, because they can name only the keys of a Redis database. */
-import { databasePrefix, type RedisRequest } from '#dist/kv/redis/request.js';
+import { databasePrefix, type RedisRequest } from '#dist/api/redis/request.js';
 import { entry, READS, STORES, type Fixture, type Protocol } from './entry.ts';
 import { http, type HttpConnection } from './http.ts';
 import { rpc, type RpcConnection } from './rpc.ts';

@@ -1,11 +1,11 @@
 /** The Redis protocol. There is an entry for each row of its command tables. */
 import assert from 'node:assert/strict';
-import type { Command } from '#dist/kv/redis/command.js';
-import { channelKey } from '#dist/kv/redis/pubsub.js';
-import { databasePrefix } from '#dist/kv/redis/request.js';
-import { commands } from '#dist/kv/redis/table.js';
-import { portCommands } from '#dist/protocols/redis/dispatch.js';
-import { CLOSED, RawRedis } from '#dist/protocols/redis/redis.test-support.js';
+import type { Command } from '#dist/state/redis/command.js';
+import { channelKey } from '#dist/state/redis/pubsub.js';
+import { databasePrefix } from '#dist/api/redis/request.js';
+import { commands } from '#dist/state/redis/table.js';
+import { portCommands } from '#dist/server/protocols/redis/dispatch.js';
+import { CLOSED, RawRedis } from '../server/protocols/redis/redis.ts';
 import {
   DELTA,
   entry,

@@ -2,24 +2,19 @@ import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { FrameDecoder } from '#dist/base/frame.js';
 import { unpack } from '#dist/base/msgpack.js';
-import type { AccessChange } from '#dist/kv/access/access-change.js';
-import type { Op } from '#dist/kv/ops.js';
-import { prefixEnd, oneKey } from '#dist/kv/transactions/transaction.js';
-import type { OpResult } from '#dist/kv/replies.js';
-import {
-  allClientFeatures,
-  encodeHello,
-  RPC_PREAMBLE,
-  RPC_VERSION,
-} from '#dist/protocols/rpc/wire/rpc-handshake.js';
-import { rpcLimits } from '#dist/protocols/rpc/wire/rpc-limits.js';
-import { decodeReply, parseReply } from '#dist/protocols/rpc/wire/rpc-replies.js';
+import type { AccessChange } from '#dist/api/access-change.js';
+import type { Op } from '#dist/api/ops.js';
+import { prefixEnd, oneKey } from '#dist/api/transaction.js';
+import type { OpResult } from '#dist/api/replies.js';
+import { allClientFeatures, encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
+import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
+import { decodeReply, parseReply } from '#dist/api/rpc/rpc-replies.js';
 import {
   encodeRequest,
   type BatchRequest,
   type RpcRequest,
   type RpcRequestType,
-} from '#dist/protocols/rpc/wire/rpc-requests.js';
+} from '#dist/api/rpc/rpc-requests.js';
 import {
   DELTA,
   entry,

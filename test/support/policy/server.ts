@@ -3,7 +3,7 @@ import { scryptSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeToken } from '#dist/base/token.js';
-import type { AccessChange, Grants } from '#dist/kv/access/access-change.js';
+import type { AccessChange, Grants } from '#dist/api/access-change.js';
 import { freePorts } from '../ports.ts';
 import { ProcessCluster, until } from '../processes.ts';
 import { binary, memcached, text } from './commands.ts';

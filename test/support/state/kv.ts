@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { checkState } from './check-state.ts';
-import { type Command, encodeCommand, SERVER } from './commands.ts';
-import type { HistoryLimits } from './history/history.ts';
-import { KvStateMachine } from './machine.ts';
-import { MemoryStorage } from './memory-storage.ts';
-import type { Fence, AppendOp, CasOp, DeleteOp, Op, SetOp } from './ops.ts';
-import type { KvOptions } from './options.ts';
-import type { OpResult, Reply } from './replies.ts';
+import { checkState } from '#dist/state/check-state.js';
+import { type Command, encodeCommand, SERVER } from '#dist/state/commands.js';
+import type { HistoryLimits } from '#dist/state/history/history.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { Fence, AppendOp, CasOp, DeleteOp, Op, SetOp } from '#dist/api/ops.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { OpResult, Reply } from '#dist/api/replies.js';
 
 export interface Opened {
   readonly machine: KvStateMachine;

@@ -2,14 +2,14 @@
  * A deliberately simple model of the key-value state machine: full copies instead of rollback, and no
  * indexes, encodings or limits. Randomized tests compare the real machine against it.
  */
-import { fnv1a } from '../base/fnv1a.ts';
-import type { QuotaLimits, Usage } from './access/access-change.ts';
-import { bytes } from './kv.test-support.ts';
-import type { Fence, KeyOp, Op } from './ops.ts';
-import type { OpResult } from './replies.ts';
-import type { FoundKey, Transaction } from './transactions/transaction.ts';
-import { decodeResult, encodeResult, OWN_VERSION } from './transactions/transaction-codec.ts';
-import { decide, putsOf, runPlainly, type PlainKeys } from './transactions/transactions.test-support.ts';
+import { fnv1a } from '#dist/base/fnv1a.js';
+import type { QuotaLimits, Usage } from '#dist/api/access-change.js';
+import { bytes } from './kv.ts';
+import type { Fence, KeyOp, Op } from '#dist/api/ops.js';
+import type { OpResult } from '#dist/api/replies.js';
+import type { FoundKey, Transaction } from '#dist/api/transaction.js';
+import { decodeResult, encodeResult, OWN_VERSION } from '#dist/api/transaction-codec.js';
+import { decide, putsOf, runPlainly, type PlainKeys } from './txn/transactions.ts';
 
 export interface NaiveRecord {
   value: string;

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
-import { RELEASE } from '../base/releases.ts';
-import { EXPIRED } from './fields.ts';
-import { table, type AnyRow, type NamedField, type OpName } from './operations.ts';
-import type { KeyOp, Op } from './ops.ts';
-import { transactions, type TransactionParts } from './transactions/transactions.test-support.ts';
+import { RELEASE } from '#dist/base/releases.js';
+import { EXPIRED } from '#dist/api/fields.js';
+import { table, type AnyRow, type NamedField, type OpName } from '#dist/api/operations.js';
+import type { KeyOp, Op } from '#dist/api/ops.js';
+import { transactions, type TransactionParts } from './txn/transactions.ts';
 
 /** The generators from which random operations are built. */
 export interface OpParts extends TransactionParts {

@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { Clock } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
-import { createPrng, type Prng } from '../base/prng.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { messageOf } from '#dist/base/errors.js';
+import { createPrng, type Prng } from '#dist/base/prng.js';
 
 /*
  * Fault injection for the code that the simulator replaces: real files, LMDB and threads.

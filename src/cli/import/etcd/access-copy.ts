@@ -3,8 +3,8 @@
  * in etcd and `admin` in kvraft, so an ordinary role of that name is renamed when it crosses over.
  */
 import { textOf } from '../../../base/byte-strings.ts';
-import { ADMIN } from '../../../kv/access/access.ts';
-import { permissionsOf, type Permission } from '../../../protocols/etcd/answers/permissions.ts';
+import { ADMIN } from '../../../state/access/access.ts';
+import { permissionsOf, type Permission } from '../../../server/protocols/etcd/answers/permissions.ts';
 import { counted } from '../../counted.ts';
 import { KeyNames } from '../key-names.ts';
 import type { SavedSettings } from '../saved-state.ts';

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../../base/errors.ts';
 import { readPem } from '../../../base/input/files.ts';
 import { addressText, parseAddress } from '../../../client/address.ts';
-import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import { clientFiles } from '../../../server/config-security.ts';
 import { readConfig } from '../../../server/config.ts';
 import { findCredentials } from '../../client/credentials.ts';

@@ -8,12 +8,16 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
-import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
-import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../../../protocols/etcd/wire/grpc-messages.ts';
-import type { Draft } from '../../../protocols/etcd/wire/message.ts';
-import { decodeMessage, encodeMessage } from '../../../protocols/etcd/wire/protobuf.ts';
-import { tlsFault } from '../../../tls/tls-faults.ts';
-import { services, type Services, type Unary } from '../../../protocols/etcd/wire/services.ts';
+import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
+import {
+  GrpcMessageReader,
+  PREFIX_BYTES,
+  writePrefix,
+} from '../../../server/protocols/etcd/wire/grpc-messages.ts';
+import type { Draft } from '../../../server/protocols/etcd/wire/message.ts';
+import { decodeMessage, encodeMessage } from '../../../server/protocols/etcd/wire/protobuf.ts';
+import { tlsFault } from '../../../base/tls/tls-faults.ts';
+import { services, type Services, type Unary } from '../../../server/protocols/etcd/wire/services.ts';
 
 export interface EtcdConnection {
   /** One or more URLs, such as `http://host:2379`. */

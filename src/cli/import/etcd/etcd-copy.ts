@@ -5,7 +5,7 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { oneAtATime } from '../../../base/one-at-a-time.ts';
-import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import { KeyNames } from '../key-names.ts';
 import type { Ends } from './connections.ts';
 import { refusalOf, type EtcdClient } from './etcd-client.ts';

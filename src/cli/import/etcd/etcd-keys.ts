@@ -1,10 +1,10 @@
 /** Reads keys through the etcd protocol, and splits work into parts of bounded size. */
 import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { limits } from '../../../base/limits.ts';
-import { prefixEnd } from '../../../kv/transactions/transaction.ts';
-import type { ValueOf } from '../../../protocols/etcd/wire/message.ts';
-import type { KeyValue } from '../../../protocols/etcd/wire/messages/header.ts';
-import type { RangeResponse } from '../../../protocols/etcd/wire/messages/kv.ts';
+import { prefixEnd } from '../../../api/transaction.ts';
+import type { ValueOf } from '../../../server/protocols/etcd/wire/message.ts';
+import type { KeyValue } from '../../../server/protocols/etcd/wire/messages/header.ts';
+import type { RangeResponse } from '../../../server/protocols/etcd/wire/messages/kv.ts';
 import type { EtcdClient } from './etcd-client.ts';
 
 export type Kv = ValueOf<typeof KeyValue>;

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
-import { revisionOf } from '../../../protocols/etcd/etcd-backend.ts';
+import { revisionOf } from '../../../server/protocols/etcd/etcd-backend.ts';
 import { LOAD_PREFIX } from '../../../base/own-keys.ts';
 import { createProgress, noProgress } from '../../client/progress.ts';
 import { counted } from '../../counted.ts';

@@ -4,8 +4,8 @@
  * reaches it.
  */
 import { KvraftError } from '../../../base/errors.ts';
-import type { ValueOf } from '../../../protocols/etcd/wire/message.ts';
-import type { WatchRequest, WatchResponse } from '../../../protocols/etcd/wire/messages/watch.ts';
+import type { ValueOf } from '../../../server/protocols/etcd/wire/message.ts';
+import type { WatchRequest, WatchResponse } from '../../../server/protocols/etcd/wire/messages/watch.ts';
 import { EtcdRefusal, type EtcdCall, type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix, type EtcdRange, type Kv } from './etcd-keys.ts';
 

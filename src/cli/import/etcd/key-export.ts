@@ -1,8 +1,8 @@
 /** Copies the keys and leases of a saved state to etcd, and compares the two afterwards. */
 import { textOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
-import { revisionOf } from '../../../protocols/etcd/etcd-backend.ts';
-import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { revisionOf } from '../../../server/protocols/etcd/etcd-backend.ts';
+import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import { KeyNames } from '../key-names.ts';
 import type { SavedKey, SavedState } from '../saved-state.ts';
 import type { Ends } from './connections.ts';

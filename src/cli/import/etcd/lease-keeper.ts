@@ -1,4 +1,4 @@
-import { grpcCode } from '../../../protocols/etcd/etcd-error.ts';
+import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import { EtcdRefusal, unlessRefused, type EtcdClient } from './etcd-client.ts';
 
 /** How often to check for leases that need renewal. etcd's minimum lease TTL is two seconds. */

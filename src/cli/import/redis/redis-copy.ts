@@ -10,7 +10,7 @@ import {
 import { isOvertaken, START } from '../../../base/collections/read.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
-import { databasePrefix } from '../../../kv/redis/request.ts';
+import { databasePrefix } from '../../../api/redis/request.ts';
 import { copyCollection, digestOf, type RedisAccess } from '../../client/collections.ts';
 import { KeyNames } from '../key-names.ts';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { checkConfState, checkConfStep } from '../../verification/invariants/raft-node.ts';
+import { checkConfState, checkConfStep } from '../../../verification/invariants/raft-node.ts';
 import { jointVoteResult } from '../quorum.ts';
-import { change, conf } from '../test/messages.ts';
+import { change, conf } from '#test/support/replication/raft/messages.js';
 import type { ConfChangeStep, ConfState, MemberId } from '../types.ts';
 import { applyConfChange, isJoint, leaveJoint, members } from './apply.ts';
 

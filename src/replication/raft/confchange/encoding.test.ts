@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { bytes, change, conf } from '../test/messages.ts';
+import { bytes, change, conf } from '#test/support/replication/raft/messages.js';
 import { decodeConfEntry, encodeConfEntry } from './encoding.ts';
 
 const entryOf = (...steps: string[]) => ({

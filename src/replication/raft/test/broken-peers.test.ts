@@ -13,9 +13,9 @@ import {
   rejected,
   requestVote,
   vote,
-} from './messages.ts';
-import { lead, ofType, soloOf } from './solo.ts';
-import type { Solo } from './solo.ts';
+} from '#test/support/replication/raft/messages.js';
+import { lead, ofType, soloOf } from '#test/support/replication/raft/solo.js';
+import type { Solo } from '#test/support/replication/raft/solo.js';
 import type { Entry, Message } from '../types.ts';
 
 /** Tests messages that no correct member sends. They must neither throw nor change any state. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from './cluster-harness.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
 import {
   appended,
   bytes,
@@ -10,9 +10,9 @@ import {
   requestVote,
   timeoutNow,
   vote,
-} from './messages.ts';
-import { testTuning } from './node.ts';
-import { Solo, lead, ofType } from './solo.ts';
+} from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { Solo, lead, ofType } from '#test/support/replication/raft/solo.js';
 
 const { electionTicks } = testTuning;
 const three = [1, 2, 3];

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
-import type { Prng } from '../../base/prng.ts';
+import { createPrng } from '../../../base/prng.ts';
+import type { Prng } from '../../../base/prng.ts';
 import { describeMessage } from '../describe.ts';
-import { describeNode } from './describe-node.ts';
-import { checkNode } from '../../verification/invariants/raft-node.ts';
+import { describeNode } from '#test/support/replication/raft/describe-node.js';
+import { checkNode } from '../../../verification/invariants/raft-node.ts';
 import { RawNode } from '../raw-node.ts';
-import { bytes, conf, initialOf, vote } from './messages.ts';
-import { testTuning } from './node.ts';
+import { bytes, conf, initialOf, vote } from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
 import type { Entry, MemberId, Message, Role } from '../types.ts';
 
 /**

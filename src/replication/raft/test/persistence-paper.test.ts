@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
-import { Cluster } from './cluster-harness.ts';
+import { createPrng } from '../../../base/prng.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
 import {
   append,
   appended,
@@ -14,11 +14,11 @@ import {
   logOf,
   requestVote,
   vote,
-} from './messages.ts';
+} from '#test/support/replication/raft/messages.js';
 import { RawNode } from '../raw-node.ts';
-import { testTuning } from './node.ts';
-import { ofType, soloOf } from './solo.ts';
-import type { Solo } from './solo.ts';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { ofType, soloOf } from '#test/support/replication/raft/solo.js';
+import type { Solo } from '#test/support/replication/raft/solo.js';
 import type { Message } from '../types.ts';
 
 const three = [1, 2, 3];

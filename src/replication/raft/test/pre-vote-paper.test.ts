@@ -1,9 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from './cluster-harness.ts';
-import { append, appended, heartbeat, heartbeatResponse, requestVote, vote } from './messages.ts';
-import { testTuning } from './node.ts';
-import { lead, ofType, soloOf } from './solo.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
+import {
+  append,
+  appended,
+  heartbeat,
+  heartbeatResponse,
+  requestVote,
+  vote,
+} from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { lead, ofType, soloOf } from '#test/support/replication/raft/solo.js';
 import { NO_MEMBER } from '../types.ts';
 
 const { electionTicks } = testTuning;

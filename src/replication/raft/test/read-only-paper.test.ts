@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from './cluster-harness.ts';
-import { appended, change, heartbeat, heartbeatResponse } from './messages.ts';
-import { testTuning } from './node.ts';
-import { lead, ofType, soloOf } from './solo.ts';
-import type { Solo } from './solo.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
+import { appended, change, heartbeat, heartbeatResponse } from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { lead, ofType, soloOf } from '#test/support/replication/raft/solo.js';
+import type { Solo } from '#test/support/replication/raft/solo.js';
 import type { Message } from '../types.ts';
 
 const { electionTicks, heartbeatTicks } = testTuning;

@@ -10,9 +10,9 @@ import {
   rejected,
   requestVote,
   vote,
-} from './messages.ts';
-import { testTuning } from './node.ts';
-import { lead, ofType, Solo, soloOf } from './solo.ts';
+} from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { lead, ofType, Solo, soloOf } from '#test/support/replication/raft/solo.js';
 import { NO_MEMBER, type AppendEntries, type MemberId } from '../types.ts';
 
 /** Tests how a leader recovers when a response is lost or the configuration changes mid-operation. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Heartbeat, MemberId } from '../types.ts';
-import { appended, heartbeat, heartbeatResponse } from './messages.ts';
-import { testTuning } from './node.ts';
-import { lead, ofType, soloOf, type Solo } from './solo.ts';
+import { appended, heartbeat, heartbeatResponse } from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { lead, ofType, soloOf, type Solo } from '#test/support/replication/raft/solo.js';
 
 const { electionTicks } = testTuning;
 const three = [1, 2, 3];

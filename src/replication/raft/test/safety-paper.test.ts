@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from './cluster-harness.ts';
-import { appended, requestVote } from './messages.ts';
-import { lead, ofType, soloOf } from './solo.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
+import { appended, requestVote } from '#test/support/replication/raft/messages.js';
+import { lead, ofType, soloOf } from '#test/support/replication/raft/solo.js';
 
 const three = [1, 2, 3];
 const five = [1, 2, 3, 4, 5];

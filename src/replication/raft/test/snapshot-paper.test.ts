@@ -1,10 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from './cluster-harness.ts';
-import { append, appended, bytes, conf, entry, installSnapshot, logOf, rejected } from './messages.ts';
-import { testTuning } from './node.ts';
-import { lead, ofType, soloOf } from './solo.ts';
-import type { Solo } from './solo.ts';
+import { Cluster } from '#test/support/replication/raft/cluster-harness.js';
+import {
+  append,
+  appended,
+  bytes,
+  conf,
+  entry,
+  installSnapshot,
+  logOf,
+  rejected,
+} from '#test/support/replication/raft/messages.js';
+import { testTuning } from '#test/support/replication/raft/node.js';
+import { lead, ofType, soloOf } from '#test/support/replication/raft/solo.js';
+import type { Solo } from '#test/support/replication/raft/solo.js';
 import type { SnapshotMeta } from '../types.ts';
 
 const { heartbeatTicks } = testTuning;

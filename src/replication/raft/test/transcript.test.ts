@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { runTranscript } from './transcript.ts';
+import { runTranscript } from '#test/support/replication/raft/transcript.js';
 
 /** Finds the package root. Compiled tests run from a build directory, but the scenarios stay with the sources. */
 function packageRoot(): string {
@@ -11,7 +11,7 @@ function packageRoot(): string {
   return directory;
 }
 
-const testdata = join(packageRoot(), 'src/raft/test/testdata');
+const testdata = join(packageRoot(), 'src/replication/raft/test/testdata');
 const isUpdate = process.env['UPDATE_TRANSCRIPTS'] === '1';
 
 for (const name of readdirSync(testdata).filter((file) => file.endsWith('.txt'))) {

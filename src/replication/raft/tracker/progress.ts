@@ -1,4 +1,4 @@
-import { RingQueue } from '../../base/ring-queue.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
 import type { MemberId } from '../types.ts';
 
 /**

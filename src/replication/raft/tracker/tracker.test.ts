@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { conf } from '../test/messages.ts';
+import { conf } from '#test/support/replication/raft/messages.js';
 import { Tracker } from './tracker.ts';
 
 const limits = { inflightMessagesMax: 3, inflightBytesMax: 100 };

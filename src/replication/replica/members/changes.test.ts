@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
+import { MemoryStorage } from '../../../state/memory-storage.ts';
 import type { ServerEndpoints } from '../../net/server-address.ts';
 import { memberId, type ConfState } from '../../raft/types.ts';
 import { beginChange, type ChangeAnswer, type MemberChange } from './changes.ts';

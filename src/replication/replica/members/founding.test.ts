@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE_1 } from '../../base/releases.ts';
+import { RELEASE_1 } from '../../../base/releases.ts';
 import type { PeerIdentity } from '../../net/transport.ts';
-import { silentLogger } from '../../base/logger.ts';
-import { createPrng } from '../../base/prng.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import { SimDisk } from '../../verification/sim/disk.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { createPrng } from '../../../base/prng.ts';
+import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { SimDisk } from '../../../verification/sim/disk.ts';
 import { Founding } from './founding.ts';
 import { Identity } from './identity.ts';
 import { Membership } from './membership.ts';

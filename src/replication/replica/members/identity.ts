@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import type { Prng } from '../../base/prng.ts';
+import { KvraftError, messageOf } from '../../../base/errors.ts';
+import type { Prng } from '../../../base/prng.ts';
 import {
   describeRelease,
   isOtherDraft,
@@ -8,7 +8,7 @@ import {
   RELEASE,
   RELEASE_1,
   type ReleaseNeed,
-} from '../../base/releases.ts';
+} from '../../../base/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
 import type { Vfs } from '../../wal/vfs.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../../base/logger.ts';
+import { silentLogger } from '../../../base/logger.ts';
 import type { ConfState } from '../../raft/types.ts';
 import { Joining, type JoiningOptions } from './joining.ts';
 

@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.ts';
-import type { Logger } from '../../base/logger.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
 import type { PeerProgress, RawNode } from '../../raft/raw-node.ts';
 import { generationOf, serverOf, type ConfChangeStep, type MemberId } from '../../raft/types.ts';
 import type { Transport } from '../../net/transport.ts';

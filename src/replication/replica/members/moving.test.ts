@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../../base/logger.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { MemoryStorage } from '../../../state/memory-storage.ts';
 import type { ServerEndpoints } from '../../net/server-address.ts';
 import { applyConfChange } from '../../raft/confchange/apply.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { isSameEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';

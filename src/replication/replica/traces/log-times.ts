@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.ts';
-import { Durations } from '../../base/durations.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { Durations } from '../../../base/durations.ts';
 import type { PeerMessage } from '../../net/transport.ts';
 import type { Ready } from '../../raft/ready.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';

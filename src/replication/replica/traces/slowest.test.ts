@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
+import { createPrng } from '../../../base/prng.ts';
 import { Slowest } from './traces.ts';
 
 interface Request {

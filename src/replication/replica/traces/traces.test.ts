@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import v8 from 'node:v8';
 import vm from 'node:vm';
-import { nodeClock } from '../../base/node-clock.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
 import type { Ready } from '../../raft/ready.ts';
-import { Stage, RELIABLE_NETWORK } from '../../verification/sim/scenarios/stage.ts';
-import type { SimServer } from '../../verification/sim/sim-server.ts';
-import { joinRequests, type ExplainedRequest } from '../../server/cluster/slow-requests.ts';
+import { Stage, RELIABLE_NETWORK } from '../../../verification/sim/scenarios/stage.ts';
+import type { SimServer } from '../../../verification/sim/sim-server.ts';
+import { joinRequests, type ExplainedRequest } from '../../../server/cluster/slow-requests.ts';
 import type { StepName } from './slow-request.ts';
 import { Traces } from './traces.ts';
 

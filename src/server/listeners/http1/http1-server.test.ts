@@ -4,11 +4,11 @@ import { connect, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { silentLogger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
 import { Admission } from '../admission.ts';
 import { clientPort, ignoreInput } from '../socket-listener.ts';
-import { bothWays as test, threadsOfTest } from '../threads/both-ways.test-support.ts';
+import { bothWays as test, threadsOfTest } from '#test/support/server/listeners/threads/both-ways.js';
 import type { Http1Request } from './http1-request.ts';
 
 /** Opens a port whose requests go to `requested`, and returns a function that connects a client. */

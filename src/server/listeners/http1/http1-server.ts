@@ -1,6 +1,6 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { errorBody } from './error-body.ts';
 import type { Http1Request } from './http1-request.ts';
 import { SocketRequest } from './socket-request.ts';

@@ -1,5 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { RingQueue } from '../../base/ring-queue.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
 import { bodyBytesOf, headOf, Http1Request, type BodyReceiver } from './http1-request.ts';
 
 /**

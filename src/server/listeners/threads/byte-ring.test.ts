@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
+import { createPrng } from '../../../base/prng.ts';
 import { PAYLOAD_BYTES_MAX, ringMemory, RingReader, RingWriter } from './byte-ring.ts';
 
 test('records arrive intact and in order when the memory and the positions wrap around', () => {

@@ -11,7 +11,7 @@
  *
  * Positions count bytes since the ring was created, and wrap around at 2^32.
  */
-import { copyShared } from '../../base/copy-shared.ts';
+import { copyShared } from '../../../base/copy-shared.ts';
 
 const word = {
   /** The position up to which records are published. */

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { silentLogger } from '../../base/logger.ts';
-import { exploreFaults } from '../../verification/fault-injection.test-support.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { ClientThreads } from './client-threads.ts';
 import { startWorker, type StartedThread, type StartThread } from './thread-worker.ts';
 

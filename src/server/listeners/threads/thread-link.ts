@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { Logger } from '../../base/logger.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
 import type { ClientStream } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
 import type { TlsAcceptor } from '../tls-acceptor.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { nodeClock } from '../../base/node-clock.ts';
-import { createPrng } from '../../base/prng.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { createPrng } from '../../../base/prng.ts';
 import { PAYLOAD_BYTES_MAX, ringMemory } from './byte-ring.ts';
 import { ThreadPipe } from './thread-pipe.ts';
 

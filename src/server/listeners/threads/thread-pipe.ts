@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.ts';
-import { RingQueue } from '../../base/ring-queue.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
 import { PAYLOAD_BYTES_MAX, RingReader, RingWriter, SPARE_BYTES, type TakeRecord } from './byte-ring.ts';
 
 /** The two rings between a pair of threads. The other thread has the same rings with their roles swapped. */

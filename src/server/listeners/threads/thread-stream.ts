@@ -1,5 +1,5 @@
 import type { OutgoingHttpHeaders } from 'node:http';
-import { RingQueue } from '../../base/ring-queue.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from '../client-port.ts';
 import { bodyBytesOf, Http1Request, type HttpHead, type BodyReceiver } from '../http1/http1-request.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import type { AdminCaller, MemberChange, ServerEntry } from '../../service/admin.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { ValueOf } from './wire/message.ts';

@@ -1,10 +1,17 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { nodeClock } from '../../base/node-clock.ts';
-import type { AccessChange } from '../../kv/access/access-change.ts';
-import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import type { AccessChange } from '../../../api/access-change.ts';
+import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
 import { etcdAnswers } from './etcd-answers.ts';
-import { backendOf, bytesOf, openStore, put, serve, type EtcdClient } from './etcd.test-support.ts';
+import {
+  backendOf,
+  bytesOf,
+  openStore,
+  put,
+  serve,
+  type EtcdClient,
+} from '#test/support/server/protocols/etcd/etcd.js';
 
 const key = bytesOf('app/key');
 const NEEDS_LEADER = { hasleader: 'true' };

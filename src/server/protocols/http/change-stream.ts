@@ -1,6 +1,6 @@
-import { KvraftError } from '../../base/errors.ts';
-import type { Guard } from '../../base/guard.ts';
-import type { KeyRange } from '../../kv/access/access-change.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { Guard } from '../../../base/guard.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { Cursor, Page } from '../../service/watch/pages.ts';

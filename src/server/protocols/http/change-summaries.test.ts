@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { rangeOf } from '../../kv/access/permissions.ts';
-import { MachineService } from '../../service/machine-service.test-support.ts';
+import { rangeOf } from '../../../state/access/permissions.ts';
+import { MachineService } from '#test/support/server/service/machine-service.js';
 import type { Cursor } from '../../service/watch/pages.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { ChangeSummaries } from './change-summaries.ts';
-import { fill } from './http.test-support.ts';
+import { fill } from '#test/support/server/protocols/http/http.js';
 
 test('streams with the same query at about the same time share a summary', () => {
   const clock = new ManualClock();

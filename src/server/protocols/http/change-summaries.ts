@@ -1,5 +1,5 @@
-import type { Clock } from '../../base/clock.ts';
-import { Shared } from '../../base/shared.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { Shared } from '../../../base/shared.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { readSummaries, type Cursor } from '../../service/watch/pages.ts';
 import { dataOf, idLine, type Writing } from './change-events.ts';

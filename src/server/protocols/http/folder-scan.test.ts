@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { RangePage, RangeQuery } from '../../kv/range.ts';
+import type { RangePage, RangeQuery } from '../../../state/keys/range.ts';
 import { FolderScan, PAGE_COST_MAX, type FolderQuery } from './folder-scan.ts';
 
 const record = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array() };

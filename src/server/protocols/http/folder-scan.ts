@@ -1,5 +1,5 @@
-import type { RangeEntry, RangePage, RangeQuery } from '../../kv/range.ts';
-import { prefixEnd } from '../../kv/transactions/transaction.ts';
+import type { RangeEntry, RangePage, RangeQuery } from '../../../state/keys/range.ts';
+import { prefixEnd } from '../../../api/transaction.ts';
 
 /** Bounds on the keys fetched per read. The batch stays small while the scan skips folders, and grows otherwise. */
 const READ_MIN = 4;

@@ -1,8 +1,8 @@
 /** The routes for users, roles, tokens and quotas. A change is the same operation that the typed client sends. */
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { makeToken } from '../../base/token.ts';
-import type { AccessChange } from '../../kv/access/access-change.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { makeToken } from '../../../base/token.ts';
+import type { AccessChange } from '../../../api/access-change.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { WriteOutcome } from '../../service/kv-service.ts';
@@ -13,8 +13,8 @@ import {
   checkedRole,
   checkedTokenId,
   emptyQuota,
-} from '../../wire/access-changes.ts';
-import type { AccessPage } from '../../wire/access-page.ts';
+} from '../../../api/wire/access-changes.ts';
+import type { AccessPage } from '../../../api/wire/access-page.ts';
 import { presentedBy } from './http-credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { consistency } from './http-fields.ts';

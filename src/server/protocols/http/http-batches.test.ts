@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { fill, head, RawClient, start } from './http.test-support.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';
 
 async function open(t: TestContext, options: Parameters<typeof start>[1] = {}) {
   const running = await start(t, options);

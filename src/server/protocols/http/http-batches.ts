@@ -1,8 +1,8 @@
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { Fence, KeyOp } from '../../kv/ops.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import type { Fence, KeyOp } from '../../../api/ops.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
-import { batchFailureOf } from '../../wire/op-failures.ts';
+import { batchFailureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { duration, keyBytes, version } from './http-json-fields.ts';
 import { invalid } from './http-key-requests.ts';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { limits } from '../../base/limits.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { rangeOf } from '../../kv/access/permissions.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { bothWays as test } from '../../listeners/threads/both-ways.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
-import { fill, head, RawClient, start } from './http.test-support.ts';
+import { limits } from '../../../base/limits.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { rangeOf } from '../../../state/access/permissions.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';
 
 /** Reads events as a browser does. */
 class Events {

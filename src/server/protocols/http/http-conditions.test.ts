@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fill, start } from './http.test-support.ts';
+import { fill, start } from '#test/support/server/protocols/http/http.js';
 
 test('conditional writes follow HTTP semantics, and a failed one returns the current version', async (t) => {
   const { ask } = await start(t);

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import type { AdmittedConnection, Admission, ConnectedClient } from '../../listeners/admission.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { ClientStream } from '../../listeners/client-port.ts';

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
 

@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
-import { CLIENT_NAME_RULE, isClientName } from '../../base/client-name.ts';
-import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
-import { parseJson } from '../../base/json.ts';
+import { CLIENT_NAME_RULE, isClientName } from '../../../base/client-name.ts';
+import { KvraftError, messageOf, type ErrorCode } from '../../../base/errors.ts';
+import { parseJson } from '../../../base/json.ts';
 import { RateExceeded } from '../../service/kv-service.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
-import { BodyBuffer } from '../../wire/body-buffer.ts';
+import { BodyBuffer } from '../../../api/wire/body-buffer.ts';
 import { etagOf } from './http-conditions.ts';
 import { challengesFor, type HttpSender } from './http-credentials.ts';
 import type { HttpConnection } from './http-connection.ts';

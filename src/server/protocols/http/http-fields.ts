@@ -1,6 +1,6 @@
 /** Query parameters and headers that several routes share. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Fence } from '../../kv/ops.ts';
+import type { Fence } from '../../../api/ops.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { invalid, isStale, ttlMsOf } from './http-key-requests.ts';
 import type { QueryField } from './http-route.ts';

@@ -1,6 +1,6 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KeyChange } from '../../kv/history/changes.ts';
-import type { RecordView } from '../../kv/records.ts';
+import type { KeyChange } from '../../../state/history/changes.ts';
+import type { RecordView } from '../../../state/keys/records.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { valuesField } from './http-fields.ts';
 import { checkKey } from './http-keys.ts';

@@ -1,7 +1,7 @@
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { When } from '../../kv/ops.ts';
-import { typeOfMarks } from '../../kv/type-marks.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import type { When } from '../../../api/ops.ts';
+import { typeOfMarks } from '../../../api/type-marks.ts';
 import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-conditions.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { fenceOf } from './http-fields.ts';

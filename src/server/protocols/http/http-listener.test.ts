@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { fill, head, RawClient, start } from './http.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
-import { bothWays as test } from '../../listeners/threads/both-ways.test-support.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';
 
 const MIB = 1_024 * 1_024;
 

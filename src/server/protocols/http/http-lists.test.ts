@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { fill, start } from './http.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { fill, start } from '#test/support/server/protocols/http/http.js';
 
 test('a list includes values and key metadata on request', async (t) => {
   const { ask, service } = await start(t);

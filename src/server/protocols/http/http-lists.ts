@@ -1,10 +1,10 @@
-import { KvraftError } from '../../base/errors.ts';
-import type { RangeEntry } from '../../kv/range.ts';
-import { prefixEnd, type KeyRange } from '../../kv/transactions/transaction.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { RangeEntry } from '../../../state/keys/range.ts';
+import { prefixEnd, type KeyRange } from '../../../api/transaction.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { PacedWork } from '../../listeners/paced-work.ts';
 import type { Scan, WriteOutcome } from '../../service/kv-service.ts';
-import { batchFailureOf } from '../../wire/op-failures.ts';
+import { batchFailureOf } from '../../../api/wire/op-failures.ts';
 import { FolderScan, type FolderQuery } from './folder-scan.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { deadlineOf, errorOf, read, type HttpStore } from './http-store.ts';

@@ -1,8 +1,8 @@
-import { assert } from '../../base/assert.ts';
-import type { Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Timer } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import type { WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
-import { failureOf } from '../../wire/op-failures.ts';
+import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { errorOf, read, write, type HttpStore } from './http-store.ts';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
 import { isFromOtherSite } from './http-credentials.ts';
-import { RawClient, start } from './http.test-support.ts';
+import { RawClient, start } from '#test/support/server/protocols/http/http.js';
 
 const basic = (user: string, password: string): string =>
   `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;

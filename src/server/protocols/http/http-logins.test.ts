@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
-import { start } from './http.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
+import { start } from '#test/support/server/protocols/http/http.js';
 
 const json = { 'content-type': 'application/json' };
 

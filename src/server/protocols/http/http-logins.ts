@@ -1,17 +1,17 @@
-import { assert } from '../../base/assert.ts';
-import type { Clock } from '../../base/clock.ts';
-import type { KvraftError } from '../../base/errors.ts';
-import { parseToken } from '../../base/token.ts';
-import { capacityError, type AccessChange, type PermissionLevel } from '../../kv/access/access-change.ts';
-import type { Permissions } from '../../kv/access/permissions.ts';
-import { prefixEnd } from '../../kv/transactions/transaction.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { KvraftError } from '../../../base/errors.ts';
+import { parseToken } from '../../../base/token.ts';
+import { capacityError, type AccessChange, type PermissionLevel } from '../../../api/access-change.ts';
+import type { Permissions } from '../../../state/access/permissions.ts';
+import { prefixEnd } from '../../../api/transaction.ts';
 import { makeLoginToken } from '../../service/access/login-tokens.ts';
 import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
-import { failureOf } from '../../wire/op-failures.ts';
+import { failureOf } from '../../../api/wire/op-failures.ts';
 
 /** The lifetime of a login, in seconds. */
 const LOGIN_S = 12 * 60 * 60;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { start } from './http.test-support.ts';
+import { start } from '#test/support/server/protocols/http/http.js';
 
 /** Returns helpers that send a `PATCH` for the key `k` and read its `Kvraft-Ttl`. */
 async function open(t: TestContext) {

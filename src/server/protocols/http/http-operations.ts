@@ -2,7 +2,7 @@
  * The operations of `PATCH` with `?op=`. They do not use `POST`, because any web page can make a browser send
  * a `POST` to any server that the browser can reach.
  */
-import { countOp } from '../../kv/counting.ts';
+import { countOp } from '../../../api/counting.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { changeOf, invalid, queryFields, ttlMsOf } from './http-key-requests.ts';
 import type { WriteOp } from '../../service/kv-service.ts';

@@ -1,5 +1,5 @@
-import { KvraftError } from '../../base/errors.ts';
-import type { PermissionLevel } from '../../kv/access/access-change.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { PermissionLevel } from '../../../api/access-change.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { start } from './http.test-support.ts';
+import { start } from '#test/support/server/protocols/http/http.js';
 
 test('a key in the query names the same key as in the path', async (t) => {
   const { ask, service } = await start(t);

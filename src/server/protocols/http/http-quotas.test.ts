@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { start } from './http.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { start } from '#test/support/server/protocols/http/http.js';
 
 test('a storage quota gives 507, and a rate limit gives 429', async (t) => {
   const store = new GuardedStore({ ...nodeClock, monotonicMs: () => 0 });

@@ -1,13 +1,19 @@
 /** The route for Redis data commands, which needs no RedisPort. */
-import { textOf } from '../../base/byte-strings.ts';
-import { answerJson, DATABASES, fromJson, parseAnswer, ReplyError } from '../../base/collections/commands.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { encodeReply } from '../../kv/redis/reply.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
-import { namedKeys } from '../../kv/redis/table.ts';
-import { failureOf } from '../../wire/op-failures.ts';
-import { blockFault, isReadOnly } from '../../wire/redis-block.ts';
+import { textOf } from '../../../base/byte-strings.ts';
+import {
+  answerJson,
+  DATABASES,
+  fromJson,
+  parseAnswer,
+  ReplyError,
+} from '../../../base/collections/commands.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { encodeReply } from '../../../api/redis/reply.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
+import { namedKeys } from '../../../state/redis/table.ts';
+import { failureOf } from '../../../api/wire/op-failures.ts';
+import { blockFault, isReadOnly } from '../redis-block.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { version } from './http-json-fields.ts';
 import { invalid } from './http-key-requests.ts';

@@ -1,5 +1,5 @@
-import { KvraftError } from '../../base/errors.ts';
-import type { OpStatus } from '../../kv/replies.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { OpStatus } from '../../../api/replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import type { Stat } from './memcached-stats.ts';

@@ -1,12 +1,12 @@
-import { assert } from '../../base/assert.ts';
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { OpStatus } from '../../kv/replies.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { OpStatus } from '../../../api/replies.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { ReadOutcome, ReadRecord, WriteResult, WriteOp } from '../../service/kv-service.ts';
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import { overtaken } from './memcached-answers.ts';
 import { credentialsOfPlain } from './memcached-credentials.ts';
 import type { MemcachedHandlerSetup } from './memcached-handler.ts';

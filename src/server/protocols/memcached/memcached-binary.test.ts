@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
-import { numbers, packet, packets, type Packet } from './wire/memcached-binary.test-support.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import {
+  numbers,
+  packet,
+  packets,
+  type Packet,
+} from '#test/support/server/protocols/memcached/wire/memcached-binary.js';
 import { binaryStatus as status } from './wire/memcached-binary-requests.ts';
-import { MemcachedBench } from './memcached.test-support.ts';
+import { MemcachedBench } from '#test/support/server/protocols/memcached/memcached.js';
 
 const unknown = new KvraftError('TIMEOUT', 'no majority', { outcome: 'unknown' });
 const notApplied = new KvraftError('OVERLOADED', 'too much to do', { outcome: 'not-applied' });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import { Admission } from '../../listeners/admission.ts';
-import { MemcachedBench as Bench } from './memcached.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
+import { MemcachedBench as Bench } from '#test/support/server/protocols/memcached/memcached.js';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 
 const unknown = new KvraftError('TIMEOUT', 'no majority', { outcome: 'unknown' });
 const notApplied = new KvraftError('OVERLOADED', 'too much to do', { outcome: 'not-applied' });

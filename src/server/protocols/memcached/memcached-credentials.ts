@@ -1,5 +1,5 @@
 /** Parses the credentials that memcached clients send. */
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 
 /** The size limit for a user name and password together. */
 const CREDENTIALS_BYTES_MAX = 16 * 1_024;

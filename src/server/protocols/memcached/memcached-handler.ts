@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.ts';
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';
@@ -13,7 +13,7 @@ import type {
   WriteOp,
   WriteResult,
 } from '../../service/kv-service.ts';
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import { errorLine, lineOf, overtaken, statsLines } from './memcached-answers.ts';
 import { credentialsOfSet } from './memcached-credentials.ts';
 import { MemcachedMetaAnswers } from './memcached-meta-answers.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
-import { MemcachedBench } from './memcached.test-support.ts';
-import { packet, packets } from './wire/memcached-binary.test-support.ts';
+import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import { MemcachedBench } from '#test/support/server/protocols/memcached/memcached.js';
+import { packet, packets } from '#test/support/server/protocols/memcached/wire/memcached-binary.js';
 import { binaryStatus as status } from './wire/memcached-binary-requests.ts';
 
 const GET = 0x00;

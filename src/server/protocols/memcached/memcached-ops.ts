@@ -1,4 +1,4 @@
-import { mark } from '../../kv/records.ts';
+import { mark } from '../../../state/keys/records.ts';
 import type {
   ArithmeticRequest,
   FlushRequest,

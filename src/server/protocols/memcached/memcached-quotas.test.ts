@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { faultOf } from './memcached-binary-handler.ts';
-import { MemcachedBench } from './memcached.test-support.ts';
+import { MemcachedBench } from '#test/support/server/protocols/memcached/memcached.js';
 import { binaryStatus } from './wire/memcached-binary-requests.ts';
 
 test('a request that exceeds a quota gets an error and has no effect', () => {

@@ -1,5 +1,5 @@
-import type { Timer } from '../../base/clock.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
+import type { Timer } from '../../../base/clock.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
 import type { Answer } from './redis-client.ts';
 

@@ -1,16 +1,16 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
-import { limits } from '../../base/limits.ts';
-import { arityError, databaseIndex, option } from '../../kv/redis/arguments.ts';
-import { hasArity, type Command } from '../../kv/redis/command.ts';
-import { encodeReply, OK, RedisError, status, type Reply } from '../../kv/redis/reply.ts';
-import { databasePrefix } from '../../kv/redis/request.ts';
+import { limits } from '../../../base/limits.ts';
+import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
+import { hasArity, type Command } from '../../../state/redis/command.ts';
+import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
+import { databasePrefix } from '../../../api/redis/request.ts';
 import {
   commands as dataCommands,
   containersOf,
   findCommand,
   unknownCommand,
   unknownSubcommand,
-} from '../../kv/redis/table.ts';
+} from '../../../state/redis/table.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
 import { sentinelCommands } from './commands/sentinel.ts';

@@ -1,10 +1,10 @@
 /** The state of one Redis connection that its commands read and change, and the shape of those commands. */
-import { encodeUtf8 } from '../../base/byte-strings.ts';
-import { asClientName } from '../../base/client-name.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../kv/redis/pubsub.ts';
-import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../kv/redis/reply.ts';
-import type { WatchedKey } from '../../kv/redis/request.ts';
+import { encodeUtf8 } from '../../../base/byte-strings.ts';
+import { asClientName } from '../../../base/client-name.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/redis/pubsub.ts';
+import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
+import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../service/kv-service.ts';

@@ -1,9 +1,9 @@
-import { textOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { Message } from '../../kv/redis/pubsub.ts';
-import { encodeReply } from '../../kv/redis/reply.ts';
-import type { Blocked } from '../../kv/redis/request.ts';
+import { textOf } from '../../../base/byte-strings.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import type { Message } from '../../../state/redis/pubsub.ts';
+import { encodeReply } from '../../../api/redis/reply.ts';
+import type { Blocked } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';

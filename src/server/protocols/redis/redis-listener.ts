@@ -1,4 +1,4 @@
-import type { Timer } from '../../base/clock.ts';
+import type { Timer } from '../../../base/clock.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';
 import { announceFailovers } from './commands/sentinel.ts';

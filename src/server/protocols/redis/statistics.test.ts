@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { redisStage } from './redis.test-support.ts';
+import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 
 const calls = (name: string, count: number, rejected: number, failed: number): RegExp =>
   new RegExp(

@@ -1,10 +1,15 @@
 /** Blocking commands and subscriptions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../base/limits.ts';
-import { RedisExecutor } from '../../kv/redis/executor.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
-import { CLOSED, redisStage, type RawRedis, type RedisStage } from './redis.test-support.ts';
+import { limits } from '../../../base/limits.ts';
+import { RedisExecutor } from '../../../state/redis/executor.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
+import {
+  CLOSED,
+  redisStage,
+  type RawRedis,
+  type RedisStage,
+} from '#test/support/server/protocols/redis/redis.js';
 
 /** Blocks one new client of server 0 for each command, in order. */
 async function block({ open }: RedisStage, ...commands: string[]): Promise<RawRedis[]> {

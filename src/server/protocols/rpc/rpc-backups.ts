@@ -1,6 +1,6 @@
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { encodeReply } from './wire/rpc-replies.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService, StateBackup } from '../../service/kv-service.ts';

@@ -1,8 +1,8 @@
-import type { KvraftError } from '../../base/errors.ts';
-import type { Clock } from '../../base/clock.ts';
+import type { KvraftError } from '../../../base/errors.ts';
+import type { Clock } from '../../../base/clock.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { KvService } from '../../service/kv-service.ts';
-import type { RpcServerAddress } from './wire/rpc-handshake.ts';
+import type { RpcServerAddress } from '../../../api/rpc/rpc-handshake.ts';
 import type { Principal } from '../../service/access/principal.ts';
 
 /** The status of the replication engine. `leaderId` is -1 if there is no leader. */

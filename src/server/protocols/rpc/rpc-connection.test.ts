@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Fields } from '../../base/fields.ts';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
-import { decodeAnswer, RPC_PREAMBLE } from './wire/rpc-handshake.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { decodeReply, parseReply } from './wire/rpc-replies.ts';
-import { encodeRequest, type Op } from './wire/rpc-requests.ts';
-import { MIB, RpcBench, set, type RpcTestClient } from './connection.test-support.ts';
+import type { Fields } from '../../../base/fields.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../../base/frame.ts';
+import { decodeAnswer, RPC_PREAMBLE } from '../../../api/rpc/rpc-handshake.ts';
+import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
+import { decodeReply, parseReply } from '../../../api/rpc/rpc-replies.ts';
+import { encodeRequest, type Op } from '../../../api/rpc/rpc-requests.ts';
+import { MIB, RpcBench, set, type RpcTestClient } from '#test/support/server/protocols/rpc/connection.js';
 
 const touch: Op = { op: 'touch', key: 'k', ttlMs: 0 };
 

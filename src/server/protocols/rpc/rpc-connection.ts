@@ -1,6 +1,6 @@
-import { messageOf, decoded } from '../../base/errors.ts';
-import { FrameDecoder } from '../../base/frame.ts';
-import { limits } from '../../base/limits.ts';
+import { messageOf, decoded } from '../../../base/errors.ts';
+import { FrameDecoder } from '../../../base/frame.ts';
+import { limits } from '../../../base/limits.ts';
 import {
   allFeatures,
   clientFeature,
@@ -11,10 +11,10 @@ import {
   RPC_VERSION,
   type RpcHello,
   type RpcRefusal,
-} from './wire/rpc-handshake.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { encodeReply } from './wire/rpc-replies.ts';
-import { decodeRequest } from './wire/rpc-requests.ts';
+} from '../../../api/rpc/rpc-handshake.ts';
+import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
+import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
+import { decodeRequest } from '../../../api/rpc/rpc-requests.ts';
 import { longAnswerBytes, type ConnectedClient } from '../../listeners/admission.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';

@@ -1,13 +1,13 @@
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { readsBack } from '../../kv/operations.ts';
-import { isKeyOp } from '../../kv/ops.ts';
-import type { Transaction, TransactionStep } from '../../kv/transactions/transaction.ts';
-import { clientFeature } from './wire/rpc-handshake.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { encodeReply, type RpcStatus } from './wire/rpc-replies.ts';
-import type { BatchRequest, RpcRequest, RpcRequestType } from './wire/rpc-requests.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { readsBack } from '../../../api/operations.ts';
+import { isKeyOp } from '../../../api/ops.ts';
+import type { Transaction, TransactionStep } from '../../../api/transaction.ts';
+import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
+import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
+import { encodeReply, type RpcStatus } from '../../../api/rpc/rpc-replies.ts';
+import type { BatchRequest, RpcRequest, RpcRequestType } from '../../../api/rpc/rpc-requests.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import { RpcBackups } from './rpc-backups.ts';
@@ -16,7 +16,7 @@ import { restore } from './rpc-restores.ts';
 import { RpcResults } from './rpc-results.ts';
 import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
-import { blockFault } from '../../wire/redis-block.ts';
+import { blockFault } from '../redis-block.ts';
 
 /**
  * After each use, a session cannot be evicted for this fraction of its time to live: 20 seconds of ten

@@ -1,4 +1,4 @@
-import { encodeRefusal } from './wire/rpc-handshake.ts';
+import { encodeRefusal } from '../../../api/rpc/rpc-handshake.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { RpcService } from './rpc-service.ts';
 import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QuotaLimits } from '../../kv/access/access-change.ts';
-import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
-import { RpcBench, set } from './connection.test-support.ts';
-import { clientFeature } from './wire/rpc-handshake.ts';
-import { decodeReply, parseReply } from './wire/rpc-replies.ts';
+import type { QuotaLimits } from '../../../api/access-change.ts';
+import { AccessScript, known } from '#test/support/state/access/access-script.js';
+import { RpcBench, set } from '#test/support/server/protocols/rpc/connection.js';
+import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
+import { decodeReply, parseReply } from '../../../api/rpc/rpc-replies.ts';
 
 function benchWith(limits: QuotaLimits): RpcBench {
   const bench = new RpcBench();

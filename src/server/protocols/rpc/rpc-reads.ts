@@ -1,18 +1,18 @@
-import { bytesOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { encodeReply as encodeResp } from '../../kv/redis/reply.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
+import { bytesOf } from '../../../base/byte-strings.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { encodeReply as encodeResp } from '../../../api/redis/reply.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-service.ts';
-import { blockFault, isReadOnly } from '../../wire/redis-block.ts';
+import { blockFault, isReadOnly } from '../redis-block.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 import { fittingReply, oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
-import { clientFeature } from './wire/rpc-handshake.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { encodeReply, type RpcRangePage } from './wire/rpc-replies.ts';
-import type { GetRequest, HistoryRequest, RpcRequest, RangeRequest } from './wire/rpc-requests.ts';
+import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
+import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
+import { encodeReply, type RpcRangePage } from '../../../api/rpc/rpc-replies.ts';
+import type { GetRequest, HistoryRequest, RpcRequest, RangeRequest } from '../../../api/rpc/rpc-requests.ts';
 
 type ReadRequest = Extract<
   RpcRequest,

@@ -1,10 +1,10 @@
-import { KvraftError } from '../../base/errors.ts';
-import type { RecordView } from '../../kv/records.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { RecordView } from '../../../state/keys/records.ts';
 import type { RpcExecutionHost } from './rpc-call.ts';
-import { clientFeature } from './wire/rpc-handshake.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import type { RpcRecord } from './wire/rpc-replies.ts';
-import type { Past } from './wire/rpc-requests.ts';
+import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
+import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
+import type { RpcRecord } from '../../../api/rpc/rpc-replies.ts';
+import type { Past } from '../../../api/rpc/rpc-requests.ts';
 import type { KvService, ReadView, Scan } from '../../service/kv-service.ts';
 
 /** Resolves `past` to a version. Throws `COMPACTED` if the time is before the start of the history. */

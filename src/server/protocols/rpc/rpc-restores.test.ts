@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../base/limits.ts';
-import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
-import { RpcBench } from './connection.test-support.ts';
+import { limits } from '../../../base/limits.ts';
+import { AccessScript, known } from '#test/support/state/access/access-script.js';
+import { RpcBench } from '#test/support/server/protocols/rpc/connection.js';
 
 test('a restore is refused if its user loses the permission before it is committed', () => {
   const bench = new RpcBench();

@@ -1,9 +1,9 @@
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { ManagingCommand } from '../../kv/commands.ts';
-import type { Reply } from '../../kv/replies.ts';
-import { encodeReply } from './wire/rpc-replies.ts';
-import type { RestoreRequest, RpcRequest } from './wire/rpc-requests.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import type { ManagingCommand } from '../../../state/commands.ts';
+import type { Reply } from '../../../api/replies.ts';
+import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
+import type { RestoreRequest, RpcRequest } from '../../../api/rpc/rpc-requests.ts';
 import type { RpcCall } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';

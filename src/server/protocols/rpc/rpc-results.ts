@@ -1,7 +1,7 @@
-import { RingQueue } from '../../base/ring-queue.ts';
-import type { OpResult } from '../../kv/replies.ts';
-import { clientFeature } from './wire/rpc-handshake.ts';
-import { encodeReply } from './wire/rpc-replies.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
+import type { OpResult } from '../../../api/replies.ts';
+import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
+import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import { fittingReply } from './rpc-records.ts';
 import type { CommandOutcome } from '../../service/kv-service.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
-import { decodeReply } from './wire/rpc-replies.ts';
-import { encodeRequest, type Op } from './wire/rpc-requests.ts';
-import { RpcBench, set, type RpcTestClient } from './connection.test-support.ts';
+import { AccessScript, known } from '#test/support/state/access/access-script.js';
+import { decodeReply } from '../../../api/rpc/rpc-replies.ts';
+import { encodeRequest, type Op } from '../../../api/rpc/rpc-requests.ts';
+import { RpcBench, set, type RpcTestClient } from '#test/support/server/protocols/rpc/connection.js';
 
 const remove: Op = { op: 'delete', key: 'lock', version: 0 };
 

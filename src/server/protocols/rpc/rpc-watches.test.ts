@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
-import { AccessScript } from '../../kv/access/access-script.test-support.ts';
-import { decodeReply, parseReply, type RpcWatchPage } from './wire/rpc-replies.ts';
-import { encodeRequest, type Op } from './wire/rpc-requests.ts';
-import { MIB, RpcBench, set, type RpcTestClient } from './connection.test-support.ts';
+import { createPrng } from '../../../base/prng.ts';
+import { AccessScript } from '#test/support/state/access/access-script.js';
+import { decodeReply, parseReply, type RpcWatchPage } from '../../../api/rpc/rpc-replies.ts';
+import { encodeRequest, type Op } from '../../../api/rpc/rpc-requests.ts';
+import { MIB, RpcBench, set, type RpcTestClient } from '#test/support/server/protocols/rpc/connection.js';
 
 function write(bench: RpcBench, client: RpcTestClient, ops: readonly Op[]): void {
   client.batch(ops);

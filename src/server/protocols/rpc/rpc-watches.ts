@@ -1,16 +1,16 @@
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { rangeOf } from '../../kv/access/permissions.ts';
-import type { ChangeEvent } from '../../kv/change-event.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { rangeOf } from '../../../state/access/permissions.ts';
+import type { ChangeEvent } from '../../../state/change-event.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import { bytesOf, readChanges, type ChangePage } from '../../service/watch/pages.ts';
 import type { Watch } from '../../service/watch/watch.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import { oldRecordOf, recordOf } from './rpc-records.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { encodeReply, type RpcEvent, type RpcWatchPage } from './wire/rpc-replies.ts';
-import type { WatchRequest } from './wire/rpc-requests.ts';
+import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
+import { encodeReply, type RpcEvent, type RpcWatchPage } from '../../../api/rpc/rpc-replies.ts';
+import type { WatchRequest } from '../../../api/rpc/rpc-requests.ts';
 
 /** Encoding more events at once would delay other requests. */
 const PAGE_LIMITS = { changesMax: 1_024, bytesMax: rpcLimits.pageBytesMax };

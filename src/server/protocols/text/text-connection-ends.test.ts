@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { makeServer, TestClient } from './connection.test-support.ts';
+import { makeServer, TestClient } from '#test/support/server/protocols/text/connection.js';
 
 test('a client that half-closes gets its replies before the connection closes', () => {
   const server = makeServer();

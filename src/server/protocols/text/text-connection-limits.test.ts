@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FirstByteConnection } from '../first-byte-connection.ts';
-import { FakeStream, makeServer, requestTimeoutMs, TestClient } from './connection.test-support.ts';
+import {
+  FakeStream,
+  makeServer,
+  requestTimeoutMs,
+  TestClient,
+} from '#test/support/server/protocols/text/connection.js';
 import { TextConnection } from './text-connection.ts';
 
 const setOf = (key: string, bytes: number): string => `set ${key} 0 ${bytes}\r\n${'v'.repeat(bytes)}\r\n`;

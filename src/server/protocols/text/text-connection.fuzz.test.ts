@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { makeServer, TestClient } from './connection.test-support.ts';
+import { makeServer, TestClient } from '#test/support/server/protocols/text/connection.js';
 
 const key = fc.constantFrom('a', 'b', 'c');
 const noreply = fc.constantFrom('', ' noreply');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { makeServer, requestTimeoutMs, TestClient } from './connection.test-support.ts';
+import { makeServer, requestTimeoutMs, TestClient } from '#test/support/server/protocols/text/connection.js';
 import { textDialects } from './wire/text-dialects.ts';
 import type { WriteOp } from '../../service/kv-service.ts';
 

@@ -1,5 +1,5 @@
-import { assert } from '../../base/assert.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { assert } from '../../../base/assert.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';
@@ -12,7 +12,7 @@ import type {
   WriteOp,
   WriteResult,
 } from '../../service/kv-service.ts';
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import type { TextDialect } from './wire/text-dialects.ts';
 import { TextParser } from './wire/text-parser.ts';
 import { TextReplies } from './wire/text-replies.ts';

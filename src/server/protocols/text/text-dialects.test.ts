@@ -3,7 +3,12 @@ import { test } from 'node:test';
 import { textDialects, type TextDialectName } from './wire/text-dialects.ts';
 import { LeaderWatch } from '../../listeners/leader-watch.ts';
 import { Redirects } from '../../listeners/redirects.ts';
-import { makeServer, requestTimeoutMs, TestClient, type TestServer } from './connection.test-support.ts';
+import {
+  makeServer,
+  requestTimeoutMs,
+  TestClient,
+  type TestServer,
+} from '#test/support/server/protocols/text/connection.js';
 
 const ownId = 1;
 const address = { id: 2, host: 'there', port: 8102 };

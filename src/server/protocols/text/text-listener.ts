@@ -1,4 +1,4 @@
-import { RPC_PREAMBLE } from '../rpc/wire/rpc-handshake.ts';
+import { RPC_PREAMBLE } from '../../../api/rpc/rpc-handshake.ts';
 import type { TextDialect } from './wire/text-dialects.ts';
 import { textRequestLimits } from './wire/text-requests.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';

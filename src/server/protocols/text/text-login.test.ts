@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { LeaderWatch } from '../../listeners/leader-watch.ts';
 import { Redirects } from '../../listeners/redirects.ts';
-import { makeServer, ManualClock, TestClient } from './connection.test-support.ts';
+import { makeServer, ManualClock, TestClient } from '#test/support/server/protocols/text/connection.js';
 import { textDialectNames, textDialects } from './wire/text-dialects.ts';
 
 /** A server that requires authentication, in one dialect. */

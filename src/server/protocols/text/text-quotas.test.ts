@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { makeServer, ManualClock, TestClient } from './connection.test-support.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { makeServer, ManualClock, TestClient } from '#test/support/server/protocols/text/connection.js';
 import { textDialects } from './wire/text-dialects.ts';
 
 test('a request that exceeds a quota gets ERR_QUOTA and has no effect', () => {

@@ -1,7 +1,7 @@
-import { ADMIN, ADMIN_GRANTS, type AccessView, type User } from '../../kv/access/access.ts';
-import type { QuotaView } from '../../kv/quotas.ts';
-import type { ShownQuota } from '../../kv/access/access-change.ts';
-import type { AccessPage, ShownRole, ShownUser } from '../../wire/access-page.ts';
+import { ADMIN, ADMIN_GRANTS, type AccessView, type User } from '../../../state/access/access.ts';
+import type { QuotaView } from '../../../state/keys/quotas.ts';
+import type { ShownQuota } from '../../../api/access-change.ts';
+import type { AccessPage, ShownRole, ShownUser } from '../../../api/wire/access-page.ts';
 import type { Gate } from './gate.ts';
 import type { Principal } from './principal.ts';
 

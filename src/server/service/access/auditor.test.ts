@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type AccessChange } from '../../kv/access/access-change.ts';
-import { oneKey, type Transaction } from '../../kv/transactions/transaction.ts';
+import { type AccessChange } from '../../../api/access-change.ts';
+import { oneKey, type Transaction } from '../../../api/transaction.ts';
 import type { WriteOp } from '../kv-service.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from './guarded-store.test-support.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import type { Principal } from './principal.ts';
 
 const peer = { address: '10.0.0.7', certificate: null };

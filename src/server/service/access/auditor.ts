@@ -1,11 +1,11 @@
-import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
-import type { Clock } from '../../base/clock.ts';
-import type { AccessChange, KeyRange } from '../../kv/access/access-change.ts';
-import { rowOf } from '../../kv/operations.ts';
-import { isKeyOp, type Op } from '../../kv/ops.ts';
-import type { KeyAccess, RedisRequest } from '../../kv/redis/request.ts';
-import { namedKeys, type NamedKey } from '../../kv/redis/table.ts';
-import { oneKey, onlyKeyOf, type Transaction } from '../../kv/transactions/transaction.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../base/byte-strings.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { AccessChange, KeyRange } from '../../../api/access-change.ts';
+import { rowOf } from '../../../api/operations.ts';
+import { isKeyOp, type Op } from '../../../api/ops.ts';
+import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
+import { namedKeys, type NamedKey } from '../../../state/redis/table.ts';
+import { oneKey, onlyKeyOf, type Transaction } from '../../../api/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
 

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { KvraftError } from '../../base/errors.ts';
-import { Guard } from '../../base/guard.ts';
-import type { PasswordHasher } from '../../base/password-hash.ts';
-import { makeToken } from '../../base/token.ts';
-import { type AccessChange } from '../../kv/access/access-change.ts';
-import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
-import { encodeCommand, SERVER } from '../../kv/commands.ts';
-import { KvStateMachine } from '../../kv/machine.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import type { Credentials } from '../../wire/credentials.ts';
-import { ManualClock } from '../../protocols/text/connection.test-support.ts';
-import { gateTo } from './gate.test-support.ts';
+import type { KvraftError } from '../../../base/errors.ts';
+import { Guard } from '../../../base/guard.ts';
+import type { PasswordHasher } from '../../../base/password-hash.ts';
+import { makeToken } from '../../../base/token.ts';
+import { type AccessChange } from '../../../api/access-change.ts';
+import { AccessScript, known } from '#test/support/state/access/access-script.js';
+import { encodeCommand, SERVER } from '../../../state/commands.ts';
+import { KvStateMachine } from '../../../state/machine.ts';
+import { MemoryStorage } from '../../../state/memory-storage.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import { gateTo } from '#test/support/server/service/access/gate.js';
 import type { Principal } from './principal.ts';
-import { TestService } from '../service.test-support.ts';
+import { TestService } from '#test/support/server/service/service.js';
 
 class Bench {
   readonly clock = new ManualClock();

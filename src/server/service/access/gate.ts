@@ -1,17 +1,17 @@
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { PasswordHash, PasswordHasher } from '../../base/password-hash.ts';
-import { isSecretOf, parseToken } from '../../base/token.ts';
-import type { AccessView } from '../../kv/access/access.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
-import type { QuotaView } from '../../kv/quotas.ts';
-import type { ReadOutcome } from '../../replica/replicator.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { PasswordHash, PasswordHasher } from '../../../base/password-hash.ts';
+import { isSecretOf, parseToken } from '../../../base/token.ts';
+import type { AccessView } from '../../../state/access/access.ts';
+import type { KvStateMachine } from '../../../state/machine.ts';
+import type { QuotaView } from '../../../state/keys/quotas.ts';
+import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
 import type { Peer } from './peer.ts';
 import type { Audit } from './audit.ts';
 import { LeaseHolders } from './lease-holders.ts';
 import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
-import type { Credentials } from '../../wire/credentials.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import { Principal, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
 import { Auditor } from './auditor.ts';
 

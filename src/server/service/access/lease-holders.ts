@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.ts';
-import type { Op } from '../../kv/ops.ts';
-import type { OpResult } from '../../kv/replies.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Op } from '../../../api/ops.ts';
+import type { OpResult } from '../../../api/replies.ts';
 import type { Principal } from './principal.ts';
 
 /** The client that keeps a lease alive. */

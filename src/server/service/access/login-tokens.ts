@@ -6,9 +6,9 @@
  * is also invalid if the parent was revoked while the token was on its way into the log.
  */
 import { createHash } from 'node:crypto';
-import { makeToken } from '../../base/token.ts';
-import type { UserChange } from '../../kv/access/access-change.ts';
-import type { User } from '../../kv/access/access.ts';
+import { makeToken } from '../../../base/token.ts';
+import type { UserChange } from '../../../api/access-change.ts';
+import type { User } from '../../../state/access/access.ts';
 
 const PARENT = /of([0-9a-f]{12})$/;
 

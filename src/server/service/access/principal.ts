@@ -1,10 +1,10 @@
-import { KvraftError } from '../../base/errors.ts';
-import { unguarded, type Guard } from '../../base/guard.ts';
-import type { PasswordHash } from '../../base/password-hash.ts';
-import type { AccessView } from '../../kv/access/access.ts';
-import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../kv/access/permissions.ts';
-import type { PermissionLevel } from '../../kv/access/access-change.ts';
-import { SERVER } from '../../kv/commands.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { unguarded, type Guard } from '../../../base/guard.ts';
+import type { PasswordHash } from '../../../base/password-hash.ts';
+import type { AccessView } from '../../../state/access/access.ts';
+import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
+import type { PermissionLevel } from '../../../api/access-change.ts';
+import { SERVER } from '../../../state/commands.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Permissions } from '../../kv/access/permissions.ts';
-import { open, run, register, set } from '../../kv/kv.test-support.ts';
+import { Permissions } from '../../../state/access/permissions.ts';
+import { open, run, register, set } from '#test/support/state/kv.js';
 import { readableRange } from './readable-range.ts';
 
 const letter = fc.constantFrom('a', 'b', '\xff');

@@ -1,5 +1,5 @@
-import type { Permissions } from '../../kv/access/permissions.ts';
-import type { RangeEntry, RangePage, RangeQuery } from '../../kv/range.ts';
+import type { Permissions } from '../../../state/access/permissions.ts';
+import type { RangeEntry, RangePage, RangeQuery } from '../../../state/keys/range.ts';
 
 /** The maximum number of readable subranges that one page covers. */
 const PARTS_MAX = 256;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QuotaLimits } from '../../kv/access/access-change.ts';
-import { AccessScript } from '../../kv/access/access-script.test-support.ts';
-import { KvStateMachine } from '../../kv/machine.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import { ManualClock } from '../../protocols/text/connection.test-support.ts';
-import { TestService } from '../service.test-support.ts';
+import type { QuotaLimits } from '../../../api/access-change.ts';
+import { AccessScript } from '#test/support/state/access/access-script.js';
+import { KvStateMachine } from '../../../state/machine.ts';
+import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+import { TestService } from '#test/support/server/service/service.js';
 
 class Bench {
   readonly clock = new ManualClock();

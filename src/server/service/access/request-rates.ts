@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { HeldQuota, QuotaView } from '../../kv/quotas.ts';
-import type { KeyRange } from '../../kv/access/access-change.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { HeldQuota, QuotaView } from '../../../state/keys/quotas.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
 
 const MS_PER_S = 1_000;
 

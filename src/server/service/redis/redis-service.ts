@@ -1,6 +1,6 @@
-import type { Clock } from '../../base/clock.ts';
-import type { KvraftError } from '../../base/errors.ts';
-import { countsCommand, eventsCommand } from '../../kv/redis/commands/pubsub.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { KvraftError } from '../../../base/errors.ts';
+import { countsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
 import type { WriteOp, WriteOutcome } from '../requests.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { RedisClients } from './clients.ts';

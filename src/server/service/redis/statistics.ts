@@ -1,4 +1,4 @@
-import { textOf } from '../../base/byte-strings.ts';
+import { textOf } from '../../../base/byte-strings.ts';
 
 /** As in Redis, the number of error codes is limited, because a script can return any. */
 const ERROR_CODES_MAX = 128;

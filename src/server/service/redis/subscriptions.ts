@@ -1,7 +1,7 @@
-import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { RingQueue } from '../../base/ring-queue.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
 import {
   CHANNEL,
   channelKey,
@@ -9,7 +9,7 @@ import {
   PATTERN,
   SUBSCRIPTIONS_TTL_MS,
   type Message,
-} from '../../kv/redis/pubsub.ts';
+} from '../../../state/redis/pubsub.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
 

@@ -1,7 +1,7 @@
-import type { KvraftError } from '../../base/errors.ts';
-import type { CollectionType } from '../../kv/records.ts';
-import type { RedisRequest } from '../../kv/redis/request.ts';
-import { namedKeys } from '../../kv/redis/table.ts';
+import type { KvraftError } from '../../../base/errors.ts';
+import type { CollectionType } from '../../../state/keys/records.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
+import { namedKeys } from '../../../state/redis/table.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WriteOp } from '../requests.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';

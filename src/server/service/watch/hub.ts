@@ -1,8 +1,8 @@
-import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { ANY_KEY, type Change } from '../../kv/change-event.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
+import { ANY_KEY, type Change } from '../../../state/change-event.ts';
+import type { KvStateMachine } from '../../../state/machine.ts';
 import { PrefixIndex } from './prefix-index.ts';
 
 /** The limits on changes and approximate bytes in one read of the history. */

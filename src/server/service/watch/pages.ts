@@ -2,9 +2,9 @@
  * The readers that turn a watch's next changes into a page for its client. Each reads a bounded amount, and
  * applies the read scope.
  */
-import type { KeyRange } from '../../kv/access/access-change.ts';
-import { ANY_KEY, type Change, type ChangeEvent } from '../../kv/change-event.ts';
-import { intersectionOf } from '../../kv/transactions/transaction.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
+import { ANY_KEY, type Change, type ChangeEvent } from '../../../state/change-event.ts';
+import { intersectionOf } from '../../../api/transaction.ts';
 import type { WatchHub } from './hub.ts';
 import type { ReadScope } from './read-scope.ts';
 

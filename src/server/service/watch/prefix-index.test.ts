@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
+import { createPrng } from '../../../base/prng.ts';
 import { PrefixIndex, prefixesOf } from './prefix-index.ts';
 
 test('a lookup returns the items with a prefix of the key, after any additions and deletions', () => {

@@ -1,6 +1,6 @@
-import { PrefixTree } from '../../base/prefix-tree.ts';
-import type { KeyRange } from '../../kv/access/access-change.ts';
-import { prefixEnd } from '../../kv/transactions/transaction.ts';
+import { PrefixTree } from '../../../base/prefix-tree.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
+import { prefixEnd } from '../../../api/transaction.ts';
 
 /** Items indexed by key prefixes. A lookup takes at most one pass over the key, regardless of the number of items. */
 export class PrefixIndex<T extends { readonly prefixes: readonly string[] }> {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { KvraftError } from '../../base/errors.ts';
-import type { KeyRange } from '../../kv/access/access-change.ts';
-import type { Permissions } from '../../kv/access/permissions.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
+import type { Permissions } from '../../../state/access/permissions.ts';
 import { denied, unauthenticated, type Principal } from '../access/principal.ts';
 
 const UNSET = 0;

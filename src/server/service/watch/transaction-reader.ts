@@ -1,6 +1,6 @@
-import type { Change, ChangeEvent } from '../../kv/change-event.ts';
-import type { RecordView } from '../../kv/records.ts';
-import type { KeyRange } from '../../kv/transactions/transaction.ts';
+import type { Change, ChangeEvent } from '../../../state/change-event.ts';
+import type { RecordView } from '../../../state/keys/records.ts';
+import type { KeyRange } from '../../../api/transaction.ts';
 import { bytesOf, hiddenRanges, type ChangePage, type Cursor, type PageLimits } from './pages.ts';
 
 /** The approximate heap overhead of a change that is held back. */

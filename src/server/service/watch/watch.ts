@@ -1,7 +1,7 @@
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { KeyRange } from '../../kv/access/access-change.ts';
-import type { ReadOutcome } from '../../replica/replicator.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
+import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Watcher, WatchHub } from './hub.ts';

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { KeyRange } from '../../kv/access/access-change.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { KeyRange } from '../../../api/access-change.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessOptions } from '../requests.ts';
 import type { WatchHub, Watcher } from './hub.ts';

@@ -3,8 +3,8 @@ import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { KEY, keysAt, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { parseInteger } from '../numbers.ts';
-import type { Reply } from '../reply.ts';
+import { parseInteger } from '../../../api/redis/numbers.ts';
+import type { Reply } from '../../../api/redis/reply.ts';
 import { byteRange, overwritten, update } from './strings.ts';
 
 export const bitCommands: readonly Command[] = [

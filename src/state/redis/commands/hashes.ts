@@ -3,7 +3,7 @@ import { arityError, fail, int64, option, type Args } from '../arguments.ts';
 import { Dictionary } from '../collection.ts';
 import { KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { map, OK, type Reply } from '../reply.ts';
+import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { randomEntries, scanDictionary } from './scanning.ts';
 import { floatSum, longDouble, sum } from './strings.ts';
 

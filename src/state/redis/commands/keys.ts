@@ -13,9 +13,9 @@ import {
 import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { literalPrefix } from '../glob.ts';
-import { INT64_MAX, INT64_MIN } from '../numbers.ts';
-import { OK, status, type Reply } from '../reply.ts';
-import { DATABASES } from '../request.ts';
+import { INT64_MAX, INT64_MIN } from '../../../api/redis/numbers.ts';
+import { OK, status, type Reply } from '../../../api/redis/reply.ts';
+import { DATABASES } from '../../../api/redis/request.ts';
 import { matches, scanOptions } from './scanning.ts';
 
 /** RANDOMKEY chooses among this many of the first keys, because the store cannot find a key by its position. */

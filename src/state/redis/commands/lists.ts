@@ -3,7 +3,7 @@ import { arityError, atLeast, choice, count, fail, indexRange, integer, option }
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
 import { blockingWrite, KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { NULL_ARRAY, OK, type Reply } from '../reply.ts';
+import { NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
 import type { Tree } from '../tree.ts';
 import { blockingPopCommand, multiPopCommands } from './pops.ts';
 

@@ -2,7 +2,7 @@
 import { atLeast, choice, syntaxError, timeoutMs, type Args } from '../arguments.ts';
 import { blockingWrite, countedKeys, keysAt, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { NULL_ARRAY, type Reply } from '../reply.ts';
+import { NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 
 /** Removes up to `count` elements from a key. `end` is 0 for its start, and 1 for its end. */
 type Pop = (db: Database, key: string, end: number, count: number) => Reply[];

@@ -4,7 +4,7 @@ import { fail, type Args } from '../arguments.ts';
 import { logged, NO_KEYS, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { CHANNEL, channelKey, normalizeEvents, SHARD_CHANNEL, type Message, type PubSub } from '../pubsub.ts';
-import type { Reply } from '../reply.ts';
+import type { Reply } from '../../../api/redis/reply.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 export const pubsubCommands: readonly Command[] = [

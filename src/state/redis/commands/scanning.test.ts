@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertError, Redis } from '../redis.test-support.ts';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
 test('NOVALUES and NOSCORES leave only the names, each for its own type', () => {
   const redis = new Redis();

@@ -3,7 +3,7 @@ import { fail, integer, option, signedCount, syntaxError, type Args } from '../a
 import { Dictionary } from '../collection.ts';
 import type { Database } from '../database.ts';
 import { matchesGlob } from '../glob.ts';
-import { double, type Reply } from '../reply.ts';
+import { double, type Reply } from '../../../api/redis/reply.ts';
 import { decodeScore } from '../sorted-set.ts';
 import { COST } from '../work.ts';
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../../base/limits.ts';
-import { checkSaved } from '../../kv.test-support.ts';
+import { checkSaved } from '#test/support/state/kv.js';
 import { namespaces, prefixRange } from '../../namespaces.ts';
 import { sha1Of } from '../lua/script-store.ts';
-import { assertError, Redis, type Parsed } from '../redis.test-support.ts';
+import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
 import { UNITS_PER_MS } from '../work.ts';
 
 const exists = (redis: Redis, ...sources: string[]): Parsed =>

@@ -5,7 +5,7 @@ import type { Database } from '../database.ts';
 import { luaEngine } from '../lua/load.ts';
 import type { ScriptHost } from '../lua/redis-library.ts';
 import * as store from '../lua/script-store.ts';
-import { OK, RedisError, type Reply, status } from '../reply.ts';
+import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 type FindCommand = (args: readonly string[]) => Command | RedisError | null;

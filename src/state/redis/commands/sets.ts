@@ -4,8 +4,8 @@ import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } fro
 import { Dictionary } from '../collection.ts';
 import { ALL_KEYS, countedKeys, KEY, read, STORE_KEYS, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { parseInt64 } from '../numbers.ts';
-import { set, type Reply } from '../reply.ts';
+import { parseInt64 } from '../../../api/redis/numbers.ts';
+import { set, type Reply } from '../../../api/redis/reply.ts';
 import { costOfBytes, costOfSorting } from '../work.ts';
 import { sample, scanDictionary } from './scanning.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Redis } from '../redis.test-support.ts';
+import { Redis } from '#test/support/state/redis/redis.js';
 
 test('a range of members works with different scores, if both have the same order', () => {
   const redis = new Redis();

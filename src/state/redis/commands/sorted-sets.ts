@@ -3,8 +3,8 @@ import { count, fail, float, indexRange, integer, option, syntaxError } from '..
 import { arityError, type Args } from '../arguments.ts';
 import { KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { formatDouble, parseDouble } from '../numbers.ts';
-import { double, NULL_ARRAY, type Reply } from '../reply.ts';
+import { formatDouble, parseDouble } from '../../../api/redis/numbers.ts';
+import { double, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 import { decodeScore, SortedSet, type Scored } from '../sorted-set.ts';
 import { blockingPopCommand, multiPopCommands } from './pops.ts';
 import { pairs, randomEntries, scanDictionary } from './scanning.ts';

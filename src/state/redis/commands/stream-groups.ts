@@ -2,7 +2,7 @@
 import { atLeast, choice, fail, integer, option, type Args } from '../arguments.ts';
 import { blockingWrite, KEY, keysAt, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { OK, RedisError, type Reply } from '../reply.ts';
+import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, looseId, parseId, strictId } from '../stream.ts';
 import type { Consumer, Entry, Group, Stream, StreamId } from '../stream.ts';
 import { readOptionsOf, readReply, STREAM_KEYS, streamAt, type ReadOptions } from './streams.ts';

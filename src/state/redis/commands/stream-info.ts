@@ -2,7 +2,7 @@
 import { integer, option, syntaxError, type Args } from '../arguments.ts';
 import { KEY, keysAt, read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { map, NULL_ARRAY, type Reply } from '../reply.ts';
+import { map, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, type Group, type Stream } from '../stream.ts';
 import { groupAt, namedGroup, subcommandSyntaxError } from './stream-groups.ts';
 import { existingStream, nodeCount } from './streams.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertError, Redis, type Parsed } from '../redis.test-support.ts';
+import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
 
 /** The value of a field in the first item of an XINFO reply. */
 function infoField(reply: Parsed, name: string): Parsed | undefined {

@@ -3,7 +3,7 @@ import { limits } from '../../../base/limits.ts';
 import { arityError, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { blockingRead, KEY, NO_KEYS, read, write, type Command, type KeySpec } from '../command.ts';
 import type { Database } from '../database.ts';
-import { map, NULL_ARRAY, OK, type Reply } from '../reply.ts';
+import { map, NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, PART_MAX, Stream, strictId } from '../stream.ts';
 import type { Entry, StreamId } from '../stream.ts';
 

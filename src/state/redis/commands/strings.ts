@@ -18,8 +18,8 @@ import {
   INT64_MIN,
   parseLongDouble,
   type LongDouble,
-} from '../numbers.ts';
-import { map, OK, type Reply } from '../reply.ts';
+} from '../../../api/redis/numbers.ts';
+import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
 
 export const stringCommands: readonly Command[] = [

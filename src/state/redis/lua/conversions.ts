@@ -1,6 +1,15 @@
 /** Converts between Redis replies and Lua values, by the rules of Redis 7.2. */
-import { formatDouble } from '../numbers.ts';
-import { double, isList, map, RedisError, type Reply, type RespVersion, set, status } from '../reply.ts';
+import { formatDouble } from '../../../api/redis/numbers.ts';
+import {
+  double,
+  isList,
+  map,
+  RedisError,
+  type Reply,
+  type RespVersion,
+  set,
+  status,
+} from '../../../api/redis/reply.ts';
 import { COST } from '../work.ts';
 import { beforeNul, BOOLEAN, type Lua, NIL, NUMBER, STRING, TABLE, toLong } from './lua.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
-import { encodeReply } from '../reply.ts';
+import { encodeReply } from '../../../api/redis/reply.ts';
 import { Aborted, ChargedScripts } from '../work.ts';
 import { defaultJsonSettings, pushCjson } from './cjson.ts';
 import { cmsgpackLibrary } from './cmsgpack.ts';
@@ -10,7 +10,13 @@ import { LuaEngine } from './engine.ts';
 import { readLuaModule } from './load.ts';
 import { GLOBALS, Lua } from './lua.ts';
 import { api } from './sandbox.ts';
-import { DEEP_SCRIPTS, fixedCases, outcomeOf, randomCase, REVEALING } from './scripts.test-support.ts';
+import {
+  DEEP_SCRIPTS,
+  fixedCases,
+  outcomeOf,
+  randomCase,
+  REVEALING,
+} from '#test/support/state/redis/lua/scripts.js';
 import { baseLibrary } from './standard-library.ts';
 
 const wasm = readLuaModule(() => undefined);

@@ -4,7 +4,7 @@
  * See docs/adr/0036-lua-scripts.md.
  */
 import { assert } from '../../../base/assert.ts';
-import type { Reply } from '../reply.ts';
+import type { Reply } from '../../../api/redis/reply.ts';
 import type { ChargedScripts } from '../work.ts';
 import { bitLibrary } from './bit.ts';
 import { defaultJsonSettings, type JsonSettings, pushCjson } from './cjson.ts';

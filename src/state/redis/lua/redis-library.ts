@@ -1,5 +1,5 @@
 /** The `redis` table, through which a script runs commands. */
-import { RedisError, type Reply, type RespVersion } from '../reply.ts';
+import { RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import { COST, type ChargedScripts } from '../work.ts';
 import { formatArgument, pushError, pushReply } from './conversions.ts';
 import { beforeNul, type Library, type Lua, NUMBER, STRING, toLong } from './lua.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory, type Verdict } from '../checker.ts';
 import type { Operation } from '../history.ts';
-import { append, get, history, put } from '../handmade.test-support.ts';
+import { append, get, history, put } from '#test/support/verification/linearizability/handmade.js';
 import { textOfBytes } from '../text.ts';
 
 const verdictOf = (...operations: Operation[]): Verdict =>

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory, type Verdict } from '../checker.ts';
 import type { Operation, OperationResult } from '../history.ts';
-import { history, operation, type Span } from '../handmade.test-support.ts';
+import { history, operation, type Span } from '#test/support/verification/linearizability/handmade.js';
 
 const checkWith = (clockToleranceMs: number, operations: readonly Operation[]): Verdict =>
   checkHistory(history(operations, { model: 'versioned', clockToleranceMs })).verdict;

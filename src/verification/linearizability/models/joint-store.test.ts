@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng, type Prng } from '../../../base/prng.ts';
 import { checkHistory, type Verdict } from '../checker.ts';
-import { history, operation, type Span } from '../handmade.test-support.ts';
+import { history, operation, type Span } from '#test/support/verification/linearizability/handmade.js';
 import type { Invocation, KeyCondition, Operation, OperationResult } from '../history.ts';
 import { transactionOf } from '../transactions.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory, type Verdict } from '../checker.ts';
 import type { Operation } from '../history.ts';
-import { get, history, put } from '../handmade.test-support.ts';
+import { get, history, put } from '#test/support/verification/linearizability/handmade.js';
 
 const verdictOf = (...operations: Operation[]): Verdict =>
   checkHistory(history(operations, { model: 'register' })).verdict;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkHistory } from '../checker.ts';
-import { generateHistory } from '../generator.test-support.ts';
-import { get, history, put } from '../handmade.test-support.ts';
+import { generateHistory } from '#test/support/verification/linearizability/generator.js';
+import { get, history, put } from '#test/support/verification/linearizability/handmade.js';
 import type { History, Operation } from '../history.ts';
 import {
   barAt,

@@ -1,4 +1,4 @@
-import type { AccessChange } from '../../../kv/access/access-change.ts';
+import type { AccessChange } from '../../../api/access-change.ts';
 import type { Outcome } from '../../../base/errors.ts';
 import { PermissionsModel, type Login } from './permissions-model.ts';
 

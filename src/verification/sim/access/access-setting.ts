@@ -1,6 +1,6 @@
 import type { Outcome } from '../../../base/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
-import type { Op } from '../../../kv/ops.ts';
+import type { Op } from '../../../api/ops.ts';
 import type { Transcript } from '../transcript.ts';
 import type { WorldOptions } from '../world-options.ts';
 import type { AccessLog } from './access-log.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Prng } from '../../../base/prng.ts';
-import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
-import type { Credentials } from '../../../wire/credentials.ts';
+import type { AccessChange, Grants } from '../../../api/access-change.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import type { Login } from './permissions-model.ts';
 
 /** The key prefixes that permissions are granted on. */

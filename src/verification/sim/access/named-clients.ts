@@ -1,9 +1,9 @@
 import { createPrng, type Prng } from '../../../base/prng.ts';
 import type { Outcome } from '../../../base/errors.ts';
-import type { AccessChange } from '../../../kv/access/access-change.ts';
-import type { KvStateMachine } from '../../../kv/machine.ts';
-import type { RangePage } from '../../../kv/range.ts';
-import { prefixEnd } from '../../../kv/transactions/transaction.ts';
+import type { AccessChange } from '../../../api/access-change.ts';
+import type { KvStateMachine } from '../../../state/machine.ts';
+import type { RangePage } from '../../../state/keys/range.ts';
+import { prefixEnd } from '../../../api/transaction.ts';
 import type { SimRpcServer, ClientCluster } from '../rpc-server.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { Transcript } from '../transcript.ts';

@@ -1,4 +1,4 @@
-import type { AccessChange, Grants, PermissionLevel } from '../../../kv/access/access-change.ts';
+import type { AccessChange, Grants, PermissionLevel } from '../../../api/access-change.ts';
 
 /** How a client authenticates. */
 export type Login =

@@ -1,10 +1,10 @@
 import type { KvraftError } from '../../../base/errors.ts';
 import type { ClientCore } from '../../../client/core.ts';
 import type { CallOutcome } from '../../../client/pending-call.ts';
-import { type AccessChange } from '../../../kv/access/access-change.ts';
-import type { Op } from '../../../kv/ops.ts';
-import { parseReply, type RpcRangePage, type RpcWatchPage } from '../../../protocols/rpc/wire/rpc-replies.ts';
-import { prefixEnd, type RpcRequest } from '../../../protocols/rpc/wire/rpc-requests.ts';
+import { type AccessChange } from '../../../api/access-change.ts';
+import type { Op } from '../../../api/ops.ts';
+import { parseReply, type RpcRangePage, type RpcWatchPage } from '../../../api/rpc/rpc-replies.ts';
+import { prefixEnd, type RpcRequest } from '../../../api/rpc/rpc-requests.ts';
 import { SimFailure } from '../failure.ts';
 import type { TypedClient } from '../typed-client.ts';
 import type { Span } from './access-log.ts';

@@ -1,7 +1,7 @@
 import type { KvraftError } from '../../../base/errors.ts';
-import type { Gate } from '../../../service/access/gate.ts';
-import type { Principal } from '../../../service/access/principal.ts';
-import type { WriteOutcome } from '../../../service/kv-service.ts';
+import type { Gate } from '../../../server/service/access/gate.ts';
+import type { Principal } from '../../../server/service/access/principal.ts';
+import type { WriteOutcome } from '../../../server/service/kv-service.ts';
 import { SimFailure } from '../failure.ts';
 import type { SimProcess } from '../process.ts';
 import type { ClientServer, SimRpcServer } from '../rpc-server.ts';

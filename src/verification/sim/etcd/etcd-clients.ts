@@ -1,12 +1,12 @@
 import { createPrng, type Prng } from '../../../base/prng.ts';
-import { filled, write } from '../../../protocols/etcd/answers/calling.ts';
+import { filled, write } from '../../../server/protocols/etcd/answers/calling.ts';
 
 import {
   CompactionRequest,
   DeleteRangeRequest,
   PutRequest,
   RangeRequest,
-} from '../../../protocols/etcd/wire/messages/kv.ts';
+} from '../../../server/protocols/etcd/wire/messages/kv.ts';
 import {
   answersOf,
   checkHistory,

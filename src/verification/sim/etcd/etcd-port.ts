@@ -1,12 +1,16 @@
-import { EtcdError, grpcCode, refusal } from '../../../protocols/etcd/etcd-error.ts';
-import { revisionOf, type EtcdBackend, type EtcdCluster } from '../../../protocols/etcd/etcd-backend.ts';
-import type { Answers, Call } from '../../../protocols/etcd/calls.ts';
-import { within } from '../../../protocols/etcd/answers/calling.ts';
-import { kvAnswers } from '../../../protocols/etcd/answers/kv-answers.ts';
-import type { Draft } from '../../../protocols/etcd/wire/message.ts';
+import { EtcdError, grpcCode, refusal } from '../../../server/protocols/etcd/etcd-error.ts';
+import {
+  revisionOf,
+  type EtcdBackend,
+  type EtcdCluster,
+} from '../../../server/protocols/etcd/etcd-backend.ts';
+import type { Answers, Call } from '../../../server/protocols/etcd/calls.ts';
+import { within } from '../../../server/protocols/etcd/answers/calling.ts';
+import { kvAnswers } from '../../../server/protocols/etcd/answers/kv-answers.ts';
+import type { Draft } from '../../../server/protocols/etcd/wire/message.ts';
 import type { KvraftError } from '../../../base/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
-import type { Principal } from '../../../service/access/principal.ts';
+import type { Principal } from '../../../server/service/access/principal.ts';
 import { TYPED_USER } from '../access/named-clients.ts';
 import { callServer, type Ending } from '../call-server.ts';
 import { SimFailure } from '../failure.ts';

@@ -1,14 +1,14 @@
 import type { Prng } from '../../../base/prng.ts';
-import { filled } from '../../../protocols/etcd/answers/calling.ts';
-import type { Receiver, Stream } from '../../../protocols/etcd/calls.ts';
-import type { Draft, ValueOf } from '../../../protocols/etcd/wire/message.ts';
-import { RangeRequest, type RangeResponse } from '../../../protocols/etcd/wire/messages/kv.ts';
+import { filled } from '../../../server/protocols/etcd/answers/calling.ts';
+import type { Receiver, Stream } from '../../../server/protocols/etcd/calls.ts';
+import type { Draft, ValueOf } from '../../../server/protocols/etcd/wire/message.ts';
+import { RangeRequest, type RangeResponse } from '../../../server/protocols/etcd/wire/messages/kv.ts';
 import {
   WatchCreateRequest,
   WatchRequest,
   type WatchResponse,
-} from '../../../protocols/etcd/wire/messages/watch.ts';
-import { WatchStream } from '../../../protocols/etcd/watch/watch-stream.ts';
+} from '../../../server/protocols/etcd/wire/messages/watch.ts';
+import { WatchStream } from '../../../server/protocols/etcd/watch/watch-stream.ts';
 import { SimFailure } from '../failure.ts';
 import type { PastLog } from '../past-log.ts';
 import type { SimProcess } from '../process.ts';

@@ -1,8 +1,8 @@
 /** Converts history operations to etcd requests, and etcd responses to history results. Revisions serve as versions. */
 import type { Prng } from '../../../base/prng.ts';
-import { filled } from '../../../protocols/etcd/answers/calling.ts';
-import type { Draft, ValueOf } from '../../../protocols/etcd/wire/message.ts';
-import type { KeyValue } from '../../../protocols/etcd/wire/messages/header.ts';
+import { filled } from '../../../server/protocols/etcd/answers/calling.ts';
+import type { Draft, ValueOf } from '../../../server/protocols/etcd/wire/message.ts';
+import type { KeyValue } from '../../../server/protocols/etcd/wire/messages/header.ts';
 import {
   Compare,
   DeleteRangeRequest,
@@ -12,7 +12,7 @@ import {
   type ResponseOp,
   type TxnRequest,
   type TxnResponse,
-} from '../../../protocols/etcd/wire/messages/kv.ts';
+} from '../../../server/protocols/etcd/wire/messages/kv.ts';
 import {
   takenBranch,
   transactionOf,

@@ -1,11 +1,11 @@
 import { messageOf } from '../../../base/errors.ts';
 import { createPrng, type Prng } from '../../../base/prng.ts';
-import { isServerMessage, type PeerMessage } from '../../../net/transport.ts';
+import { isServerMessage, type PeerMessage } from '../../../replication/net/transport.ts';
 import { PrimaryBackupInvariants } from '../../invariants/primary-backup.ts';
-import { describeView } from '../../../primary-backup/describe.ts';
-import type { ViewState } from '../../../primary-backup/view-state.ts';
-import { VIEW_SERVER_IDS_FROM } from '../../../replica/view-server-ids.ts';
-import type { Position } from '../../../store/store.ts';
+import { describeView } from '../../../replication/primary-backup/describe.ts';
+import type { ViewState } from '../../../replication/primary-backup/view-state.ts';
+import { VIEW_SERVER_IDS_FROM } from '../../../replication/replica/view-server-ids.ts';
+import type { Position } from '../../../replication/store/store.ts';
 import { describePeerMessage } from '../describe-message.ts';
 import { SimFailure } from '../failure.ts';
 import type { MachineEvents, OpenParts, SimMachine } from '../machine.ts';

@@ -1,11 +1,11 @@
-import { KvStateMachine } from '../../../kv/machine.ts';
-import { Service } from '../../../service/service.ts';
-import { openViewServer, type OpenViewServer } from '../../../replica/view-server.ts';
+import { KvStateMachine } from '../../../state/machine.ts';
+import { Service } from '../../../server/service/service.ts';
+import { openViewServer, type OpenViewServer } from '../../../replication/replica/view-server.ts';
 import {
   openPrimaryBackup,
   type OpenPrimaryBackup,
   type PrimaryBackupTimings,
-} from '../../../replica/open-primary-backup.ts';
+} from '../../../replication/replica/open-primary-backup.ts';
 import { SimMachine, type MachineOptions, type OpenParts, type Surroundings } from '../machine.ts';
 import type { SimProcess } from '../process.ts';
 import { HISTORY_LIMITS, machineOptions } from '../world-options.ts';

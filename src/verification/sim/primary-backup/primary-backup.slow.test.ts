@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runSeeds } from '../run-seeds.test-support.ts';
+import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { runPrimaryBackupWorld } from './world.ts';
 
 /** Set `KVRAFT_SEEDS` to run more simulations. */

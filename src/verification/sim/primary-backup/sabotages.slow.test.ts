@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { find, play } from '../sabotage/sabotage.test-support.ts';
-import { primaryBackupSabotages } from './sabotages.test-support.ts';
+import { find, play } from '#test/support/verification/sim/sabotage/sabotage.js';
+import { primaryBackupSabotages } from '#test/support/verification/sim/primary-backup/sabotages.js';
 
 for (const sabotage of primaryBackupSabotages) {
   const { name, seedsMax } = sabotage;

@@ -1,5 +1,5 @@
-import type { ViewState } from '../../../primary-backup/view-state.ts';
-import { isAcknowledged, NO_VIEW_STATE } from '../../../primary-backup/view-state.ts';
+import type { ViewState } from '../../../replication/primary-backup/view-state.ts';
+import { isAcknowledged, NO_VIEW_STATE } from '../../../replication/primary-backup/view-state.ts';
 import { AnyStage } from '../scenarios/any-stage.ts';
 import { quietWorld } from '../scenarios/stage.ts';
 import { PrimaryBackupCluster } from './cluster.ts';

@@ -1,10 +1,10 @@
 import { limits } from '../../../base/limits.ts';
-import { Admission } from '../../../listeners/admission.ts';
-import type { ConnectionStream } from '../../../listeners/client-connection.ts';
-import type { RedisSetup } from '../../../protocols/redis/redis-client.ts';
-import { RedisConnection } from '../../../protocols/redis/redis-connection.ts';
-import { ScanCursors } from '../../../protocols/redis/scan-cursors.ts';
-import type { AcceptedConnection } from '../../../protocols/rpc/rpc-service.ts';
+import { Admission } from '../../../server/listeners/admission.ts';
+import type { ConnectionStream } from '../../../server/listeners/client-connection.ts';
+import type { RedisSetup } from '../../../server/protocols/redis/redis-client.ts';
+import { RedisConnection } from '../../../server/protocols/redis/redis-connection.ts';
+import { ScanCursors } from '../../../server/protocols/redis/scan-cursors.ts';
+import type { AcceptedConnection } from '../../../server/protocols/rpc/rpc-service.ts';
 import { SimFailure } from '../failure.ts';
 import type { PipeServer } from '../pipe-server-end.ts';
 import type { SimProcess } from '../process.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runPrimaryBackupWorld } from '../primary-backup/world.ts';
-import { runSeeds } from '../run-seeds.test-support.ts';
+import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { runWorld } from '../world.ts';
-import { redisWorld } from './world.test-support.ts';
+import { redisWorld } from '#test/support/verification/sim/redis/world.js';
 
 /** The default sample is small. `npm run test:full` runs more seeds. */
 const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 60 : 2;

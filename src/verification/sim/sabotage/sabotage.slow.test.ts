@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { accessSabotages } from './access-sabotage.test-support.ts';
-import { backupSabotages } from './backup-sabotage.test-support.ts';
-import { diskSabotages } from './disk-sabotage.test-support.ts';
-import { raftSabotages } from './raft-sabotage.test-support.ts';
-import { redisSabotages } from './redis-sabotage.test-support.ts';
-import { releaseSabotages } from './release-sabotage.test-support.ts';
-import { find, play } from './sabotage.test-support.ts';
-import { transactionSabotages } from './transaction-sabotage.test-support.ts';
-import { watchSabotages } from './watch-sabotage.test-support.ts';
+import { accessSabotages } from '#test/support/verification/sim/sabotage/access-sabotage.js';
+import { backupSabotages } from '#test/support/verification/sim/sabotage/backup-sabotage.js';
+import { diskSabotages } from '#test/support/verification/sim/sabotage/disk-sabotage.js';
+import { raftSabotages } from '#test/support/verification/sim/sabotage/raft-sabotage.js';
+import { redisSabotages } from '#test/support/verification/sim/sabotage/redis-sabotage.js';
+import { releaseSabotages } from '#test/support/verification/sim/sabotage/release-sabotage.js';
+import { find, play } from '#test/support/verification/sim/sabotage/sabotage.js';
+import { transactionSabotages } from '#test/support/verification/sim/sabotage/transaction-sabotage.js';
+import { watchSabotages } from '#test/support/verification/sim/sabotage/watch-sabotage.js';
 
 const sabotages = [
   ...diskSabotages,

@@ -1,6 +1,6 @@
 import { createPrng, type Prng } from '../../../base/prng.ts';
-import type { PeerMessage } from '../../../net/transport.ts';
-import { serverOf } from '../../../raft/types.ts';
+import type { PeerMessage } from '../../../replication/net/transport.ts';
+import { serverOf } from '../../../replication/raft/types.ts';
 import { SimFailure } from '../failure.ts';
 import type { OpenParts, SimMachine } from '../machine.ts';
 import type { SimNetwork } from '../network.ts';

@@ -1,4 +1,4 @@
-import { NO_MEMBER } from '../../../raft/types.ts';
+import { NO_MEMBER } from '../../../replication/raft/types.ts';
 import { limits } from '../../../base/limits.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';

@@ -3,7 +3,7 @@ import type { Prng } from '../../../base/prng.ts';
 import { BackupReader } from '../../../client/backup-reader.ts';
 import type { ClientCore } from '../../../client/core.ts';
 import { Restorer, versionAfter } from '../../../client/restorer.ts';
-import { parseReply, type RpcRecord } from '../../../protocols/rpc/wire/rpc-replies.ts';
+import { parseReply, type RpcRecord } from '../../../api/rpc/rpc-replies.ts';
 import type { SimServer } from '../sim-server.ts';
 import { SMALL_LOG, Stage, UNRELIABLE_NETWORK, type StageOptions } from './stage.ts';
 import { TypedClients, type TypedClient } from './typed-clients.ts';

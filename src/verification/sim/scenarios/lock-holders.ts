@@ -1,5 +1,5 @@
 import { LockKeeper } from '../../../client/lock-keeper.ts';
-import { prefixEnd } from '../../../kv/transactions/transaction.ts';
+import { prefixEnd } from '../../../api/transaction.ts';
 import type { Stage } from './stage.ts';
 import { TypedClients, type TypedClient } from './typed-clients.ts';
 

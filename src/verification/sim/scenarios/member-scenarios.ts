@@ -1,4 +1,4 @@
-import type { ChangeAnswer } from '../../../replica/members/changes.ts';
+import type { ChangeAnswer } from '../../../replication/replica/members/changes.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';

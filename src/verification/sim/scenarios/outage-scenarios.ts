@@ -1,6 +1,6 @@
 import { unguarded } from '../../../base/guard.ts';
-import { parseReply } from '../../../protocols/rpc/wire/rpc-replies.ts';
-import type { WriteOp, WriteOutcome, WriteResult } from '../../../service/kv-service.ts';
+import { parseReply } from '../../../api/rpc/rpc-replies.ts';
+import type { WriteOp, WriteOutcome, WriteResult } from '../../../server/service/kv-service.ts';
 import { SimFailure } from '../failure.ts';
 import type { SimServer } from '../sim-server.ts';
 import { LockHolders } from './lock-holders.ts';

@@ -1,5 +1,5 @@
 import { knowsDirectoryOf } from '../data-loss.ts';
-import { membersOf } from '../../../replica/members/membership.ts';
+import { membersOf } from '../../../replication/replica/members/membership.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';

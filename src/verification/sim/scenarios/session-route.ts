@@ -1,5 +1,5 @@
 import type { Prng } from '../../../base/prng.ts';
-import type { WriteOutcome, WriteResult } from '../../../service/kv-service.ts';
+import type { WriteOutcome, WriteResult } from '../../../server/service/kv-service.ts';
 import { readResult, writeOp, writeResult } from '../workload.ts';
 import type { Answer, ClientRoute, Request } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
-import type { Vfs } from '../../../wal/vfs.ts';
+import type { Vfs } from '../../../replication/wal/vfs.ts';
 import {
   diskError,
   type BackendInstall,
@@ -8,16 +8,26 @@ import {
   type BackendWrite,
   type Done,
   type StoreBackend,
-} from '../../../store/backend.ts';
-import { entryRecordBytes, readRecords, writeEntry } from '../../../store/batch-format.ts';
-import { Generation } from '../../../store/generation.ts';
-import { LAST_KEY } from '../../../store/keys.ts';
-import { OverlayStore } from '../../../store/overlay-store.ts';
-import { nextRecord, ZERO_POSITION, type PositionRecord } from '../../../store/position-record.ts';
+} from '../../../replication/store/backend.ts';
+import { entryRecordBytes, readRecords, writeEntry } from '../../../replication/store/batch-format.ts';
+import { Generation } from '../../../replication/store/generation.ts';
+import { LAST_KEY } from '../../../replication/store/keys.ts';
+import { OverlayStore } from '../../../replication/store/overlay-store.ts';
+import {
+  nextRecord,
+  ZERO_POSITION,
+  type PositionRecord,
+} from '../../../replication/store/position-record.ts';
 import { SimFile } from './file.ts';
 import { SimDirectory } from './directory.ts';
 import { encodeFrames, recoverFile } from './log.ts';
-import type { Position, RangeOptions, StateKey, Store, StoreOptions } from '../../../store/store.ts';
+import type {
+  Position,
+  RangeOptions,
+  StateKey,
+  Store,
+  StoreOptions,
+} from '../../../replication/store/store.ts';
 
 const REWRITE_BYTES_MIN = 64 * 1024;
 

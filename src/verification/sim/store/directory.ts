@@ -1,6 +1,6 @@
 import { KvraftError } from '../../../base/errors.ts';
-import type { Vfs } from '../../../wal/vfs.ts';
-import { parsePointer, POINTER, pointerText } from '../../../store/pointer.ts';
+import type { Vfs } from '../../../replication/wal/vfs.ts';
+import { parsePointer, POINTER, pointerText } from '../../../replication/store/pointer.ts';
 
 /** The directory of the simulated store. A pointer file names the current state file; all others are leftovers. */
 export class SimDirectory {

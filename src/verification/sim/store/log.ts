@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../../base/errors.ts';
-import type { VfsFile } from '../../../wal/vfs.ts';
+import type { VfsFile } from '../../../replication/wal/vfs.ts';
 import {
   decodePosition,
   encodePosition,
   foreignFormat,
   type PositionRecord,
-} from '../../../store/position-record.ts';
+} from '../../../replication/store/position-record.ts';
 
 /*
  * The file format of the simulated store: magic and format (u32 each), then frames. A frame is the payload's

@@ -1,4 +1,4 @@
-import type { RawNode } from '../../../raft/raw-node.ts';
+import type { RawNode } from '../../../replication/raft/raw-node.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { LabStage } from '../engine/lab-stage.ts';
 import type { Scene } from './scene.ts';

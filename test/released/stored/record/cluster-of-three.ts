@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Client } from 'kvraft';
-import type { Op } from '#dist/kv/ops.js';
+import type { Op } from '#dist/api/ops.js';
 import { freePorts } from '../../../support/ports.ts';
 import { ProcessCluster, until } from '../../../support/processes.ts';
 import { RawSocket } from '../../../support/raw-socket.ts';

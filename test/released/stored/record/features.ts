@@ -12,7 +12,7 @@ import { freePorts } from '../../../support/ports.ts';
 import { executableOf, ProcessCluster } from '../../../support/processes.ts';
 import { root } from '../../../support/root.ts';
 import { base64 } from '../../interfaces/etcd.ts';
-import { moduleOf } from '../../interfaces/interface.ts';
+import { moduleOf } from '../../../support/built-module.ts';
 import { pack } from '../archive.ts';
 import { ADMIN, BACKUP_FILE, observe, observeHistory, postJson, type Tenant } from '../features.ts';
 import { LONG_MS, packWithLog, savedConfig, saveJson, stateStored } from './save.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Client } from 'kvraft';
-import type { Op } from '#dist/kv/ops.js';
+import type { Op } from '#dist/api/ops.js';
 import { ProcessCluster } from '../../../support/processes.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { transactionsIn } from './lmdb-file.ts';

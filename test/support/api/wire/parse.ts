@@ -1,9 +1,9 @@
-import { TextParser } from '../protocols/text/wire/text-parser.ts';
+import { TextParser } from '#dist/server/protocols/text/wire/text-parser.js';
 import {
   textRequestLimits,
   type TextRequest,
   type TextRequestLimits,
-} from '../protocols/text/wire/text-requests.ts';
+} from '#dist/server/protocols/text/wire/text-requests.js';
 
 /** A request with its value as text, one byte per character, so that it compares and prints well. */
 export type Parsed = Record<string, string | number | boolean>;

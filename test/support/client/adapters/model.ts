@@ -1,7 +1,7 @@
 /** Helpers for the tests that compare an adapter with its library's in-memory store. */
 import type { TestContext } from 'node:test';
-import { createPrng } from '../base/prng.ts';
-import type { Client } from '../client/index.ts';
+import { createPrng } from '#dist/base/prng.js';
+import type { Client } from '#dist/client/index.js';
 
 export const HOUR_MS = 3_600_000;
 /** The cluster's clock keeps running while the stores' clock is frozen. */

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
-import type { AppendEntries, Entry } from '../raft/types.ts';
-import type { PeerMessage } from './transport.ts';
+import type { AppendEntries, Entry } from '#dist/replication/raft/types.js';
+import type { PeerMessage } from '#dist/replication/net/transport.js';
 
 const uint = fc.oneof(
   fc.nat(),

@@ -2,22 +2,27 @@ import dns, { type LookupAddress } from 'node:dns';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import type { Clock, Timer } from '../base/clock.ts';
-import type { KvraftError } from '../base/errors.ts';
-import { silentLogger, type Logger } from '../base/logger.ts';
-import { createPrng } from '../base/prng.ts';
-import { ReasonLog } from '../base/reason-log.ts';
-import { memberId, serverOf, type MemberId } from '../raft/types.ts';
-import { FrameDecoder } from '../base/frame.ts';
-import type { Tls } from '../tls/tls.ts';
-import { RELEASE_1 } from '../base/releases.ts';
-import type { ClusterSecret } from './cluster-secret.ts';
-import { encodeHello, encodeWelcome } from './handshake.ts';
-import { newCounters, type TcpContext } from './tcp-context.ts';
-import type { OnAdmin } from './tcp-incoming.ts';
-import type { Address } from './tcp-sockets.ts';
-import { TcpTransport } from './tcp-transport.ts';
-import type { Channel, PeerIdentity, PeerMessage, TransportHandler } from './transport.ts';
+import type { Clock, Timer } from '#dist/base/clock.js';
+import type { KvraftError } from '#dist/base/errors.js';
+import { silentLogger, type Logger } from '#dist/base/logger.js';
+import { createPrng } from '#dist/base/prng.js';
+import { ReasonLog } from '#dist/base/reason-log.js';
+import { memberId, serverOf, type MemberId } from '#dist/replication/raft/types.js';
+import { FrameDecoder } from '#dist/base/frame.js';
+import type { Tls } from '#dist/base/tls/tls.js';
+import { RELEASE_1 } from '#dist/base/releases.js';
+import type { ClusterSecret } from '#dist/replication/net/cluster-secret.js';
+import { encodeHello, encodeWelcome } from '#dist/replication/net/handshake.js';
+import { newCounters, type TcpContext } from '#dist/replication/net/tcp-context.js';
+import type { OnAdmin } from '#dist/replication/net/tcp-incoming.js';
+import type { Address } from '#dist/replication/net/tcp-sockets.js';
+import { TcpTransport } from '#dist/replication/net/tcp-transport.js';
+import type {
+  Channel,
+  PeerIdentity,
+  PeerMessage,
+  TransportHandler,
+} from '#dist/replication/net/transport.js';
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef';
 const HOST = '127.0.0.1';

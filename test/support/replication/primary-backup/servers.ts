@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
-import type { Ready as CoreReady } from '../raft/ready.ts';
-import { NO_MEMBER, type Entry, type HardState, type MemberId, type SnapshotMeta } from '../raft/types.ts';
-import { NO_CONF } from '../raft/config.ts';
-import { PrimaryBackup } from './primary-backup.ts';
-import type { Incarnation, ServerMessage, View } from './types.ts';
+import type { Ready as CoreReady } from '#dist/replication/raft/ready.js';
+import {
+  NO_MEMBER,
+  type Entry,
+  type HardState,
+  type MemberId,
+  type SnapshotMeta,
+} from '#dist/replication/raft/types.js';
+import { NO_CONF } from '#dist/replication/raft/config.js';
+import { PrimaryBackup } from '#dist/replication/primary-backup/primary-backup.js';
+import type { Incarnation, ServerMessage, View } from '#dist/replication/primary-backup/types.js';
 
 type Ready = CoreReady<ServerMessage>;
 

@@ -1,8 +1,8 @@
-import type { Prng } from '../../base/prng.ts';
+import type { Prng } from '#dist/base/prng.js';
 import { Chaos, type ChaosAction, type ChaosOptions, type ChaosReport } from './cluster-chaos.ts';
 import { bytes, change } from './messages.ts';
 import type { TestNode } from './node.ts';
-import type { MemberId } from '../types.ts';
+import type { MemberId } from '#dist/replication/raft/types.js';
 
 /** The maximum number of servers in a run, including those that join later. */
 const SERVERS_MAX = 7;

@@ -1,12 +1,12 @@
-import { assert } from '../../base/assert.ts';
-import { createPrng, type Prng } from '../../base/prng.ts';
+import { assert } from '#dist/base/assert.js';
+import { createPrng, type Prng } from '#dist/base/prng.js';
 import { Cluster } from './cluster-harness.ts';
-import type { Tuning } from '../config.ts';
-import { describeMessage } from '../describe.ts';
+import type { Tuning } from '#dist/replication/raft/config.js';
+import { describeMessage } from '#dist/replication/raft/describe.js';
 import { describeNode } from './describe-node.ts';
 import { EventQueue } from './event-queue.ts';
 import type { TestNode } from './node.ts';
-import type { MemberId, Message } from '../types.ts';
+import type { MemberId, Message } from '#dist/replication/raft/types.js';
 
 /** Time units per tick. Network and disk delays are measured in these units. */
 export const TICK = 10;

@@ -1,15 +1,15 @@
-import { assert } from '../../base/assert.ts';
-import { createPrng } from '../../base/prng.ts';
-import { ClusterInvariants } from '../../verification/invariants/raft-cluster.ts';
-import type { Tuning } from '../config.ts';
-import { describeMember } from '../describe.ts';
-import type { RawNode } from '../raw-node.ts';
+import { assert } from '#dist/base/assert.js';
+import { createPrng } from '#dist/base/prng.js';
+import { ClusterInvariants } from '#dist/verification/invariants/raft-cluster.js';
+import type { Tuning } from '#dist/replication/raft/config.js';
+import { describeMember } from '#dist/replication/raft/describe.js';
+import type { RawNode } from '#dist/replication/raft/raw-node.js';
 import { bytes, change, initialOf } from './messages.ts';
 import type { LogSketch } from './messages.ts';
 import { TestNode, testTuning } from './node.ts';
 import type { AppliedState, Disk, Environment } from './node.ts';
-import type { ConfState, MemberId, Message, SnapshotMeta } from '../types.ts';
-import { NO_MEMBER } from '../types.ts';
+import type { ConfState, MemberId, Message, SnapshotMeta } from '#dist/replication/raft/types.js';
+import { NO_MEMBER } from '#dist/replication/raft/types.js';
 
 export interface ClusterOptions {
   readonly voters: readonly MemberId[];

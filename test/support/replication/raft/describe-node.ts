@@ -1,6 +1,6 @@
-import type { Refusal } from '../config.ts';
-import { describeConfState, describeMember, describeSoftState } from '../describe.ts';
-import type { ConfState, MemberId, SoftState } from '../types.ts';
+import type { Refusal } from '#dist/replication/raft/config.js';
+import { describeConfState, describeMember, describeSoftState } from '#dist/replication/raft/describe.js';
+import type { ConfState, MemberId, SoftState } from '#dist/replication/raft/types.js';
 
 /** The part of RawNode that `describeNode` prints. */
 interface DescribedNode {

@@ -1,4 +1,4 @@
-import type { InitialState } from '../config.ts';
+import type { InitialState } from '#dist/replication/raft/config.js';
 import type {
   AppendEntries,
   AppendEntriesResponse,
@@ -14,8 +14,8 @@ import type {
   RequestVoteResponse,
   SnapshotMeta,
   TimeoutNow,
-} from '../types.ts';
-import { NO_MEMBER } from '../types.ts';
+} from '#dist/replication/raft/types.js';
+import { NO_MEMBER } from '#dist/replication/raft/types.js';
 
 /** Shorthand constructors for messages, logs and configurations in tests. */
 

@@ -1,10 +1,18 @@
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
-import type { InitialState, RaftConfig, Tuning } from '../config.ts';
-import type { DurableState } from '../../verification/invariants/raft-node.ts';
-import { RawNode } from '../raw-node.ts';
-import type { Ready } from '../ready.ts';
-import type { ConfState, Entry, HardState, MemberId, Message, ReadState, SnapshotMeta } from '../types.ts';
+import { assert } from '#dist/base/assert.js';
+import type { Prng } from '#dist/base/prng.js';
+import type { InitialState, RaftConfig, Tuning } from '#dist/replication/raft/config.js';
+import type { DurableState } from '#dist/verification/invariants/raft-node.js';
+import { RawNode } from '#dist/replication/raft/raw-node.js';
+import type { Ready } from '#dist/replication/raft/ready.js';
+import type {
+  ConfState,
+  Entry,
+  HardState,
+  MemberId,
+  Message,
+  ReadState,
+  SnapshotMeta,
+} from '#dist/replication/raft/types.js';
 
 /** Small limits, so that tests reach them. */
 export const testTuning: Tuning = {

@@ -1,19 +1,19 @@
-import { createPrng } from '../../base/prng.ts';
-import type { InitialState, Tuning } from '../config.ts';
+import { createPrng } from '#dist/base/prng.js';
+import type { InitialState, Tuning } from '#dist/replication/raft/config.js';
 import {
   checkDurable,
   checkLog,
   checkNode,
   checkStep,
   summaryOf,
-} from '../../verification/invariants/raft-node.ts';
-import type { NodeSummary } from '../../verification/invariants/raft-node.ts';
-import type { RawNode } from '../raw-node.ts';
+} from '#dist/verification/invariants/raft-node.js';
+import type { NodeSummary } from '#dist/verification/invariants/raft-node.js';
+import type { RawNode } from '#dist/replication/raft/raw-node.js';
 import { TestNode, testTuning } from './node.ts';
 import type { AppliedState, Environment } from './node.ts';
 import { initialOf, vote } from './messages.ts';
 import type { LogSketch } from './messages.ts';
-import type { MemberId, Message } from '../types.ts';
+import type { MemberId, Message } from '#dist/replication/raft/types.js';
 
 /** One core whose peers are simulated by the test. `step` delivers messages, and `take` returns the sent ones. */
 export class Solo {

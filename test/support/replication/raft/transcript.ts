@@ -1,7 +1,7 @@
-import { assert } from '../../base/assert.ts';
+import { assert } from '#dist/base/assert.js';
 import { Cluster } from './cluster-harness.ts';
 import type { ClusterOptions } from './cluster-harness.ts';
-import type { Tuning } from '../config.ts';
+import type { Tuning } from '#dist/replication/raft/config.js';
 import {
   describeConfState,
   describeEntry,
@@ -10,14 +10,14 @@ import {
   describeReadState,
   describeSnapshot,
   describeSoftState,
-} from '../describe.ts';
+} from '#dist/replication/raft/describe.js';
 import { describeNode, describeRefusal } from './describe-node.ts';
-import type { RawNode } from '../raw-node.ts';
-import type { Ready } from '../ready.ts';
+import type { RawNode } from '#dist/replication/raft/raw-node.js';
+import type { Ready } from '#dist/replication/raft/ready.js';
 import { bytes, change } from './messages.ts';
 import type { LogSketch } from './messages.ts';
 import type { TestNode } from './node.ts';
-import type { MemberId, Message } from '../types.ts';
+import type { MemberId, Message } from '#dist/replication/raft/types.js';
 
 /**
  * Runs scenario files: a line that starts with `> ` is a command, and the indented lines below it

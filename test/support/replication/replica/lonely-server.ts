@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { silentLogger } from '../base/logger.ts';
-import { createPrng } from '../base/prng.ts';
-import { KvStateMachine } from '../kv/machine.ts';
-import type { PeerMessage } from '../net/transport.ts';
-import { SimDisk } from '../verification/sim/disk.ts';
-import { SimProcess } from '../verification/sim/process.ts';
-import { Scheduler } from '../verification/sim/scheduler.ts';
-import { openSimStore } from '../verification/sim/store/backend.ts';
-import { openReplica, type OpenReplica } from './open-replica.ts';
-import { defaultReplicaOptions } from './options.ts';
+import { silentLogger } from '#dist/base/logger.js';
+import { createPrng } from '#dist/base/prng.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import type { PeerMessage } from '#dist/replication/net/transport.js';
+import { SimDisk } from '#dist/verification/sim/disk.js';
+import { SimProcess } from '#dist/verification/sim/process.js';
+import { Scheduler } from '#dist/verification/sim/scheduler.js';
+import { openSimStore } from '#dist/verification/sim/store/backend.js';
+import { openReplica, type OpenReplica } from '#dist/replication/replica/open-replica.js';
+import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
 
 /** A simulated server 0 that cannot reach any peer. Each `start` runs a new process on the same disk. */
 export function lonelyServer(logger = silentLogger) {

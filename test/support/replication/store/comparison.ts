@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import type { RangeOptions, StateKey, Store } from './store.ts';
-import { at, bytes, contents, everything, text, type Harness } from './store.test-support.ts';
+import type { RangeOptions, StateKey, Store } from '#dist/replication/store/store.js';
+import { at, bytes, contents, everything, text, type Harness } from './store.ts';
 
 type Model = Map<StateKey, string>;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import fc from 'fast-check';
-import { CACHE_BYTES, Comparison, stepArbitrary } from './comparison.test-support.ts';
-import { testFiles } from './files.test-support.ts';
-import { testInstalls } from './installs.test-support.ts';
+import { CACHE_BYTES, Comparison, stepArbitrary } from './comparison.ts';
+import { testFiles } from './files.ts';
+import { testInstalls } from './installs.ts';
 import {
   at,
   bytes,
@@ -14,8 +14,8 @@ import {
   snapshotOf,
   text,
   type Harness,
-} from './store.test-support.ts';
-import type { Store } from './store.ts';
+} from './store.ts';
+import type { Store } from '#dist/replication/store/store.js';
 
 /** Tests the behaviour that the overlay store must have on every backend. */
 export function testConformance(name: string, makeHarness: () => Harness, randomRuns: number): void {

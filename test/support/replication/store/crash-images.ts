@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import type { Trial } from '../verification/fault-injection.test-support.ts';
+import type { Trial } from '../../verification/fault-injection.ts';
 
 /**
  * From now on, copies the store in the trial's subdirectory `name` before each step, as a power failure would leave it:

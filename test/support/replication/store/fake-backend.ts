@@ -5,12 +5,12 @@ import {
   type BackendWrite,
   type Done,
   type StoreBackend,
-} from './backend.ts';
-import { readRecords } from './batch-format.ts';
-import { Generation } from './generation.ts';
-import { LAST_KEY } from './keys.ts';
-import { ZERO_POSITION } from './position-record.ts';
-import type { Position, RangeOptions, StateKey } from './store.ts';
+} from '#dist/replication/store/backend.js';
+import { readRecords } from '#dist/replication/store/batch-format.js';
+import { Generation } from '#dist/replication/store/generation.js';
+import { LAST_KEY } from '#dist/replication/store/keys.js';
+import { ZERO_POSITION } from '#dist/replication/store/position-record.js';
+import type { Position, RangeOptions, StateKey } from '#dist/replication/store/store.js';
 
 interface PendingWrite {
   readonly keys: readonly StateKey[];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StateFile } from '../base/state-files.ts';
-import { at, checkpointAt, drain, installed, type Harness } from './store.test-support.ts';
-import type { Store } from './store.ts';
+import type { StateFile } from '#dist/base/state-files.js';
+import { at, checkpointAt, drain, installed, type Harness } from './store.ts';
+import type { Store } from '#dist/replication/store/store.js';
 
 const part = (length: number, fill: string): Buffer => Buffer.alloc(length, `${fill}-`);
 

@@ -1,15 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  at,
-  bytes,
-  contents,
-  checkpointAt,
-  installed,
-  snapshotOf,
-  stage,
-  type Harness,
-} from './store.test-support.ts';
+import { at, bytes, contents, checkpointAt, installed, snapshotOf, stage, type Harness } from './store.ts';
 
 /** Waits for `count` event-loop iterations. */
 async function turns(harness: Harness, count: number): Promise<void> {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
-import { createPrng } from '../base/prng.ts';
-import { openLmdbStore } from './lmdb-backend.ts';
-import { at, realClock } from './store.test-support.ts';
-import type { StateKey } from './store.ts';
+import { createPrng } from '#dist/base/prng.js';
+import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
+import { at, realClock } from './store.ts';
+import type { StateKey } from '#dist/replication/store/store.js';
 
 /** Workloads: a checkpoint of `few` keys takes one LMDB transaction, and a checkpoint of `many` takes several. */
 export const shapes = {

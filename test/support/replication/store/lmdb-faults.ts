@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
 import fs from 'node:fs';
-import { createPrng } from '../base/prng.ts';
-import type { Trial } from '../verification/fault-injection.test-support.ts';
-import { openLmdbStore } from './lmdb-backend.ts';
-import { openEnv, type Env } from './lmdb-env.ts';
-import type { WriterNotice, WriterRequest } from './lmdb-messages.ts';
-import { LmdbWriteQueue } from './lmdb-write-queue.ts';
-import { at, bytes, contents } from './store.test-support.ts';
-import type { Store } from './store.ts';
+import { createPrng } from '#dist/base/prng.js';
+import type { Trial } from '../../verification/fault-injection.ts';
+import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
+import { openEnv, type Env } from '#dist/replication/store/lmdb-env.js';
+import type { WriterNotice, WriterRequest } from '#dist/replication/store/lmdb-messages.js';
+import { LmdbWriteQueue } from '#dist/replication/store/lmdb-write-queue.js';
+import { at, bytes, contents } from './store.ts';
+import type { Store } from '#dist/replication/store/store.js';
 
 /** Runs the writer thread's code in this thread. Each request and each transaction is a step; a failed request kills the thread. */
 class LocalWriterThread extends EventEmitter {

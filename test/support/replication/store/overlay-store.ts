@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { createPrng } from '../base/prng.ts';
-import { FakeBackend } from './fake-backend.test-support.ts';
-import { OverlayStore } from './overlay-store.ts';
-import { bytes, virtualTime } from './store.test-support.ts';
+import { createPrng } from '#dist/base/prng.js';
+import { FakeBackend } from './fake-backend.ts';
+import { OverlayStore } from '#dist/replication/store/overlay-store.js';
+import { bytes, virtualTime } from './store.ts';
 
 /** Creates a store in virtual time, on a backend whose writes the test completes. */
 export function makeStore(checkpointBytes = 10_000, checkpointIntervalMs = 30_000) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import type { Clock } from '../base/clock.ts';
-import { Scheduler } from '../verification/sim/scheduler.ts';
-import { recordBytes, writeRecord } from './batch-format.ts';
-import type { Layered } from './byte-map.ts';
-import { SnapshotEncoder } from './snapshot-format.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { Scheduler } from '#dist/verification/sim/scheduler.js';
+import { recordBytes, writeRecord } from '#dist/replication/store/batch-format.js';
+import type { Layered } from '#dist/replication/store/byte-map.js';
+import { SnapshotEncoder } from '#dist/replication/store/snapshot-format.js';
 import type {
   Position,
   RangeOptions,
@@ -12,7 +12,7 @@ import type {
   StoreInstall,
   StoreOptions,
   StoreSnapshot,
-} from './store.ts';
+} from '#dist/replication/store/store.js';
 
 export const realClock: Clock = {
   monotonicMs: () => performance.now(),

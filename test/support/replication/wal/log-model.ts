@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { Entry, HardState } from '../raft/types.ts';
-import type { RecoveredLog } from './wal-types.ts';
+import type { Entry, HardState } from '#dist/replication/raft/types.js';
+import type { RecoveredLog } from '#dist/replication/wal/wal-types.js';
 
 /** The state of the log after some prefix of its records. */
 interface State {

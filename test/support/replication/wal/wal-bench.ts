@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import type { Clock } from '../base/clock.ts';
-import { createPrng, type Prng } from '../base/prng.ts';
-import { NO_MEMBER, type Entry, type HardState } from '../raft/types.ts';
-import { readerOf } from '../verification/sim/disk-file.ts';
-import { SimDisk, type CrashChoices, type SimDiskOptions } from '../verification/sim/disk.ts';
-import { Scheduler } from '../verification/sim/scheduler.ts';
-import type { Vfs } from './vfs.ts';
-import type { RecoveredLog, Wal, WalBatch } from './wal-types.ts';
-import { openWal } from './wal.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { createPrng, type Prng } from '#dist/base/prng.js';
+import { NO_MEMBER, type Entry, type HardState } from '#dist/replication/raft/types.js';
+import { readerOf } from '#dist/verification/sim/disk-file.js';
+import { SimDisk, type CrashChoices, type SimDiskOptions } from '#dist/verification/sim/disk.js';
+import { Scheduler } from '#dist/verification/sim/scheduler.js';
+import type { Vfs } from '#dist/replication/wal/vfs.js';
+import type { RecoveredLog, Wal, WalBatch } from '#dist/replication/wal/wal-types.js';
+import { openWal } from '#dist/replication/wal/wal.js';
 
 export const DIRECTORY = 'data/log';
 

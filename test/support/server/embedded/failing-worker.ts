@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import type { HostMessage, WorkerMessage, WorkerSetup } from './worker-messages.ts';
+import type { HostMessage, WorkerMessage, WorkerSetup } from '#dist/server/embedded/worker-messages.js';
 
 /** The failure that this fake server worker simulates, selected by its server id. */
 export const failures = {

@@ -1,23 +1,23 @@
-import { KvraftError } from '../base/errors.ts';
-import { createPrng, type Prng } from '../base/prng.ts';
-import { openReplica, type OpenReplica } from '../replica/open-replica.ts';
-import { SimFailure } from '../verification/sim/failure.ts';
-import { FaultInjector, type FaultTarget } from '../verification/sim/fault-injector.ts';
+import { KvraftError } from '#dist/base/errors.js';
+import { createPrng, type Prng } from '#dist/base/prng.js';
+import { openReplica, type OpenReplica } from '#dist/replication/replica/open-replica.js';
+import { SimFailure } from '#dist/verification/sim/failure.js';
+import { FaultInjector, type FaultTarget } from '#dist/verification/sim/fault-injector.js';
 import {
   SimMachine,
   type MachineEvents,
   type MachineOptions,
   type Surroundings,
-} from '../verification/sim/machine.ts';
-import { SimNetwork } from '../verification/sim/network.ts';
-import type { SimProcess } from '../verification/sim/process.ts';
-import { Scheduler } from '../verification/sim/scheduler.ts';
-import { Transcript } from '../verification/sim/transcript.ts';
-import { peerWireFormat } from '../verification/sim/wire-format.ts';
-import { drawWorld, type WorldOptions } from '../verification/sim/world-options.ts';
-import { Ledger } from './ledger.test-support.ts';
-import { Proposer } from './proposer.ts';
-import { ReplicatedMachine } from './replicated-machine.ts';
+} from '#dist/verification/sim/machine.js';
+import { SimNetwork } from '#dist/verification/sim/network.js';
+import type { SimProcess } from '#dist/verification/sim/process.js';
+import { Scheduler } from '#dist/verification/sim/scheduler.js';
+import { Transcript } from '#dist/verification/sim/transcript.js';
+import { peerWireFormat } from '#dist/verification/sim/wire-format.js';
+import { drawWorld, type WorldOptions } from '#dist/verification/sim/world-options.js';
+import { Ledger } from './ledger.ts';
+import { Proposer } from '#dist/server/library/proposer.js';
+import { ReplicatedMachine } from '#dist/server/library/replicated-machine.js';
 
 const RESTART_MS_MAX = 300;
 const CLIENTS_PER_REPLICA = 3;

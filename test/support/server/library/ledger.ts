@@ -1,4 +1,4 @@
-import type { Context, StateMachine } from './state-machine.ts';
+import type { Context, StateMachine } from '#dist/server/library/state-machine.js';
 
 const LEASE_MS = 50;
 /** For lines with this suffix, `apply` records the line and then throws. */

@@ -1,14 +1,14 @@
-import { assert } from '../base/assert.ts';
-import type { KvraftError } from '../base/errors.ts';
-import { encodeCommand } from '../kv/commands.ts';
-import { KvStateMachine } from '../kv/machine.ts';
-import { MemoryStorage } from '../kv/memory-storage.ts';
-import type { Clock } from '../base/clock.ts';
-import { nodeClock } from '../base/node-clock.ts';
-import type { ReadOutcome } from '../replica/replicator.ts';
-import type { Call } from './calls.ts';
-import type { ReadRecord } from './requests.ts';
-import { TestService } from './service.test-support.ts';
+import { assert } from '#dist/base/assert.js';
+import type { KvraftError } from '#dist/base/errors.js';
+import { encodeCommand } from '#dist/state/commands.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { Clock } from '#dist/base/clock.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import type { ReadOutcome } from '#dist/replication/replica/replicator.js';
+import type { Call } from '#dist/server/service/calls.js';
+import type { ReadRecord } from '#dist/server/service/requests.js';
+import { TestService } from './service.ts';
 
 type Done<Outcome> = (outcome: Outcome) => void;
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import type { Clock } from '../base/clock.ts';
-import type { KvraftError } from '../base/errors.ts';
-import { decodeCommand, type Command } from '../kv/commands.ts';
-import { KvStateMachine } from '../kv/machine.ts';
-import { MemoryStorage } from '../kv/memory-storage.ts';
-import type { BatchCommand, SetOp } from '../kv/ops.ts';
-import type { KvOptions } from '../kv/options.ts';
-import type { Reply } from '../kv/replies.ts';
-import type { ProposeOutcome, ReadOutcome, Replicator } from '../replica/replicator.ts';
-import type { ReadRecord, WriteOutcome } from './kv-service.ts';
-import { TestService } from './service.test-support.ts';
+import type { Clock } from '#dist/base/clock.js';
+import type { KvraftError } from '#dist/base/errors.js';
+import { decodeCommand, type Command } from '#dist/state/commands.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { BatchCommand, SetOp } from '#dist/api/ops.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { Reply } from '#dist/api/replies.js';
+import type { ProposeOutcome, ReadOutcome, Replicator } from '#dist/replication/replica/replicator.js';
+import type { ReadRecord, WriteOutcome } from '#dist/server/service/kv-service.js';
+import { TestService } from './service.ts';
 
 interface Proposed {
   readonly command: Command;

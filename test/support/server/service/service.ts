@@ -1,12 +1,12 @@
-import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import type { KvStateMachine } from '../kv/machine.ts';
-import type { Op } from '../kv/ops.ts';
-import { LeaderContact } from '../replica/leader-contact.ts';
-import { defaultReplicaOptions } from '../replica/options.ts';
-import { plainPasswords } from '../verification/sim/access/plain-passwords.ts';
-import type { WriteOutcome, WriteTerms } from './requests.ts';
-import { Service, type ServiceSetup } from './service.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { KvraftError } from '#dist/base/errors.js';
+import type { KvStateMachine } from '#dist/state/machine.js';
+import type { Op } from '#dist/api/ops.js';
+import { LeaderContact } from '#dist/replication/replica/leader-contact.js';
+import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
+import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
+import type { WriteOutcome, WriteTerms } from '#dist/server/service/requests.js';
+import { Service, type ServiceSetup } from '#dist/server/service/service.js';
 
 /** A service over a replica of which a test supplies only the methods that it needs. */
 export class TestService extends Service {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { RELEASE } from '../../base/releases.ts';
-import { encodeCommand, SERVER } from '../commands.ts';
-import type { KvStateMachine } from '../machine.ts';
-import { type AccessChange } from './access-change.ts';
+import { RELEASE } from '#dist/base/releases.js';
+import { encodeCommand, SERVER } from '#dist/state/commands.js';
+import type { KvStateMachine } from '#dist/state/machine.js';
+import { type AccessChange } from '#dist/api/access-change.js';
 
 /** A test password whose hash is the password itself. See `gateTo`. */
 export const known = (password: string) => ({ salt: 'c2FsdA==', hash: password, cost: [2, 1, 1] }) as const;

@@ -1,5 +1,5 @@
-import type { HeldState } from '../store/store.ts';
-import type { Opened } from './kv.test-support.ts';
+import type { HeldState } from '#dist/replication/store/store.js';
+import type { Opened } from '../kv.ts';
 
 /** Saves the machine and returns its state as held at this log time. */
 export function heldAt({ machine, storage }: Opened, stampMs: number): HeldState {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { textOf } from '../../base/byte-strings.ts';
-import { RELEASE } from '../../base/releases.ts';
-import { checkSaved, Client, expire, open, type Opened } from '../kv.test-support.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
-import type { Op } from '../ops.ts';
-import type { KvOptions } from '../options.ts';
-import type { OpResult } from '../replies.ts';
-import type { RedisRequest } from './request.ts';
+import { textOf } from '#dist/base/byte-strings.js';
+import { RELEASE } from '#dist/base/releases.js';
+import { checkSaved, Client, expire, open, type Opened } from '../kv.ts';
+import { namespaces, prefixRange } from '#dist/state/namespaces.js';
+import type { Op } from '#dist/api/ops.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { OpResult } from '#dist/api/replies.js';
+import type { RedisRequest } from '#dist/api/redis/request.js';
 
 export const EPOCH_MS = 1_800_000_000_000;
 

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import type { OpStatus } from '../replies.ts';
+import type { OpStatus } from '#dist/api/replies.js';
 import {
   comparedBy,
   relations,
@@ -11,7 +11,7 @@ import {
   type Transaction,
   type TransactionResult,
   type TransactionStep,
-} from './transaction.ts';
+} from '#dist/api/transaction.js';
 
 /** The generators from which random transactions are built. */
 export interface TransactionParts {

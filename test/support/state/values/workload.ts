@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { promisify } from 'node:util';
-import { createPrng } from '../../base/prng.ts';
-import { defragment } from '../../server/disk-usage.ts';
-import { openLmdbStore } from '../../store/lmdb-backend.ts';
-import { openReadOnly } from '../../store/lmdb-read-only.ts';
-import { at, realClock } from '../../store/store.test-support.ts';
-import type { StateStorage, Store } from '../../store/store.ts';
-import { checkState } from '../check-state.ts';
-import { register, remove, run, set } from '../kv.test-support.ts';
-import { KvStateMachine } from '../machine.ts';
-import { MemoryStorage } from '../memory-storage.ts';
+import { createPrng } from '#dist/base/prng.js';
+import { defragment } from '#dist/server/disk-usage.js';
+import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
+import { openReadOnly } from '#dist/replication/store/lmdb-read-only.js';
+import { at, realClock } from '../../replication/store/store.ts';
+import type { StateStorage, Store } from '#dist/replication/store/store.js';
+import { checkState } from '#dist/state/check-state.js';
+import { register, remove, run, set } from '../kv.ts';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
 
 const KEYS = 12;
 /** The history is compacted to this many versions. */

@@ -1,5 +1,5 @@
-import { createPrng, type Prng } from '../../base/prng.ts';
-import { drawInvocation } from './draw-invocation.ts';
+import { createPrng, type Prng } from '#dist/base/prng.js';
+import { drawInvocation } from '#dist/verification/linearizability/draw-invocation.js';
 import type {
   Condition,
   History,
@@ -8,8 +8,8 @@ import type {
   ModelName,
   Operation,
   OperationResult,
-} from './history.ts';
-import { ReferenceStore } from './reference-store.test-support.ts';
+} from '#dist/verification/linearizability/history.js';
+import { ReferenceStore } from './reference-store.ts';
 
 export interface GeneratorOptions {
   readonly seed: number;

@@ -1,4 +1,10 @@
-import type { History, HistoryHeader, Invocation, Operation, OperationResult } from './history.ts';
+import type {
+  History,
+  HistoryHeader,
+  Invocation,
+  Operation,
+  OperationResult,
+} from '#dist/verification/linearizability/history.js';
 
 /** An operation's call and return times. Without a return, the outcome is unknown. */
 export type Span = readonly [callMs: number, returnMs?: number];

@@ -1,5 +1,9 @@
-import { fnv1a } from '../../base/fnv1a.ts';
-import type { Invocation, KeyInvocation, OperationResult } from './history.ts';
+import { fnv1a } from '#dist/base/fnv1a.js';
+import type {
+  Invocation,
+  KeyInvocation,
+  OperationResult,
+} from '#dist/verification/linearizability/history.js';
 
 interface StoredValue {
   readonly value: string;

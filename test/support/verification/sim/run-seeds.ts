@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { RunResult } from './world.ts';
+import type { RunResult } from '#dist/verification/sim/world.js';
 
 /** The checker may leave one history undecided per this many simulations. More than that could hide bugs. */
 const WORLDS_PER_UNDECIDED = 100;

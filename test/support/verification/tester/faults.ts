@@ -1,4 +1,4 @@
-import type { TextDialectName } from '../../protocols/text/wire/text-dialects.ts';
+import type { TextDialectName } from '#dist/server/protocols/text/wire/text-dialects.js';
 
 export interface FaultSpec {
   /** The checks that must detect the fault. */

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server as NetServer, type Socket } from 'node:net';
-import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
-import { TextParser } from '../../protocols/text/wire/text-parser.ts';
-import type { TextRequest } from '../../protocols/text/wire/text-requests.ts';
-import type { Fault } from './faults.test-support.ts';
-import { ModelStore, type LogEntry, type ModelRequest } from './model-store.test-support.ts';
-import type { Control, Server } from './system.ts';
+import type { TextDialect } from '#dist/server/protocols/text/wire/text-dialects.js';
+import { TextParser } from '#dist/server/protocols/text/wire/text-parser.js';
+import type { TextRequest } from '#dist/server/protocols/text/wire/text-requests.js';
+import type { Fault } from './faults.ts';
+import { ModelStore, type LogEntry, type ModelRequest } from './model-store.ts';
+import type { Control, Server } from '#dist/verification/tester/system.js';
 
 const electionMs = 30;
 const pollMs = 10;

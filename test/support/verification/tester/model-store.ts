@@ -1,7 +1,7 @@
-import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
-import { TextReplies } from '../../protocols/text/wire/text-replies.ts';
-import type { TextRequest } from '../../protocols/text/wire/text-requests.ts';
-import type { Fault } from './faults.test-support.ts';
+import type { TextDialect } from '#dist/server/protocols/text/wire/text-dialects.js';
+import { TextReplies } from '#dist/server/protocols/text/wire/text-replies.js';
+import type { TextRequest } from '#dist/server/protocols/text/wire/text-requests.js';
+import type { Fault } from './faults.ts';
 
 export type ModelRequest = Exclude<TextRequest, { readonly kind: 'error' | 'auth' }>;
 

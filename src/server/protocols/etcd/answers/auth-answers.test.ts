@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { nodeClock } from '../../../base/node-clock.ts';
-import { GuardedStore, passwordHash } from '../../../service/access/guarded-store.test-support.ts';
-import { backendOf, bytesOf, openStore, serve } from '../etcd.test-support.ts';
+import { nodeClock } from '../../../../base/node-clock.ts';
+import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
+import { backendOf, bytesOf, openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import { authAnswers } from './auth-answers.ts';
 
 const AUTH = 'etcdserverpb.Auth';

@@ -1,14 +1,9 @@
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import type { PasswordHash } from '../../../base/password-hash.ts';
-import {
-  capacityError,
-  isAccessName,
-  type Grants,
-  type UserChange,
-} from '../../../kv/access/access-change.ts';
-import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
-import type { OpStatus } from '../../../kv/replies.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import { limits } from '../../../../base/limits.ts';
+import type { PasswordHash } from '../../../../base/password-hash.ts';
+import { capacityError, isAccessName, type Grants, type UserChange } from '../../../../api/access-change.ts';
+import { ADMIN, ADMIN_GRANTS, type User } from '../../../../state/access/access.ts';
+import type { OpStatus } from '../../../../api/replies.ts';
 import { makeLoginToken } from '../../../service/access/login-tokens.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 import { AUTHENTICATED } from '../../../service/kv-service.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 import type {
   AccessRequest,
@@ -12,7 +12,7 @@ import type { Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { Draft, Message } from '../wire/message.ts';
-import { failureOf } from '../../../wire/op-failures.ts';
+import { failureOf } from '../../../../api/wire/op-failures.ts';
 
 /** The part of a call that does not depend on its method. */
 export interface Asked {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
-import { backendOf, bytesOf, openStore, serve } from '../etcd.test-support.ts';
+import { backendOf, bytesOf, openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';
 
 const LEASE = 'etcdserverpb.Lease';
 const KV = 'etcdserverpb.KV';

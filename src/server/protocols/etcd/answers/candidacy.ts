@@ -1,7 +1,7 @@
-import { bytesOf, textOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { rangeOf } from '../../../kv/access/permissions.ts';
-import { prefixEnd, oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
+import { bytesOf, textOf } from '../../../../base/byte-strings.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import { rangeOf } from '../../../../state/access/permissions.ts';
+import { prefixEnd, oneKey, type KeyRange } from '../../../../api/transaction.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';

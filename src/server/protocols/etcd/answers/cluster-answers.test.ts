@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { backendOf, LoneMember, openStore, put, serve } from '../etcd.test-support.ts';
+import { backendOf, LoneMember, openStore, put, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import { clusterAnswers } from './cluster-answers.ts';
 import { maintenanceAnswers } from './maintenance-answers.ts';
 

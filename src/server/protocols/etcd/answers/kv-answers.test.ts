@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import type { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import type { WriteOp } from '../../../service/kv-service.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
-import { backendOf, bytesOf, openStore, serve, type EtcdClient } from '../etcd.test-support.ts';
+import {
+  backendOf,
+  bytesOf,
+  openStore,
+  serve,
+  type EtcdClient,
+} from '#test/support/server/protocols/etcd/etcd.js';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../wire/messages/kv.ts';

@@ -1,10 +1,10 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import {
   onlyKeyOf,
   type FoundKey,
   type Transaction,
   type TransactionResult,
-} from '../../../kv/transactions/transaction.ts';
+} from '../../../../api/transaction.ts';
 import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeClock } from '../../../base/node-clock.ts';
-import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import { nodeClock } from '../../../../base/node-clock.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { etcdAnswers } from '../etcd-answers.ts';
-import { backendOf, bytesOf, openStore, put, serve } from '../etcd.test-support.ts';
+import { backendOf, bytesOf, openStore, put, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import { leaseAnswers } from './lease-answers.ts';
 
 const LEASE = 'etcdserverpb.Lease';

@@ -1,4 +1,4 @@
-import { textOf } from '../../../base/byte-strings.ts';
+import { textOf } from '../../../../base/byte-strings.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { DeleteRangeRequest } from '../wire/messages/kv.ts';

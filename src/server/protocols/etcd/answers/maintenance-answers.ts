@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
 import { memberIdOf, revisionOf, serverIdOf, type EtcdBackend, type Header } from '../etcd-backend.ts';

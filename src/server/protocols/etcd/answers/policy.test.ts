@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { nodeClock } from '../../../base/node-clock.ts';
-import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import { nodeClock } from '../../../../base/node-clock.ts';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { etcdAnswers } from '../etcd-answers.ts';
-import { backendOf, bytesOf, put, serve } from '../etcd.test-support.ts';
+import { backendOf, bytesOf, put, serve } from '#test/support/server/protocols/etcd/etcd.js';
 
 const KV = 'etcdserverpb.KV';
 const TOO_MANY = /^Error: 8: etcdserver: too many requests$/;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeClock } from '../../../base/node-clock.ts';
-import { heldAt } from '../../../kv/backup.test-support.ts';
-import { open } from '../../../kv/kv.test-support.ts';
-import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
-import { backendOf, serve } from '../etcd.test-support.ts';
+import { nodeClock } from '../../../../base/node-clock.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import { open } from '#test/support/state/kv.js';
+import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { backendOf, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import { maintenanceAnswers } from './maintenance-answers.ts';
 
 const MAINTENANCE = 'etcdserverpb.Maintenance';

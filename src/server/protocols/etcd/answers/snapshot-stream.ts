@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import { oneAtATime } from '../../../base/one-at-a-time.ts';
-import { compress, sealOf } from '../../../wire/backup/format.ts';
-import { BackupWriter } from '../../../wire/backup/writer.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import { limits } from '../../../../base/limits.ts';
+import { oneAtATime } from '../../../../base/one-at-a-time.ts';
+import { compress, sealOf } from '../../../../state/backup/format.ts';
+import { BackupWriter } from '../../../../state/backup/writer.ts';
 import type { Receiver, Stream } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import type { ValueOf } from '../wire/message.ts';

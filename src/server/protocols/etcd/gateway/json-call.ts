@@ -1,6 +1,6 @@
-import type { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import { BodyBuffer } from '../../../wire/body-buffer.ts';
+import type { KvraftError } from '../../../../base/errors.ts';
+import { limits } from '../../../../base/limits.ts';
+import { BodyBuffer } from '../../../../api/wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
 import { ServedCall, type CallHost } from '../served-call.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { bothWays as test } from '../../../listeners/threads/both-ways.test-support.ts';
+import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';
 import fc from 'fast-check';
 import type { AllAnswers } from '../calls.ts';
 import { refusal } from '../etcd-error.ts';
-import { bytesOf, serve } from '../etcd.test-support.ts';
+import { bytesOf, serve } from '#test/support/server/protocols/etcd/etcd.js';
 
 const MIB = 1024 * 1024;
 

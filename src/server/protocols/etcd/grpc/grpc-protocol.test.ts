@@ -25,7 +25,7 @@ import {
   RawClient,
   WATCH,
   type Fields,
-} from '../http2/raw-client.test-support.ts';
+} from '#test/support/server/protocols/etcd/http2/raw-client.js';
 import { errorCode, frameFlag } from '../wire/http2-frames.ts';
 
 const GZIP = fieldsOf(PUT, { 'grpc-encoding': 'gzip' });

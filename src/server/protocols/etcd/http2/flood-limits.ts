@@ -1,4 +1,4 @@
-import type { Clock } from '../../../base/clock.ts';
+import type { Clock } from '../../../../base/clock.ts';
 import { errorCode, Http2Error } from '../wire/http2-frames.ts';
 import { TokenBucket } from './token-bucket.ts';
 

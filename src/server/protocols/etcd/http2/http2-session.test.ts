@@ -11,7 +11,7 @@ import {
   RANGE,
   RawClient,
   WATCH,
-} from './raw-client.test-support.ts';
+} from '#test/support/server/protocols/etcd/http2/raw-client.js';
 
 const { headers, continuation, settings, ping, data, windowUpdate, priority } = frameType;
 const { endHeaders } = frameFlag;

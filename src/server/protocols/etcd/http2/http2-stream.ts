@@ -1,4 +1,4 @@
-import { RingQueue } from '../../../base/ring-queue.ts';
+import { RingQueue } from '../../../../base/ring-queue.ts';
 
 /** The events that the handler of a stream receives. */
 export interface StreamReceiver {

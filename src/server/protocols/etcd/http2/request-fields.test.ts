@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeFields } from '../wire/hpack.ts';
 import { errorCode } from '../wire/http2-frames.ts';
-import { fieldsOf, PUT, RawClient } from './raw-client.test-support.ts';
+import { fieldsOf, PUT, RawClient } from '#test/support/server/protocols/etcd/http2/raw-client.js';
 import { requestFieldsOf } from './request-fields.ts';
 
 const FIELDS = fieldsOf(PUT);

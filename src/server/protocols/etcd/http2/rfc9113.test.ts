@@ -42,7 +42,7 @@ import {
   RANGE,
   RawClient,
   WATCH,
-} from './raw-client.test-support.ts';
+} from '#test/support/server/protocols/etcd/http2/raw-client.js';
 
 const {
   data,

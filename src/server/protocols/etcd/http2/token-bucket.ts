@@ -1,4 +1,4 @@
-import type { Clock } from '../../../base/clock.ts';
+import type { Clock } from '../../../../base/clock.ts';
 
 /** A rate limit that allows a burst of `burst` tokens, and then `perSecond` per second. */
 export class TokenBucket {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { limits } from '../../../base/limits.ts';
-import type { KeyRange, Transaction, TransactionStep } from '../../../kv/transactions/transaction.ts';
+import { limits } from '../../../../base/limits.ts';
+import type { KeyRange, Transaction, TransactionStep } from '../../../../api/transaction.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
-import { backendOf, bytesOf, openStore, serve } from '../etcd.test-support.ts';
+import { backendOf, bytesOf, openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import type { Draft } from '../wire/message.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 import { checkKeys } from './check-transaction.ts';

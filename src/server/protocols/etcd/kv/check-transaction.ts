@@ -1,5 +1,5 @@
-import { limits } from '../../../base/limits.ts';
-import type { KeyRange, Transaction } from '../../../kv/transactions/transaction.ts';
+import { limits } from '../../../../base/limits.ts';
+import type { KeyRange, Transaction } from '../../../../api/transaction.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IMPORT_LEASE, LOAD_PREFIX } from '../../../base/own-keys.ts';
+import { IMPORT_LEASE, LOAD_PREFIX } from '../../../../base/own-keys.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
-import { backendOf, bytesOf, openStore, put, serve } from '../etcd.test-support.ts';
+import { backendOf, bytesOf, openStore, put, serve } from '#test/support/server/protocols/etcd/etcd.js';
 
 const KV = 'etcdserverpb.KV';
 const ALL = { key: bytesOf('\0'), range_end: bytesOf('\0') };

@@ -2,11 +2,11 @@
  * Hides the progress records of loads and imports from etcd's range reads and watches, so that a program finds the same
  * keys as it did in etcd. A range that starts among those records still shows them.
  */
-import type { ReadOptions } from '../../../kv/range.ts';
-import { prefixEnd, type KeyRange } from '../../../kv/transactions/transaction.ts';
+import type { ReadOptions } from '../../../../state/keys/range.ts';
+import { prefixEnd, type KeyRange } from '../../../../api/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
-import { isHidden, LOAD_PREFIX } from '../../../base/own-keys.ts';
+import { isHidden, LOAD_PREFIX } from '../../../../base/own-keys.ts';
 
 type VisibleScan = Pick<Scan, 'version' | 'get' | 'page' | 'knownCount' | 'cacheCount'>;
 

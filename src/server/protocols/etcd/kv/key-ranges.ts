@@ -1,7 +1,7 @@
-import { textOf } from '../../../base/byte-strings.ts';
-import { RELEASE } from '../../../base/releases.ts';
-import { keyBytesCeilingAt, keyTooLong } from '../../../kv/key-sizes.ts';
-import { oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
+import { textOf } from '../../../../base/byte-strings.ts';
+import { RELEASE } from '../../../../base/releases.ts';
+import { keyBytesCeilingAt, keyTooLong } from '../../../../state/keys/key-sizes.ts';
+import { oneKey, type KeyRange } from '../../../../api/transaction.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 
 interface Bounds {

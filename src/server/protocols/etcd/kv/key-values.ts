@@ -1,5 +1,5 @@
-import type { RecordView } from '../../../kv/records.ts';
-import type { FoundKey } from '../../../kv/transactions/transaction.ts';
+import type { RecordView } from '../../../../state/keys/records.ts';
+import type { FoundKey } from '../../../../api/transaction.ts';
 import type { KvService } from '../../../service/kv-service.ts';
 import { revisionOf } from '../etcd-backend.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';

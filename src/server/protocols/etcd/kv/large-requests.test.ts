@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytes, run, set, type Opened } from '../../../kv/kv.test-support.ts';
-import type { SetOp } from '../../../kv/ops.ts';
-import { RANGE_TOMBSTONES_MAX } from '../../../kv/range-tombstones.ts';
-import { boundsOf, KvBench, textOf } from './kv-bench.test-support.ts';
+import { bytes, run, set, type Opened } from '#test/support/state/kv.js';
+import type { SetOp } from '../../../../api/ops.ts';
+import { RANGE_TOMBSTONES_MAX } from '../../../../state/keys/range-tombstones.ts';
+import { boundsOf, KvBench, textOf } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 import { ResponseMemory } from './range-reader.ts';
 
 const K = boundsOf('k/', 'k0');

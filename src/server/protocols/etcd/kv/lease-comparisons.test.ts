@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytes, set } from '../../../kv/kv.test-support.ts';
+import { bytes, set } from '#test/support/state/kv.js';
 import type { Draft } from '../wire/message.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 import { nameOf } from './key-values.ts';
-import { KvBench } from './kv-bench.test-support.ts';
+import { KvBench } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 
 const key = bytes('a');
 const write = [{ request_delete_range: { key: bytes('other') } }];

@@ -1,17 +1,17 @@
 /** Compares the etcd port with a model in which every deletion is immediate, however the store spreads out the work. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng, type Prng } from '../../../base/prng.ts';
-import { decodeBlock } from '../../../kv/backup-block.ts';
-import { heldAt } from '../../../kv/backup.test-support.ts';
-import { StateBackup } from '../../../kv/backup.ts';
-import { bytes, set } from '../../../kv/kv.test-support.ts';
-import { isInRange, type KeyRange } from '../../../kv/transactions/transaction.ts';
+import { createPrng, type Prng } from '../../../../base/prng.ts';
+import { decodeBlock } from '../../../../state/backup/backup-block.ts';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import { StateBackup } from '../../../../state/backup/backup.ts';
+import { bytes, set } from '#test/support/state/kv.js';
+import { isInRange, type KeyRange } from '../../../../api/transaction.ts';
 import { readChanges, type ChangePage } from '../../../service/watch/pages.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import type { RequestOp } from '../wire/messages/kv.ts';
-import { boundsOf, KvBench, textOf, type Watching } from './kv-bench.test-support.ts';
+import { boundsOf, KvBench, textOf, type Watching } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 
 const seeds = process.env['KVRAFT_TEST_FULL'] === undefined ? 12 : 1_000;
 const OPTIONS = {

@@ -1,14 +1,14 @@
-import type { Clock } from '../../../base/clock.ts';
-import { limits } from '../../../base/limits.ts';
-import type { RangePage } from '../../../kv/range.ts';
-import { isPlain, satisfies, selectKeys } from '../../../kv/transactions/select-keys.ts';
+import type { Clock } from '../../../../base/clock.ts';
+import { limits } from '../../../../base/limits.ts';
+import type { RangePage } from '../../../../state/keys/range.ts';
+import { isPlain, satisfies, selectKeys } from '../../../../state/txn/select-keys.ts';
 import {
   onlyKeyOf,
   type Comparison,
   type FoundKey,
   type Selection,
   type StepResult,
-} from '../../../kv/transactions/transaction.ts';
+} from '../../../../api/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Call } from '../calls.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';

@@ -2,7 +2,7 @@
  * The parts of a transaction that the responding server reads outside the state machine: a transaction without writes, ranges at
  * earlier revisions, and results that were too large for the log. A version's state never changes, so they can take their time.
  */
-import { textOf } from '../../../base/byte-strings.ts';
+import { textOf } from '../../../../base/byte-strings.ts';
 import {
   oneKey,
   type KeyRange,
@@ -10,7 +10,7 @@ import {
   type StepResult,
   type Transaction,
   type TransactionResult,
-} from '../../../kv/transactions/transaction.ts';
+} from '../../../../api/transaction.ts';
 import type { KvService, ReadView } from '../../../service/kv-service.ts';
 import { versionOf } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';

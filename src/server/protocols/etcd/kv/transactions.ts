@@ -1,5 +1,5 @@
 /** Converts etcd requests to store transactions, and their results to etcd responses. */
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import type {
   Comparison,
   FoundKey,
@@ -8,7 +8,7 @@ import type {
   Transaction,
   TransactionResult,
   TransactionStep,
-} from '../../../kv/transactions/transaction.ts';
+} from '../../../../api/transaction.ts';
 import type { KvService } from '../../../service/kv-service.ts';
 import { refusal } from '../etcd-error.ts';
 import { revisionOf, versionOf } from '../etcd-backend.ts';

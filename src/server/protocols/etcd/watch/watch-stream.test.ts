@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { limits } from '../../../base/limits.ts';
-import { rangeOf } from '../../../kv/access/permissions.ts';
-import type { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import { limits } from '../../../../base/limits.ts';
+import { rangeOf } from '../../../../state/access/permissions.ts';
+import type { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { etcdAnswers } from '../etcd-answers.ts';
 import {
   backendOf,
@@ -11,7 +11,7 @@ import {
   serve,
   type EtcdClient,
   type OpenCall,
-} from '../etcd.test-support.ts';
+} from '#test/support/server/protocols/etcd/etcd.js';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
 

@@ -1,8 +1,8 @@
-import { bytesOf } from '../../../base/byte-strings.ts';
-import type { Timer } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import type { ChangeEvent } from '../../../kv/change-event.ts';
-import type { KeyRange } from '../../../kv/transactions/transaction.ts';
+import { bytesOf } from '../../../../base/byte-strings.ts';
+import type { Timer } from '../../../../base/clock.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import type { ChangeEvent } from '../../../../state/change-event.ts';
+import type { KeyRange } from '../../../../api/transaction.ts';
 import { TransactionReader, type TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import type { Watch } from '../../../service/watch/watch.ts';
 import type { Receiver, Stream } from '../calls.ts';

@@ -1,4 +1,4 @@
-import { AnnouncedBytes } from '../../../wire/announced-bytes.ts';
+import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
 
 /** The prefix of each message: a compression flag and the length. */
 export const PREFIX_BYTES = 5;

@@ -4,8 +4,8 @@
  * bigints, defaults filled in), and enforces the limits on a request.
  */
 import protobuf from 'protobufjs/light.js';
-import { bufferOf } from '../../../base/buffer-of.ts';
-import { limits } from '../../../base/limits.ts';
+import { bufferOf } from '../../../../base/buffer-of.ts';
+import { limits } from '../../../../base/limits.ts';
 import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
 
 // The library counts the outermost message as level 0. The encoder needs no limit, because its input is bounded.

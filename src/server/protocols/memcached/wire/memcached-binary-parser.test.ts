@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { BinaryParser } from './memcached-binary-parser.ts';
 import { binaryStatus, exptimeOf, type BinaryRequest } from './memcached-binary-requests.ts';
-import { numbers, packet } from './memcached-binary.test-support.ts';
+import { numbers, packet } from '#test/support/server/protocols/memcached/wire/memcached-binary.js';
 import { memcachedLimits, type MemcachedLimits } from './memcached-requests.ts';
-import { cuts } from '../../../wire/parse.test-support.ts';
+import { cuts } from '#test/support/api/wire/parse.js';
 
 const smallLimits: MemcachedLimits = {
   ...memcachedLimits,

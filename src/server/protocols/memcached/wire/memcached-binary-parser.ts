@@ -1,4 +1,4 @@
-import { AnnouncedBytes } from '../../../wire/announced-bytes.ts';
+import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
 import { binaryForms, type BinaryForm } from './memcached-binary-forms.ts';
 import {
   BINARY_REQUEST,

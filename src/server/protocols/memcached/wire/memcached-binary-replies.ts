@@ -5,7 +5,7 @@ import {
   type BinaryHead,
   type BinaryStatus,
 } from './memcached-binary-requests.ts';
-import { ReplyBuffer } from '../../../wire/reply-buffer.ts';
+import { ReplyBuffer } from '../../../../api/wire/reply-buffer.ts';
 
 /** The fields of a reply that are not copied from its request. Absent ones are empty or 0. */
 interface Answer {

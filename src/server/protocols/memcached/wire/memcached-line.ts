@@ -1,4 +1,4 @@
-import { isForeignLine } from '../../../wire/foreign-line.ts';
+import { isForeignLine } from '../../../../api/wire/foreign-line.ts';
 import {
   decodeBase64Key,
   noMetaFlags,
@@ -8,8 +8,8 @@ import {
 } from './memcached-meta-flags.ts';
 import { memcachedVersion, type MemcachedLimits, type MemcachedRequest } from './memcached-requests.ts';
 import { TokenLine } from './memcached-tokens.ts';
-import { packWord } from '../../../wire/packed-word.ts';
-import type { Follow } from '../../../wire/request-framer.ts';
+import { packWord } from '../../../../api/wire/packed-word.ts';
+import type { Follow } from '../../../../api/wire/request-framer.ts';
 
 /** The parsed line of a command whose value follows. */
 export type StartedRequest =

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { MemcachedParser } from './memcached-parser.ts';
 import { memcachedLimits, ttlOf, type MemcachedLimits, type MemcachedRequest } from './memcached-requests.ts';
 import { noMetaFlags } from './memcached-meta-flags.ts';
-import { cuts } from '../../../wire/parse.test-support.ts';
+import { cuts } from '#test/support/api/wire/parse.js';
 
 const smallLimits: MemcachedLimits = {
   ...memcachedLimits,

@@ -1,8 +1,8 @@
-import { assert } from '../../../base/assert.ts';
+import { assert } from '../../../../base/assert.ts';
 import { MemcachedLine } from './memcached-line.ts';
 import type { MemcachedLimits, MemcachedRequest } from './memcached-requests.ts';
-import { packWord } from '../../../wire/packed-word.ts';
-import { RequestFramer, type Follow } from '../../../wire/request-framer.ts';
+import { packWord } from '../../../../api/wire/packed-word.ts';
+import { RequestFramer, type Follow } from '../../../../api/wire/request-framer.ts';
 
 const SPACE = 0x20;
 

@@ -1,4 +1,4 @@
-import { digitsMax, ReplyBuffer } from '../../../wire/reply-buffer.ts';
+import { digitsMax, ReplyBuffer } from '../../../../api/wire/reply-buffer.ts';
 
 /** The returned fields of a key. */
 interface Item {

@@ -1,9 +1,9 @@
 /** The commands that set up, describe and end connections. */
-import { decodeUtf8, encodeUtf8 } from '../../../base/byte-strings.ts';
-import { parseToken } from '../../../base/token.ts';
-import { parseInteger } from '../../../kv/redis/numbers.ts';
-import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../kv/redis/pubsub.ts';
-import { map, OK, status, type RedisError, type Reply } from '../../../kv/redis/reply.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
+import { parseToken } from '../../../../base/token.ts';
+import { parseInteger } from '../../../../api/redis/numbers.ts';
+import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
+import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
 import { REDIS_VERSION, type Answer, type PortCommand, type RedisClient } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER, SYNTAX_ERROR, verbatim } from '../wire/resp-replies.ts';

@@ -1,8 +1,8 @@
 /** COMMAND, which describes the command tables, and the errors for the Redis commands that kvraft does not have. */
-import { option } from '../../../kv/redis/arguments.ts';
-import { hasArity, keysAt, keysOf, NO_KEYS, type Command } from '../../../kv/redis/command.ts';
-import { map, set, status, type RedisError, type Reply } from '../../../kv/redis/reply.ts';
-import { commandGroups, containersOf } from '../../../kv/redis/table.ts';
+import { option } from '../../../../state/redis/arguments.ts';
+import { hasArity, keysAt, keysOf, NO_KEYS, type Command } from '../../../../state/redis/command.ts';
+import { map, set, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
+import { commandGroups, containersOf } from '../../../../state/redis/table.ts';
 import type { PortCommand } from '../redis-client.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 

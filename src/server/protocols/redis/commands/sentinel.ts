@@ -3,9 +3,9 @@
  * network hop.
  */
 import { createHash } from 'node:crypto';
-import type { Timer } from '../../../base/clock.ts';
-import { CHANNEL } from '../../../kv/redis/pubsub.ts';
-import { map, NULL_ARRAY, type Reply } from '../../../kv/redis/reply.ts';
+import type { Timer } from '../../../../base/clock.ts';
+import { CHANNEL } from '../../../../state/redis/pubsub.ts';
+import { map, NULL_ARRAY, type Reply } from '../../../../api/redis/reply.ts';
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
 import type { Answer, PortCommand, RedisAddress, RedisClient, RedisSetup } from '../redis-client.ts';
 import { error } from '../wire/resp-replies.ts';

@@ -1,8 +1,8 @@
 /** The commands that describe and configure the server. They report only values that are true of kvraft. */
-import { parseInteger } from '../../../kv/redis/numbers.ts';
-import { CHANNEL, normalizeEvents, PATTERN, SHARD_CHANNEL } from '../../../kv/redis/pubsub.ts';
-import { map, OK, type Reply } from '../../../kv/redis/reply.ts';
-import { DATABASES } from '../../../kv/redis/request.ts';
+import { parseInteger } from '../../../../api/redis/numbers.ts';
+import { CHANNEL, normalizeEvents, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
+import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
+import { DATABASES } from '../../../../api/redis/request.ts';
 import type { CommandStatistics, ReadView } from '../../../service/kv-service.ts';
 import {
   REDIS_VERSION,

@@ -1,7 +1,7 @@
 /** The subscriber's side of publish/subscribe. */
-import type { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import { rangeOf } from '../../../kv/access/permissions.ts';
+import type { KvraftError } from '../../../../base/errors.ts';
+import { limits } from '../../../../base/limits.ts';
+import { rangeOf } from '../../../../state/access/permissions.ts';
 import {
   CHANNEL,
   channelKey,
@@ -9,8 +9,8 @@ import {
   SHARD_CHANNEL,
   type Message,
   type TopicKind,
-} from '../../../kv/redis/pubsub.ts';
-import { encodeReply, type Reply, type RespVersion } from '../../../kv/redis/reply.ts';
+} from '../../../../state/redis/pubsub.ts';
+import { encodeReply, type Reply, type RespVersion } from '../../../../api/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
 import type { Answer, PortCommand, RedisClient } from '../redis-client.ts';

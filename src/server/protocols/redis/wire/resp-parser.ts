@@ -1,7 +1,7 @@
 /** Parses the commands of a Redis client: RESP arrays of bulk strings, and inline commands. */
-import { RingQueue } from '../../../base/ring-queue.ts';
-import { AnnouncedBytes } from '../../../wire/announced-bytes.ts';
-import { isForeignLine } from '../../../wire/foreign-line.ts';
+import { RingQueue } from '../../../../base/ring-queue.ts';
+import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
+import { isForeignLine } from '../../../../api/wire/foreign-line.ts';
 
 const CR = 0x0d;
 const LF = 0x0a;

@@ -1,7 +1,7 @@
-/** What a Redis port needs for its replies besides their encoder (`kv/redis/reply.ts`). Encoded replies are latin1 strings. */
-import { matchesCheaply } from '../../../kv/redis/pubsub.ts';
-import { RedisError, type Reply } from '../../../kv/redis/reply.ts';
-import { ReplyBuffer } from '../../../wire/reply-buffer.ts';
+/** What a Redis port needs for its replies besides their encoder (`api/redis/reply.ts`). Encoded replies are latin1 strings. */
+import { matchesCheaply } from '../../../../state/redis/pubsub.ts';
+import { RedisError, type Reply } from '../../../../api/redis/reply.ts';
+import { ReplyBuffer } from '../../../../api/wire/reply-buffer.ts';
 
 const PATTERNS_BYTES_MAX = 2_048;
 

@@ -1,4 +1,4 @@
-import { packedBytesMax, packWord } from '../../../wire/packed-word.ts';
+import { packedBytesMax, packWord } from '../../../../api/wire/packed-word.ts';
 import { exptimeSMax, type TextRequestLimits } from './text-requests.ts';
 
 const SPACE = 0x20;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cuts, parseChunks, smallLimits, type Parsed } from '../../../wire/parse.test-support.ts';
+import { cuts, parseChunks, smallLimits, type Parsed } from '#test/support/api/wire/parse.js';
 import { TextParser } from './text-parser.ts';
 
 const error = { kind: 'error', noreply: false, close: false };

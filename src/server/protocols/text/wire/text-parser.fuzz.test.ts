@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { parseChunks, smallLimits, type Parsed } from '../../../wire/parse.test-support.ts';
+import { parseChunks, smallLimits, type Parsed } from '#test/support/api/wire/parse.js';
 import { TextParser } from './text-parser.ts';
 
 const run = { seed: 20_251, numRuns: 400 };

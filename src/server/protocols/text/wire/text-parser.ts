@@ -1,6 +1,6 @@
-import { assert } from '../../../base/assert.ts';
-import { isForeignLine } from '../../../wire/foreign-line.ts';
-import { RequestFramer, type Follow } from '../../../wire/request-framer.ts';
+import { assert } from '../../../../base/assert.ts';
+import { isForeignLine } from '../../../../api/wire/foreign-line.ts';
+import { RequestFramer, type Follow } from '../../../../api/wire/request-framer.ts';
 import { mayAnnounceValue, TextLine } from './text-line.ts';
 import { textRequestLimits, type TextRequest, type TextRequestLimits } from './text-requests.ts';
 

@@ -1,4 +1,4 @@
-import { digitsMax, ReplyBuffer } from '../../../wire/reply-buffer.ts';
+import { digitsMax, ReplyBuffer } from '../../../../api/wire/reply-buffer.ts';
 
 const okWord = Buffer.from('OK ', 'latin1');
 const valueWord = Buffer.from('VALUE ', 'latin1');

@@ -1,13 +1,13 @@
 import { test, type TestContext } from 'node:test';
-import type { Clock } from '../../base/clock.ts';
-import { silentLogger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import type { Tls } from '../../tls/tls.ts';
-import type { TlsAcceptor } from '../tls-acceptor.ts';
-import { ClientSockets } from './client-sockets.ts';
-import { ClientThreads } from './client-threads.ts';
-import { SocketSlots } from './socket-slots.ts';
-import type { StartThread } from './thread-worker.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { silentLogger } from '#dist/base/logger.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import type { Tls } from '#dist/base/tls/tls.js';
+import type { TlsAcceptor } from '#dist/server/listeners/tls-acceptor.js';
+import { ClientSockets } from '#dist/server/listeners/threads/client-sockets.js';
+import { ClientThreads } from '#dist/server/listeners/threads/client-threads.js';
+import { SocketSlots } from '#dist/server/listeners/threads/socket-slots.js';
+import type { StartThread } from '#dist/server/listeners/threads/thread-worker.js';
 
 /** True if a client thread holds the sockets in the current test. */
 let isThreaded = false;

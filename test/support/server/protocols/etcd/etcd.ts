@@ -3,23 +3,37 @@ import { once } from 'node:events';
 import { connect, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { silentLogger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
-import { Admission } from '../../listeners/admission.ts';
-import { SocketListener } from '../../listeners/socket-listener.ts';
-import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
-import type { MemberChange } from '../../service/admin.ts';
-import type { AllAnswers } from './calls.ts';
-import { revisionOf, type EtcdBackend, type EtcdCluster, type EtcdStatus } from './etcd-backend.ts';
-import { gatewayTo } from './gateway/gateway.test-support.ts';
-import { GrpcConnection } from './grpc/grpc-connection.ts';
-import { GrpcCounts } from './grpc/grpc-counts.ts';
-import { grpcMethods } from './grpc/grpc-method.ts';
-import { GrpcMessageReader, PREFIX_BYTES, writePrefix } from './wire/grpc-messages.ts';
-import type { Draft } from './wire/message.ts';
-import { decodeMessage, encodeMessage } from './wire/protobuf.ts';
-import { services, type Services, type Streaming, type Unary } from './wire/services.ts';
+import { silentLogger } from '#dist/base/logger.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { GuardedStore } from '../../service/access/guarded-store.ts';
+import { Admission } from '#dist/server/listeners/admission.js';
+import { SocketListener } from '#dist/server/listeners/socket-listener.js';
+import { threadsOfTest } from '../../listeners/threads/both-ways.ts';
+import type { MemberChange } from '#dist/server/service/admin.js';
+import type { AllAnswers } from '#dist/server/protocols/etcd/calls.js';
+import {
+  revisionOf,
+  type EtcdBackend,
+  type EtcdCluster,
+  type EtcdStatus,
+} from '#dist/server/protocols/etcd/etcd-backend.js';
+import { gatewayTo } from './gateway/gateway.ts';
+import { GrpcConnection } from '#dist/server/protocols/etcd/grpc/grpc-connection.js';
+import { GrpcCounts } from '#dist/server/protocols/etcd/grpc/grpc-counts.js';
+import { grpcMethods } from '#dist/server/protocols/etcd/grpc/grpc-method.js';
+import {
+  GrpcMessageReader,
+  PREFIX_BYTES,
+  writePrefix,
+} from '#dist/server/protocols/etcd/wire/grpc-messages.js';
+import type { Draft } from '#dist/server/protocols/etcd/wire/message.js';
+import { decodeMessage, encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
+import {
+  services,
+  type Services,
+  type Streaming,
+  type Unary,
+} from '#dist/server/protocols/etcd/wire/services.js';
 
 type Names = { [S in keyof Services]: keyof Services[S] };
 type MethodAt<S extends keyof Services, M extends Names[S]> = Services[S][M];
@@ -67,7 +81,7 @@ export class LoneMember implements EtcdCluster {
     return { id: 0, leaderId: 0, ...indexes, refusal, places, removed, learners: [] };
   }
 
-  /** Allows everything. Permissions are tested against a real server, in test/access/admin-requests.slow.test.ts. */
+  /** Allows everything. Permissions are tested against a real server, in test/process/access/admin-requests.slow.test.ts. */
   async authorize(): Promise<void> {}
 
   async change(change: MemberChange): Promise<void> {

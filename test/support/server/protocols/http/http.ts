@@ -1,20 +1,20 @@
-import type { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
+import type { GuardedStore } from '../../service/access/guarded-store.ts';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import type { Clock } from '../../base/clock.ts';
-import { limits } from '../../base/limits.ts';
-import { silentLogger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { Admission } from '../../listeners/admission.ts';
-import { HttpHosts } from './http-hosts.ts';
-import { HttpListener } from './http-listener.ts';
-import { LoginCookie } from './http-login-cookie.ts';
-import { route } from './http-route.ts';
-import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
-import { MachineService } from '../../service/machine-service.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { limits } from '#dist/base/limits.js';
+import { silentLogger } from '#dist/base/logger.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { Admission } from '#dist/server/listeners/admission.js';
+import { HttpHosts } from '#dist/server/protocols/http/http-hosts.js';
+import { HttpListener } from '#dist/server/protocols/http/http-listener.js';
+import { LoginCookie } from '#dist/server/protocols/http/http-login-cookie.js';
+import { route } from '#dist/server/protocols/http/http-route.js';
+import { threadsOfTest } from '../../listeners/threads/both-ways.ts';
+import { MachineService } from '../../service/machine-service.ts';
+import { ManualClock } from '../text/connection.ts';
 
 interface Options {
   readonly clock?: Clock;

@@ -1,10 +1,13 @@
-import { memcachedLimits } from './wire/memcached-requests.ts';
-import { Admission } from '../../listeners/admission.ts';
-import type { ClientConnection } from '../../listeners/client-connection.ts';
-import { connectMemcached, type MemcachedConnectionSetup } from './memcached-connection.ts';
-import { MemcachedStats } from './memcached-stats.ts';
-import { MachineService } from '../../service/machine-service.test-support.ts';
-import { FakeStream, ManualClock } from '../text/connection.test-support.ts';
+import { memcachedLimits } from '#dist/server/protocols/memcached/wire/memcached-requests.js';
+import { Admission } from '#dist/server/listeners/admission.js';
+import type { ClientConnection } from '#dist/server/listeners/client-connection.js';
+import {
+  connectMemcached,
+  type MemcachedConnectionSetup,
+} from '#dist/server/protocols/memcached/memcached-connection.js';
+import { MemcachedStats } from '#dist/server/protocols/memcached/memcached-stats.js';
+import { MachineService } from '../../service/machine-service.ts';
+import { FakeStream, ManualClock } from '../text/connection.ts';
 
 /** A memcached connection to a state machine that responds only when the test triggers it. */
 export class MemcachedBench {

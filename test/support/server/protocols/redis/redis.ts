@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { encodeReply } from '../../kv/redis/reply.ts';
-import { startTestCluster, type TestCluster } from '../../testing/cluster.ts';
-import { replyEnd } from './wire/resp-replies.ts';
+import { encodeReply } from '#dist/api/redis/reply.js';
+import { startTestCluster, type TestCluster } from '#dist/verification/testing/cluster.js';
+import { replyEnd } from '#dist/server/protocols/redis/wire/resp-replies.js';
 
 /** What `RawRedis.next` returns once the server has closed the connection. */
 export const CLOSED = 'closed';

@@ -1,26 +1,26 @@
-import { assert } from '../../base/assert.ts';
-import { FrameDecoder } from '../../base/frame.ts';
-import { RELEASE } from '../../base/releases.ts';
-import { KvStateMachine } from '../../kv/machine.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import type { Reply } from '../../kv/replies.ts';
+import { assert } from '#dist/base/assert.js';
+import { FrameDecoder } from '#dist/base/frame.js';
+import { RELEASE } from '#dist/base/releases.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { Reply } from '#dist/api/replies.js';
 import type {
   HoldOutcome,
   ProposeOutcome,
   ReadOutcome,
   Replicator,
   StateHolder,
-} from '../../replica/replicator.ts';
-import { decodeAnswer, encodeHello, RPC_PREAMBLE } from './wire/rpc-handshake.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { decodeReply, parseReply } from './wire/rpc-replies.ts';
-import { encodeRequest, type Op, type RpcRequest } from './wire/rpc-requests.ts';
-import { Admission } from '../../listeners/admission.ts';
-import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import { RpcService } from './rpc-service.ts';
-import type { EngineStatus } from './rpc-call.ts';
-import { TestService } from '../../service/service.test-support.ts';
-import { ManualClock } from '../text/connection.test-support.ts';
+} from '#dist/replication/replica/replicator.js';
+import { decodeAnswer, encodeHello, RPC_PREAMBLE } from '#dist/api/rpc/rpc-handshake.js';
+import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
+import { decodeReply, parseReply } from '#dist/api/rpc/rpc-replies.js';
+import { encodeRequest, type Op, type RpcRequest } from '#dist/api/rpc/rpc-requests.js';
+import { Admission } from '#dist/server/listeners/admission.js';
+import type { ConnectionStream } from '#dist/server/listeners/client-connection.js';
+import { RpcService } from '#dist/server/protocols/rpc/rpc-service.js';
+import type { EngineStatus } from '#dist/server/protocols/rpc/rpc-call.js';
+import { TestService } from '../../service/service.ts';
+import { ManualClock } from '../text/connection.ts';
 
 const CLUSTER_ID = 'ab'.repeat(16);
 export const MIB = 1024 * 1024;

@@ -1,18 +1,18 @@
-import { assert } from '../../base/assert.ts';
-import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { textDialects } from './wire/text-dialects.ts';
-import { textRequestLimits } from './wire/text-requests.ts';
-import { Admission } from '../../listeners/admission.ts';
-import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import type { ReadRecord, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
-import { TextConnection, type TextConnectionSetup } from './text-connection.ts';
-import { KvStateMachine } from '../../kv/machine.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import type { ReadOutcome } from '../../replica/replicator.ts';
-import type { Call } from '../../service/calls.ts';
-import { TestService } from '../../service/service.test-support.ts';
+import { assert } from '#dist/base/assert.js';
+import type { Clock, Timer } from '#dist/base/clock.js';
+import { KvraftError } from '#dist/base/errors.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
+import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
+import { Admission } from '#dist/server/listeners/admission.js';
+import type { ClientConnection, ConnectionStream } from '#dist/server/listeners/client-connection.js';
+import type { ReadRecord, WriteOp, WriteOutcome, WriteResult } from '#dist/server/service/kv-service.js';
+import { TextConnection, type TextConnectionSetup } from '#dist/server/protocols/text/text-connection.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { ReadOutcome } from '#dist/replication/replica/replicator.js';
+import type { Call } from '#dist/server/service/calls.js';
+import { TestService } from '../../service/service.ts';
 
 /** A clock that advances only when the test says so. */
 export class ManualClock implements Clock {

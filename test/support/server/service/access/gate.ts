@@ -1,9 +1,9 @@
-import type { Clock } from '../../base/clock.ts';
-import type { PasswordHasher } from '../../base/password-hash.ts';
-import { KvStateMachine } from '../../kv/machine.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import { plainPasswords } from '../../verification/sim/access/plain-passwords.ts';
-import { Gate } from './gate.ts';
+import type { Clock } from '#dist/base/clock.js';
+import type { PasswordHasher } from '#dist/base/password-hash.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
+import { Gate } from '#dist/server/service/access/gate.js';
 
 /** A gate for a server that never lags. By default, the server has no users. */
 export function gateTo(clock: Clock, machine = emptyMachine(), check?: PasswordHasher['check']): Gate {

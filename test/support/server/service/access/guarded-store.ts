@@ -1,15 +1,20 @@
-import type { Clock } from '../../base/clock.ts';
-import type { PasswordHash } from '../../base/password-hash.ts';
-import { makeToken } from '../../base/token.ts';
-import type { AccessChange } from '../../kv/access/access-change.ts';
-import { AccessScript } from '../../kv/access/access-script.test-support.ts';
-import { KvStateMachine } from '../../kv/machine.ts';
-import { MemoryStorage } from '../../kv/memory-storage.ts';
-import type { KvOptions } from '../../kv/options.ts';
-import type { Reply } from '../../kv/replies.ts';
-import type { ProposeOutcome, ReadOutcome, Replicator, StateHolder } from '../../replica/replicator.ts';
-import { TestService } from '../service.test-support.ts';
-import type { Gate } from './gate.ts';
+import type { Clock } from '#dist/base/clock.js';
+import type { PasswordHash } from '#dist/base/password-hash.js';
+import { makeToken } from '#dist/base/token.js';
+import type { AccessChange } from '#dist/api/access-change.js';
+import { AccessScript } from '../../../state/access/access-script.ts';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { Reply } from '#dist/api/replies.js';
+import type {
+  ProposeOutcome,
+  ReadOutcome,
+  Replicator,
+  StateHolder,
+} from '#dist/replication/replica/replicator.js';
+import { TestService } from '../service.ts';
+import type { Gate } from '#dist/server/service/access/gate.js';
 
 const inBase64 = (text: string): string => Buffer.from(text).toString('base64');
 

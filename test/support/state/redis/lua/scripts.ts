@@ -1,10 +1,10 @@
 /** Scripts whose replies are compared with those of Redis, and between engines with different pasts. */
-import type { Prng } from '../../../base/prng.ts';
-import { encodeReply, RedisError } from '../reply.ts';
-import { Aborted, ChargedScripts } from '../work.ts';
-import type { LuaEngine } from './engine.ts';
-import type { ScriptHost } from './redis-library.ts';
-import { digestOf, sha1Of } from './script-store.ts';
+import type { Prng } from '#dist/base/prng.js';
+import { encodeReply, RedisError } from '#dist/api/redis/reply.js';
+import { Aborted, ChargedScripts } from '#dist/state/redis/work.js';
+import type { LuaEngine } from '#dist/state/redis/lua/engine.js';
+import type { ScriptHost } from '#dist/state/redis/lua/redis-library.js';
+import { digestOf, sha1Of } from '#dist/state/redis/lua/script-store.js';
 
 export interface ScriptCase {
   readonly source: string;

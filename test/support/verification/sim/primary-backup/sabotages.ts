@@ -1,16 +1,16 @@
-import { Sessions } from '../../../kv/sessions.ts';
-import { Primacy } from '../../../primary-backup/primary.ts';
-import { Reading } from '../../../primary-backup/reading.ts';
-import type { Incarnation } from '../../../primary-backup/types.ts';
-import { ViewMachine } from '../../../primary-backup/view-machine.ts';
-import { ViewService } from '../../../primary-backup/view-service.ts';
-import { applyViewCommand, type ViewState } from '../../../primary-backup/view-state.ts';
-import type { MemberId } from '../../../raft/types.ts';
-import { all, patch, type Undo } from '../sabotage/patch.test-support.ts';
-import type { Sabotage } from '../sabotage/sabotage.test-support.ts';
-import { roughWorld } from '../sabotage/world.test-support.ts';
-import { runPrimaryBackupWorld } from './world.ts';
-import type { PrimaryBackupWorldOptions } from './world-options.ts';
+import { Sessions } from '#dist/state/sessions/sessions.js';
+import { Primacy } from '#dist/replication/primary-backup/primary.js';
+import { Reading } from '#dist/replication/primary-backup/reading.js';
+import type { Incarnation } from '#dist/replication/primary-backup/types.js';
+import { ViewMachine } from '#dist/replication/primary-backup/view-machine.js';
+import { ViewService } from '#dist/replication/primary-backup/view-service.js';
+import { applyViewCommand, type ViewState } from '#dist/replication/primary-backup/view-state.js';
+import type { MemberId } from '#dist/replication/raft/types.js';
+import { all, patch, type Undo } from '../sabotage/patch.ts';
+import type { Sabotage } from '../sabotage/sabotage.ts';
+import { roughWorld } from '../sabotage/world.ts';
+import { runPrimaryBackupWorld } from '#dist/verification/sim/primary-backup/world.js';
+import type { PrimaryBackupWorldOptions } from '#dist/verification/sim/primary-backup/world-options.js';
 
 const world: Partial<PrimaryBackupWorldOptions> = {
   ...roughWorld,

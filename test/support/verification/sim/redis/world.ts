@@ -1,5 +1,5 @@
-import { roughWorld } from '../sabotage/world.test-support.ts';
-import type { WorldOptions } from '../world-options.ts';
+import { roughWorld } from '../sabotage/world.ts';
+import type { WorldOptions } from '#dist/verification/sim/world-options.js';
 
 /** A simulation in which Redis clients send most requests, and a good part of them succeed between the faults. */
 export const redisWorld: Partial<WorldOptions> = {

@@ -1,13 +1,13 @@
-import { Access } from '../../../kv/access/access.ts';
-import type { Permissions } from '../../../kv/access/permissions.ts';
-import { decodeCommand, encodeCommand } from '../../../kv/commands.ts';
-import { KvStateMachine } from '../../../kv/machine.ts';
-import { Quotas } from '../../../kv/quotas.ts';
-import { Sessions } from '../../../kv/sessions.ts';
-import { Service } from '../../../service/service.ts';
-import { patch } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
-import { roughWorld } from './world.test-support.ts';
+import { Access } from '#dist/state/access/access.js';
+import type { Permissions } from '#dist/state/access/permissions.js';
+import { decodeCommand, encodeCommand } from '#dist/state/commands.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { Quotas } from '#dist/state/keys/quotas.js';
+import { Sessions } from '#dist/state/sessions/sessions.js';
+import { Service } from '#dist/server/service/service.js';
+import { patch } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
+import { roughWorld } from './world.ts';
 
 const world = { ...roughWorld, clients: 1, namedClients: 6, thinkMsMax: 10 };
 

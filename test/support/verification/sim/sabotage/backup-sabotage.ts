@@ -1,8 +1,8 @@
-import { KeySpace } from '../../../kv/key-space.ts';
-import { KvStateMachine } from '../../../kv/machine.ts';
-import { playRestores } from '../scenarios/incarnations.ts';
-import { onStart, patch, patchGetter } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
+import { KeySpace } from '#dist/state/keys/key-space.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { playRestores } from '#dist/verification/sim/scenarios/incarnations.js';
+import { onStart, patch, patchGetter } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
 
 /** Injected bugs in backup and restore. */
 export const backupSabotages: readonly Sabotage[] = [

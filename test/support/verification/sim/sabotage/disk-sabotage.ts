@@ -1,13 +1,13 @@
-import { Sessions } from '../../../kv/sessions.ts';
-import { OverlayStore } from '../../../store/overlay-store.ts';
-import { RecordEncoder } from '../../../wal/format.ts';
-import { HardStateSlots } from '../../../wal/hard-state-slots.ts';
-import type { HardState } from '../../../raft/types.ts';
-import { NO_MEMBER } from '../../../raft/types.ts';
-import { SimDisk } from '../disk.ts';
-import { all, onStart, patch, patchGetter } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
-import { roughWorld } from './world.test-support.ts';
+import { Sessions } from '#dist/state/sessions/sessions.js';
+import { OverlayStore } from '#dist/replication/store/overlay-store.js';
+import { RecordEncoder } from '#dist/replication/wal/format.js';
+import { HardStateSlots } from '#dist/replication/wal/hard-state-slots.js';
+import type { HardState } from '#dist/replication/raft/types.js';
+import { NO_MEMBER } from '#dist/replication/raft/types.js';
+import { SimDisk } from '#dist/verification/sim/disk.js';
+import { all, onStart, patch, patchGetter } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
+import { roughWorld } from './world.ts';
 
 const withoutVote = (hardState: HardState): HardState => ({ ...hardState, votedFor: NO_MEMBER });
 

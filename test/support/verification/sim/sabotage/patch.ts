@@ -1,8 +1,8 @@
-import type { OpenReplica } from '../../../replica/open-replica.ts';
-import type { KvStateMachine } from '../../../kv/machine.ts';
-import type { SimProcess } from '../process.ts';
-import { SimMachine, type OpenParts } from '../machine.ts';
-import { SimServer } from '../sim-server.ts';
+import type { OpenReplica } from '#dist/replication/replica/open-replica.js';
+import type { KvStateMachine } from '#dist/state/machine.js';
+import type { SimProcess } from '#dist/verification/sim/process.js';
+import { SimMachine, type OpenParts } from '#dist/verification/sim/machine.js';
+import { SimServer } from '#dist/verification/sim/sim-server.js';
 
 /** Reverts a patch. */
 export type Undo = () => void;

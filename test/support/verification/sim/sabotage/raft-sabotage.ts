@@ -1,19 +1,19 @@
-import { assert } from '../../../base/assert.ts';
-import { Link } from '../../../client/link.ts';
-import { WriteBatch } from '../../../client/write-call.ts';
-import { decodeCommand, encodeCommand } from '../../../kv/commands.ts';
-import { Sessions } from '../../../kv/sessions.ts';
-import { CoreState } from '../../../raft/core-state.ts';
-import { RawNode } from '../../../raft/raw-node.ts';
-import { Raft } from '../../../raft/raft.ts';
-import { AskedReads, ReadOnly } from '../../../raft/read-only.ts';
-import type { MemberId } from '../../../raft/types.ts';
-import { Proposals } from '../../../replica/proposals.ts';
-import { Reads } from '../../../replica/reads.ts';
-import { scenarios, type Scenario } from '../scenarios/index.ts';
-import { all, onStart, patch, patchGetter } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
-import { roughWorld } from './world.test-support.ts';
+import { assert } from '#dist/base/assert.js';
+import { Link } from '#dist/client/link.js';
+import { WriteBatch } from '#dist/client/write-call.js';
+import { decodeCommand, encodeCommand } from '#dist/state/commands.js';
+import { Sessions } from '#dist/state/sessions/sessions.js';
+import { CoreState } from '#dist/replication/raft/core-state.js';
+import { RawNode } from '#dist/replication/raft/raw-node.js';
+import { Raft } from '#dist/replication/raft/raft.js';
+import { AskedReads, ReadOnly } from '#dist/replication/raft/read-only.js';
+import type { MemberId } from '#dist/replication/raft/types.js';
+import { Proposals } from '#dist/replication/replica/proposals.js';
+import { Reads } from '#dist/replication/replica/reads.js';
+import { scenarios, type Scenario } from '#dist/verification/sim/scenarios/index.js';
+import { all, onStart, patch, patchGetter } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
+import { roughWorld } from './world.ts';
 
 /** Counts a duplicated vote as the vote of a member that has not responded. */
 class RepeatedVotes extends Map<MemberId, boolean> {

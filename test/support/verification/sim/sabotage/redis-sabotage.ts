@@ -1,19 +1,19 @@
-import { createPrng } from '../../../base/prng.ts';
-import { Collection } from '../../../kv/redis/collection.ts';
-import { Database } from '../../../kv/redis/database.ts';
-import { RedisExecutor } from '../../../kv/redis/executor.ts';
-import { PubSub } from '../../../kv/redis/pubsub.ts';
-import { RedisState } from '../../../kv/redis/state.ts';
-import { portCommands } from '../../../protocols/redis/dispatch.ts';
-import { RedisClient, type PortCommand } from '../../../protocols/redis/redis-client.ts';
-import { Subscriptions } from '../../../service/redis/subscriptions.ts';
-import { Waiters } from '../../../service/redis/waiters.ts';
-import { Service } from '../../../service/service.ts';
-import { redisWorld as world } from '../redis/world.test-support.ts';
-import { redisScenarios } from '../scenarios/redis-scenarios.ts';
-import type { Scenario } from '../scenarios/scenario.ts';
-import { patch, patchGetter, type Undo } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
+import { createPrng } from '#dist/base/prng.js';
+import { Collection } from '#dist/state/redis/collection.js';
+import { Database } from '#dist/state/redis/database.js';
+import { RedisExecutor } from '#dist/state/redis/executor.js';
+import { PubSub } from '#dist/state/redis/pubsub.js';
+import { RedisState } from '#dist/state/redis/state.js';
+import { portCommands } from '#dist/server/protocols/redis/dispatch.js';
+import { RedisClient, type PortCommand } from '#dist/server/protocols/redis/redis-client.js';
+import { Subscriptions } from '#dist/server/service/redis/subscriptions.js';
+import { Waiters } from '#dist/server/service/redis/waiters.js';
+import { Service } from '#dist/server/service/service.js';
+import { redisWorld as world } from '../redis/world.ts';
+import { redisScenarios } from '#dist/verification/sim/scenarios/redis-scenarios.js';
+import type { Scenario } from '#dist/verification/sim/scenarios/scenario.js';
+import { patch, patchGetter, type Undo } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
 
 const scenario = (name: string): Scenario => redisScenarios.find((each) => each.name === name) as Scenario;
 

@@ -1,9 +1,9 @@
-import { needFor, RELEASE } from '../../../base/releases.ts';
-import { Migration } from '../../../kv/legacy/migration.ts';
-import { ClusterRelease } from '../../../replica/cluster-release.ts';
-import { patch } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
-import { roughWorld } from './world.test-support.ts';
+import { needFor, RELEASE } from '#dist/base/releases.js';
+import { Migration } from '#dist/state/legacy/migration.js';
+import { ClusterRelease } from '#dist/replication/replica/cluster-release.js';
+import { patch } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
+import { roughWorld } from './world.ts';
 
 const mixedWorld = { ...roughWorld, mixesReleases: true };
 

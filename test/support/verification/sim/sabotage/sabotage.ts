@@ -1,7 +1,7 @@
-import { runScenario, type Scenario } from '../scenarios/index.ts';
-import { runWorld } from '../world.ts';
-import type { WorldOptions } from '../world-options.ts';
-import type { Undo } from './patch.test-support.ts';
+import { runScenario, type Scenario } from '#dist/verification/sim/scenarios/index.js';
+import { runWorld } from '#dist/verification/sim/world.js';
+import type { WorldOptions } from '#dist/verification/sim/world-options.js';
+import type { Undo } from './patch.ts';
 
 /** A bug that is deliberately injected into all servers, and the simulation that must detect it. */
 export interface Sabotage {

@@ -1,7 +1,7 @@
-import { KeySpace } from '../../../kv/key-space.ts';
-import { patch } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
-import { roughWorld } from './world.test-support.ts';
+import { KeySpace } from '#dist/state/keys/key-space.js';
+import { patch } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
+import { roughWorld } from './world.ts';
 
 const world = { ...roughWorld, clients: 1, furtherClients: 3, mixesReleases: false };
 

@@ -1,11 +1,11 @@
-import { History } from '../../../kv/history/history.ts';
-import { KeySpace } from '../../../kv/key-space.ts';
-import { KvStateMachine } from '../../../kv/machine.ts';
-import { Scan } from '../../../service/read-view.ts';
-import { WatchHub } from '../../../service/watch/hub.ts';
-import { patch, patchGetter } from './patch.test-support.ts';
-import type { Sabotage } from './sabotage.test-support.ts';
-import { roughWorld } from './world.test-support.ts';
+import { History } from '#dist/state/history/history.js';
+import { KeySpace } from '#dist/state/keys/key-space.js';
+import { KvStateMachine } from '#dist/state/machine.js';
+import { Scan } from '#dist/server/service/read-view.js';
+import { WatchHub } from '#dist/server/service/watch/hub.js';
+import { patch, patchGetter } from './patch.ts';
+import type { Sabotage } from './sabotage.ts';
+import { roughWorld } from './world.ts';
 
 const world = { ...roughWorld, clients: 1, typedClients: 2, changeLogBytesMax: 500 };
 const etcdWorld = { ...roughWorld, clients: 1, etcdClients: 3 };

@@ -1,5 +1,5 @@
-import { limits } from '../../../base/limits.ts';
-import type { WorldOptions } from '../world-options.ts';
+import { limits } from '#dist/base/limits.js';
+import type { WorldOptions } from '#dist/verification/sim/world-options.js';
 
 /** The fault-heavy three-server simulation in which sabotages are run. Only the random draws differ between seeds. */
 export const roughWorld: Partial<WorldOptions> = {

@@ -1,6 +1,6 @@
-import type { LeaderView } from '../../../service/kv-service.ts';
-import { HttpHosts } from '../../http/http-hosts.ts';
-import { Gateway, type GatewayOptions } from './gateway.ts';
+import type { LeaderView } from '#dist/server/service/kv-service.js';
+import { HttpHosts } from '#dist/server/protocols/http/http-hosts.js';
+import { Gateway, type GatewayOptions } from '#dist/server/protocols/etcd/gateway/gateway.js';
 
 /** The view of a server that never loses its leader. */
 export const steadyLeader: LeaderView = { isKnown: true, isLost: false, onLost: () => () => undefined };

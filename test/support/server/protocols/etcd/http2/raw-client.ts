@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { Admission } from '../../../listeners/admission.ts';
-import { gateTo } from '../../../service/access/gate.test-support.ts';
-import { FakeStream, ManualClock } from '../../text/connection.test-support.ts';
-import type { AllAnswers, Call, Stream } from '../calls.ts';
-import { gatewayTo, steadyLeader } from '../gateway/gateway.test-support.ts';
-import { GrpcConnection } from '../grpc/grpc-connection.ts';
-import { GrpcCounts } from '../grpc/grpc-counts.ts';
-import { grpcMethods } from '../grpc/grpc-method.ts';
-import { encodeFields, HpackDecoder } from '../wire/hpack.ts';
+import { Admission } from '#dist/server/listeners/admission.js';
+import { gateTo } from '../../../service/access/gate.ts';
+import { FakeStream, ManualClock } from '../../text/connection.ts';
+import type { AllAnswers, Call, Stream } from '#dist/server/protocols/etcd/calls.js';
+import { gatewayTo, steadyLeader } from '../gateway/gateway.ts';
+import { GrpcConnection } from '#dist/server/protocols/etcd/grpc/grpc-connection.js';
+import { GrpcCounts } from '#dist/server/protocols/etcd/grpc/grpc-counts.js';
+import { grpcMethods } from '#dist/server/protocols/etcd/grpc/grpc-method.js';
+import { encodeFields, HpackDecoder } from '#dist/server/protocols/etcd/wire/hpack.js';
 import {
   encodeSetting,
   errorCode,
@@ -19,11 +19,11 @@ import {
   PREFACE,
   uint32,
   type Frame,
-} from '../wire/http2-frames.ts';
-import type { Draft, ValueOf } from '../wire/message.ts';
-import { PutRequest, type RangeResponse } from '../wire/messages/kv.ts';
-import type { WatchResponse } from '../wire/messages/watch.ts';
-import { encodeMessage } from '../wire/protobuf.ts';
+} from '#dist/server/protocols/etcd/wire/http2-frames.js';
+import type { Draft, ValueOf } from '#dist/server/protocols/etcd/wire/message.js';
+import { PutRequest, type RangeResponse } from '#dist/server/protocols/etcd/wire/messages/kv.js';
+import type { WatchResponse } from '#dist/server/protocols/etcd/wire/messages/watch.js';
+import { encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
 
 export const PUT = '/etcdserverpb.KV/Put';
 export const RANGE = '/etcdserverpb.KV/Range';

@@ -1,23 +1,27 @@
 import assert from 'node:assert/strict';
-import type { Clock } from '../../../base/clock.ts';
-import { ManualClock } from '../../text/connection.test-support.ts';
-import { checkSaved, open, type Opened } from '../../../kv/kv.test-support.ts';
-import type { Op } from '../../../kv/ops.ts';
-import type { KvOptions } from '../../../kv/options.ts';
-import type { OpResult, Reply } from '../../../kv/replies.ts';
-import { TestService } from '../../../service/service.test-support.ts';
-import { filled, within } from '../answers/calling.ts';
-import { kvAnswers } from '../answers/kv-answers.ts';
-import type { Call } from '../calls.ts';
-import { revisionOf, type EtcdBackend } from '../etcd-backend.ts';
-import { etcdErrorOf } from '../etcd-error.ts';
-import { LoneMember } from '../etcd.test-support.ts';
-import { WatchStream } from '../watch/watch-stream.ts';
-import type { Draft, ValueOf } from '../wire/message.ts';
-import { decodeMessage, encodeMessage } from '../wire/protobuf.ts';
-import { services, type Services, type Unary } from '../wire/services.ts';
-import { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
-import { ResponseMemory } from './range-reader.ts';
+import type { Clock } from '#dist/base/clock.js';
+import { ManualClock } from '../../text/connection.ts';
+import { checkSaved, open, type Opened } from '../../../../state/kv.ts';
+import type { Op } from '#dist/api/ops.js';
+import type { KvOptions } from '#dist/state/options.js';
+import type { OpResult, Reply } from '#dist/api/replies.js';
+import { TestService } from '../../../service/service.ts';
+import { filled, within } from '#dist/server/protocols/etcd/answers/calling.js';
+import { kvAnswers } from '#dist/server/protocols/etcd/answers/kv-answers.js';
+import type { Call } from '#dist/server/protocols/etcd/calls.js';
+import { revisionOf, type EtcdBackend } from '#dist/server/protocols/etcd/etcd-backend.js';
+import { etcdErrorOf } from '#dist/server/protocols/etcd/etcd-error.js';
+import { LoneMember } from '../etcd.ts';
+import { WatchStream } from '#dist/server/protocols/etcd/watch/watch-stream.js';
+import type { Draft, ValueOf } from '#dist/server/protocols/etcd/wire/message.js';
+import { decodeMessage, encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
+import { services, type Services, type Unary } from '#dist/server/protocols/etcd/wire/services.js';
+import {
+  WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+} from '#dist/server/protocols/etcd/wire/messages/watch.js';
+import { ResponseMemory } from '#dist/server/protocols/etcd/kv/range-reader.js';
 
 type Kv = Services['etcdserverpb.KV'];
 type RequestOf<M extends keyof Kv> = ValueOf<Kv[M]['request']>;

@@ -1,4 +1,7 @@
-import { BINARY_REQUEST, HEADER_BYTES } from './memcached-binary-requests.ts';
+import {
+  BINARY_REQUEST,
+  HEADER_BYTES,
+} from '#dist/server/protocols/memcached/wire/memcached-binary-requests.js';
 
 /** The fields of a packet. `status` is reserved in a request. Strings hold one byte per character. */
 export interface Packet {

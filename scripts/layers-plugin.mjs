@@ -1,0 +1,120 @@
+// The lint rule `layers/direction`. The build enforces which of the layers in `src/` can import which (see their
+// tsconfig.json). This rule enforces the finer boundaries within and across them. Paths are relative to `src/`.
+import { dirname, relative, resolve, sep } from 'node:path';
+
+const replication = (...names) => names.map((name) => `replication/${name}`);
+const server = (...names) => names.map((name) => `server/${name}`);
+const verification = (...names) => names.map((name) => `verification/${name}`);
+const serving = server('service', 'listeners', 'protocols');
+
+/**
+ * What each directory can import besides itself and `base/`; parentheses allow only types. A file belongs to the
+ * longest name that contains it, as an importer and when it is imported. Files in no listed directory can import anything.
+ */
+const uses = {
+  base: [],
+  'base/tls': [],
+  api: [],
+  client: ['base/tls', 'api'],
+  'client/adapters': ['api', 'client'],
+  'replication/raft': [],
+  'replication/primary-backup': ['replication/raft', '(replication/store)'],
+  'replication/wal': replication('raft'),
+  'replication/store': replication('raft', 'wal'),
+  'replication/net': ['base/tls', ...replication('raft', 'primary-backup')],
+  'replication/replica': replication('raft', 'primary-backup', 'wal', 'store', 'net'),
+  state: ['api', '(replication/store)'],
+  'server/service': ['api', 'state', 'replication/replica'],
+  'server/listeners': ['base/tls', 'api', 'state', 'server/service'],
+  'server/protocols': ['base/tls', 'api', 'state', ...serving],
+  server: ['base/tls', 'api', 'state', ...replication('raft', 'wal', 'store', 'net', 'replica'), ...serving],
+  'server/embedded': ['api', 'client', 'server', ...serving],
+  'server/library': [
+    'base/tls',
+    'client',
+    'server',
+    ...replication('raft', 'wal', 'store', 'net', 'replica'),
+  ],
+  'verification/invariants': replication('raft', 'primary-backup'),
+  'verification/linearizability': [],
+  'verification/generators': ['api', 'state'],
+  'verification/tester': ['base/tls', 'api', 'server/protocols/text/wire/', 'verification/linearizability'],
+  'verification/sim': [
+    ...['api', 'client', 'state', ...serving],
+    ...replication('raft', 'primary-backup', 'wal', 'store', 'net', 'replica'),
+    ...verification('generators', 'invariants', 'linearizability'),
+  ],
+  'verification/testing': ['api', 'client', 'state', ...serving, ...verification('sim', 'linearizability')],
+  'web/ui': [],
+  'web/console': ['web/ui', '(api)'],
+  'web/lab': ['api', 'state', ...replication('raft', 'net', 'replica'), 'verification/sim'],
+  'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],
+};
+
+/** Raft internals. Primary/backup shares only the log and its replication. */
+const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|index)\.ts$/;
+
+/**
+ * The only modules of the state machine and the service that protocols and listeners can import. None of them holds the
+ * state of the store, so every request has to go through the service and its policy. A new module is refused until it is listed here.
+ */
+const openToProtocols = {
+  state: [
+    ...['commands', 'change-event', 'keys/records', 'keys/range', 'keys/expiry', 'keys/key-sizes'],
+    ...['history/changes', 'txn/select-keys', 'access/access', 'access/permissions'],
+    ...['backup/format', 'backup/writer'],
+    ...['redis/table', 'redis/command', 'redis/arguments', 'redis/glob', 'redis/pubsub'],
+  ],
+  'server/service': [
+    ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
+    ...['watch/watch', 'watch/pages', 'watch/read-scope', 'watch/transaction-reader'],
+    ...['redis/clients', 'redis/subscriptions', 'redis/waiters'],
+  ],
+};
+
+const longestFirst = Object.keys(uses).sort((a, b) => b.length - a.length);
+const directoryOf = (path) => longestFirst.find((name) => path.startsWith(`${name}/`));
+/** The directory of a protocol's parsers and formatters, which import nothing else of the server. */
+const codecsOf = (path) => /^server\/protocols\/[^/]+\/wire\//.exec(path)?.[0];
+
+/** Returns why the import is refused, or undefined if it is allowed. */
+function refusal(importer, target, isType) {
+  const [from, to] = [directoryOf(importer), directoryOf(target)];
+  if (from === undefined || to === 'base') return undefined;
+  if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))
+    return 'primary/backup shares only the log and its replication with Raft';
+  if (codecsOf(importer) !== undefined && target.startsWith('server/') && codecsOf(target) === undefined)
+    return 'the codecs of a protocol import nothing else of the server';
+  const open = ['server/protocols', 'server/listeners'].includes(from) ? openToProtocols[to] : undefined;
+  if (open?.some((name) => target === `${to}/${name}.ts`) === false)
+    return 'protocols and listeners reach the store only through server/service/kv-service.ts';
+  const allows = (name) =>
+    name.endsWith('/') ? target.startsWith(name) : name === to || (isType && name === `(${to})`);
+  return from === to || uses[from].some(allows)
+    ? undefined
+    : `imports go one way, and ${from} cannot use this`;
+}
+
+const direction = {
+  create(context) {
+    const inSource = (file) => relative(resolve(context.cwd, 'src'), file).replaceAll(sep, '/');
+    const check = (node) => {
+      const path = node.source?.value;
+      if (typeof path !== 'string' || !/^[.#]/.test(path)) return;
+      const isType = node.importKind === 'type' || node.exportKind === 'type';
+      const reason = path.startsWith('#')
+        ? 'only tests import the build output and the test support'
+        : refusal(inSource(context.filename), inSource(resolve(dirname(context.filename), path)), isType);
+      if (reason !== undefined)
+        context.report({ node, message: `${reason} (see scripts/layers-plugin.mjs)` });
+    };
+    return {
+      ImportDeclaration: check,
+      ImportExpression: check,
+      ExportNamedDeclaration: check,
+      ExportAllDeclaration: check,
+    };
+  },
+};
+
+export default { meta: { name: 'layers' }, rules: { direction } };
