@@ -19,7 +19,7 @@ function readme() {
 
 /** The client's entry points in `kvraft`, under their names in this package, where `./client` becomes the root. */
 const entries = Object.entries(manifest.exports)
-  .filter(([, { types }]) => types.startsWith('./dist/client/'))
+  .filter(([, { types }]) => types?.startsWith('./dist/client/'))
   .map(([name, entry]) => [name === './client' ? '.' : name, entry]);
 
 const moduleOf = (name) => (name === '.' ? 'index' : name.slice('./'.length));
