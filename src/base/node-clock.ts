@@ -9,6 +9,12 @@ const monotonicMs = performance.now.bind(performance);
 /** Node fires a timer with a longer delay (about 25 days) immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
+/**
+ * Limits a delay for a timer of Node.js or of a library. A caller that must wait for the whole delay waits
+ * again, or uses `nodeClock.setTimer`, which has no limit.
+ */
+export const timerDelay = (delayMs: number): number => Math.min(delayMs, TIMER_MS_MAX);
+
 /** The real clock, backed by Node.js timers. */
 export const nodeClock: Clock = {
   monotonicMs,

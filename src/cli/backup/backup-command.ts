@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../base/errors.ts';
+import { timerDelay } from '../../base/node-clock.ts';
 import { addressText } from '../../client/address.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
 import type { Client, ClusterServer } from '../../client/index.ts';
@@ -300,9 +301,11 @@ async function keepBackingUp(directory: string, options: ServiceOptions): Promis
   const last = (await backupsIn(directory)).at(-1);
   let dueMs = last === undefined ? 0 : (timeOf(last) ?? 0) + everyMs;
   while (!signal.aborted) {
-    await sleep(Math.max(0, dueMs - Date.now()), undefined, { signal }).catch(() => undefined);
-    if (signal.aborted) return;
     const startMs = Date.now();
+    if (startMs < dueMs) {
+      await sleep(timerDelay(dueMs - startMs), undefined, { signal }).catch(() => undefined);
+      continue;
+    }
     try {
       console.error(await take(join(directory, backupName(startMs))));
       dueMs = startMs + everyMs;

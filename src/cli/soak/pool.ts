@@ -1,4 +1,5 @@
 import { fork, type ChildProcess } from 'node:child_process';
+import { timerDelay } from '../../base/node-clock.ts';
 import type { SeedReport } from './worker.ts';
 
 /** Simulations allocate many short-lived objects, so a larger young generation saves collections. */
@@ -49,7 +50,7 @@ function runIn(child: ChildProcess, seed: number, msMax: number): Promise<SeedRe
     const timer = setTimeout(() => {
       child.kill('SIGKILL');
       finish(`timed out after ${msMax / 1_000} s`);
-    }, msMax);
+    }, timerDelay(msMax));
     child.on('message', (report) => finish(report as SeedReport));
     child.on('error', (error) => finish(error.message));
     child.on('exit', (code, signal) => finish(`the worker exited with ${signal ?? `code ${code}`}`));

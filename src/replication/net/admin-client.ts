@@ -4,6 +4,7 @@ import { FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
 import { FIRST_VERSION, type SpokenVersion } from './handshake.ts';
 import { Introduction } from './introduction.ts';
 import { unpack } from '../../base/msgpack.ts';
+import { timerDelay } from '../../base/node-clock.ts';
 import { netLimits } from './net-limits.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
 import { addressText, dial, unansweredText, type Address } from './tcp-sockets.ts';
@@ -77,7 +78,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       introduction = new Introduction(socket, { kind: 'admin' }, address.secret ?? null, version);
     });
     const limitTime = (): void =>
-      AbortSignal.timeout(address.timeoutMs).addEventListener('abort', () =>
+      AbortSignal.timeout(timerDelay(address.timeoutMs)).addEventListener('abort', () =>
         fail('TIMEOUT', 'timed out waiting for a response'),
       );
     if (isIP(address.host) === 0) connection.once('lookup', limitTime);

@@ -8,6 +8,7 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
+import { timerDelay } from '../../../base/node-clock.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import {
   GrpcMessageReader,
@@ -180,7 +181,7 @@ export class EtcdClient {
 
   /** Waits between the rounds of a loop. It rejects when the client is closed, which ends the loop. */
   pause(ms: number): Promise<void> {
-    return sleep(ms, undefined, { signal: this.#closed.signal });
+    return sleep(timerDelay(ms), undefined, { signal: this.#closed.signal });
   }
 
   /**
@@ -253,7 +254,7 @@ export class EtcdCall<Request, Response> {
       void stream.destroy(
         new EtcdRefusal(grpcCode.deadlineExceeded, `no response for ${silenceMs / 1_000} s`),
       );
-    this.#silence = setTimeout(giveUp, silenceMs);
+    this.#silence = setTimeout(giveUp, timerDelay(silenceMs));
     stream.once('close', () => clearTimeout(this.#silence));
   }
 

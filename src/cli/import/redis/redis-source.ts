@@ -6,6 +6,7 @@ import { ReplyError, type Answer, type Send } from '../../../base/collections/co
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
 import { readPem } from '../../../base/input/files.ts';
+import { timerDelay } from '../../../base/node-clock.ts';
 
 export interface SourceOptions {
   readonly timeout: number;
@@ -74,7 +75,8 @@ export class RedisSource {
     this.#options = {
       ...{ host, port, username, password: password || (process.env['KVRAFT_REDIS_PASSWORD'] ?? '') },
       ...(isTls && { tls: { ...files, ...(isIP(host) === 0 && { servername: host }) } }),
-      ...{ connectTimeout: timeout, commandTimeout: timeout, disconnectTimeout: 0, retryStrategy: null },
+      ...{ connectTimeout: timerDelay(timeout), commandTimeout: timerDelay(timeout) },
+      ...{ disconnectTimeout: 0, retryStrategy: null },
       ...{ lazyConnect: true, enableReadyCheck: false, disableClientInfo: true },
     };
   }
