@@ -50,6 +50,16 @@ export class DeclaredUsers {
     }
   }
 
+  /** Whether a declared password is missing, empty or unreadable. Also true if the file cannot be read. */
+  get lacksPassword(): boolean {
+    try {
+      const passwords = this.#read().users.map(passwordOf);
+      return passwords.some((password) => password === '' || password instanceof Error);
+    } catch {
+      return true;
+    }
+  }
+
   /**
    * Applies the files if they have changed, or if another leader may have applied other versions of them.
    * Rejects with all failures, after it has applied the rest.

@@ -83,6 +83,7 @@ async function runPod({ name, ordinal, domain, namespace }: PodName, options: Po
       ...setup,
       onLeading: (server) => users.update(server),
       requiresUsers: () => users.isRequired,
+      lacksPassword: () => users.lacksPassword,
     });
   });
 }

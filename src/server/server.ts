@@ -61,8 +61,8 @@ export interface ServerSetup {
   readonly rebuild: boolean;
   /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
   readonly joins?: NewIncarnation;
-  /** Returns a reason to fail the readiness check although the server can serve requests, or an empty string. */
-  readonly whyNotReady?: (isAuthenticationOn: boolean) => string;
+  /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
+  readonly whyClosed?: (isAuthenticationOn: boolean) => string;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
   readonly onFatal: (error: Error) => void;
 }
@@ -267,7 +267,9 @@ class Server implements OpenServer {
     const onException = parts.exceptions.report;
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
+    const whyClosed = (): string => setup.whyClosed?.(machine.access.isOn) ?? '';
     const service = new Service({
+      whyClosed,
       serverId,
       replica,
       machine,
@@ -322,7 +324,7 @@ class Server implements OpenServer {
       metrics: (principal) => metricsOf(this.#measured, principal),
       measured: () => this.#measured,
       status: () => this.status(),
-      whyNotReady: () => setup.whyNotReady?.(machine.access.isOn) ?? '',
+      whyNotReady: whyClosed,
       admin: this.admin,
       tls,
     });

@@ -4,7 +4,9 @@
  * apply. Each step starts from the current state and can be repeated: a pod can be killed at any time.
  * See docs/adr/0039-pods-manage-their-membership.md.
  */
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -50,8 +52,10 @@ export interface PodSetup extends Pick<ServerSetup, 'serverId' | 'logger' | 'onF
   readonly statefulSet: StatefulSet;
   /** Called at each check while the server is the leader. A rejection is logged. */
   readonly onLeading?: (server: RunningServer) => Promise<void>;
-  /** Whether `onLeading` is going to enable authentication. A new cluster is not ready until it has. */
+  /** Whether `onLeading` is going to enable authentication. A new cluster is closed until it has. */
   readonly requiresUsers?: () => boolean;
+  /** Whether a declared user's password is missing. The pod is then closed while authentication is disabled. */
+  readonly lacksPassword?: () => boolean;
   readonly checkEveryMs?: number;
 }
 
@@ -70,6 +74,10 @@ export class Pod {
   #checksForRestart = 0;
   /** True while this pod may be a founder of a cluster that has not enabled authentication yet. */
   #awaitsUsers: boolean;
+  /** Exists while a founder waits for authentication, so that a restart does not open the pod. */
+  readonly #awaitsUsersFile: string;
+  /** As of the last check, so that requests do not read the password files. */
+  #lacksPassword = false;
   #isStopped = false;
 
   /** Starts the server in the background. Failures of the server are reported to `onFatal`. */
@@ -80,7 +88,8 @@ export class Pod {
     this.#own = alone.servers[0] as ServerConfig;
     this.#directory = serverDirectory(alone, serverId);
     this.#isPod = (id, host) => config.isPod(id, host);
-    this.#awaitsUsers = !this.#hasJoined;
+    this.#awaitsUsersFile = `${this.#directory}.awaits-users`;
+    this.#awaitsUsers = !this.#hasJoined || existsSync(this.#awaitsUsersFile);
     this.#run().catch(setup.onFatal);
   }
 
@@ -121,6 +130,7 @@ export class Pod {
 
   async #run(): Promise<void> {
     while (!this.#isStopped) {
+      this.#checkUsers();
       const server = this.#server;
       const status = server?.status();
       if (server === null || status === undefined) await this.#start();
@@ -229,7 +239,7 @@ export class Pod {
     if (this.#isStopped) return;
     this.#configured = ids;
     const setup = { config: config.with(ids), serverId, logger, onFatal, rebuild };
-    this.#transition = startServer({ ...setup, whyNotReady: this.#whyNotReady }).then(
+    this.#transition = startServer({ ...setup, whyClosed: this.#whyClosed }).then(
       (server) => void (this.#server = server),
       (error: unknown) => {
         // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
@@ -240,15 +250,27 @@ export class Pod {
     await this.#transition;
   }
 
+  #checkUsers(): void {
+    const { requiresUsers, lacksPassword } = this.#setup;
+    const isRequired = requiresUsers?.() === true;
+    this.#lacksPassword = isRequired && lacksPassword?.() === true;
+    this.#awaitsUsers &&= isRequired && generationOf(this.#volumeAt(this.#directory)?.member ?? 0) === 0;
+    if (!this.#awaitsUsers) rmSync(this.#awaitsUsersFile, { force: true });
+    else if (!existsSync(this.#awaitsUsersFile)) {
+      mkdirSync(dirname(this.#awaitsUsersFile), { recursive: true });
+      writeFileSync(this.#awaitsUsersFile, '', { flush: true });
+    }
+  }
+
   /**
-   * Keeps clients away from a new cluster while it accepts anonymous ones. Only founders wait: in an existing
-   * cluster, the leader may not have the declared users until a rolling update has passed this pod.
+   * Keeps clients away while authentication is required but not enabled. If all passwords are present, only
+   * founders wait: in an existing cluster, the leader may not have the declared users until a rolling update
+   * has passed this pod.
    */
-  readonly #whyNotReady = (isAuthenticationOn: boolean): string => {
-    this.#awaitsUsers &&=
-      !isAuthenticationOn &&
-      this.#setup.requiresUsers?.() === true &&
-      generationOf(this.#volumeAt(this.#directory)?.member ?? 0) === 0;
+  readonly #whyClosed = (isAuthenticationOn: boolean): string => {
+    this.#awaitsUsers &&= !isAuthenticationOn;
+    if (isAuthenticationOn) return '';
+    if (this.#lacksPassword) return 'cannot create the users: a password is missing from the Secret';
     return this.#awaitsUsers ? 'waiting for the leader to create the users: if this lasts, see its log' : '';
   };
 

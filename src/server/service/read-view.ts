@@ -159,9 +159,9 @@ export class ReadView {
 
   /** The users, roles and quotas that the principal is allowed to see, starting after a cursor. */
   accessPage(after: string): AccessPage {
-    const { gate } = this.#source;
+    const { gate, policy } = this.#source;
     // The page lists anonymous clients, and must not count its own reader among them.
-    if (gate.access.isOn) this.#admit(AUTHENTICATED);
+    if (gate.access.isOn || policy.closedDenial(this.#principal) !== null) this.#admit(AUTHENTICATED);
     return accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
   }
 

@@ -15,7 +15,7 @@ import type {
   StateHolder,
 } from '../../replication/replica/replicator.ts';
 import { Gate, type GateSetup } from './access/gate.ts';
-import { Policy } from './access/policy.ts';
+import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
 import { callOf, fail, type Call } from './calls.ts';
@@ -33,7 +33,8 @@ import { ServerSession } from './server-session.ts';
 import { WatchHub } from './watch/hub.ts';
 import { Watches } from './watch/watches.ts';
 
-export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'> {
+export interface ServiceSetup
+  extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'>, Pick<PolicySetup, 'whyClosed'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
     StateHolder & {
       readonly logTimeMs: number;
@@ -103,7 +104,13 @@ export class Service {
     );
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);
-    const policy = new Policy({ machine, rates, auditor: gate.auditor, self: this.self });
+    const policy = new Policy({
+      machine,
+      rates,
+      auditor: gate.auditor,
+      self: this.self,
+      whyClosed: setup.whyClosed,
+    });
     this.#policy = policy;
     this.#source = {
       machine,

@@ -24,6 +24,8 @@ export interface PolicySetup {
   readonly auditor: Auditor | null;
   /** The server itself, which is exempt from permissions, rate quotas and auditing. */
   readonly self: Principal;
+  /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
+  readonly whyClosed?: (() => string) | undefined;
 }
 
 /**
@@ -41,6 +43,7 @@ export class Policy {
   /** Whether `decide` would admit any read of the principal and have no effect: there are no users, quotas or audit log. */
   isIdle(principal: Principal): boolean {
     const { machine, auditor } = this.#setup;
+    if (this.closedDenial(principal) !== null) return false;
     return auditor === null && principal.isCounted && !machine.access.isOn && machine.quotas.isEmpty;
   }
 
@@ -73,6 +76,8 @@ export class Policy {
     }
     if (principal === self) return null;
     if (!machine.access.isOn) {
+      const closed = this.closedDenial(principal);
+      if (closed !== null) return closed;
       principal.count();
       return request.type === 'write'
         ? (switchDenial(principal, request.ops) ?? excessIn(request.ops))
@@ -84,6 +89,14 @@ export class Policy {
       return this.#writeDenial(principal, permissions, request) ?? excessIn(request.ops);
     const missing = missingFor(request, permissions);
     return missing === null ? null : denied(principal.user, missing);
+  }
+
+  /** Refuses clients while the server waits for authentication. Its owner is exempt, because it creates the users. */
+  closedDenial({ peer }: Principal): KvraftError | null {
+    const reason = this.#setup.whyClosed?.() ?? '';
+    return reason === '' || peer.isOwner === true
+      ? null
+      : unauthenticated(`authentication required: ${reason}`);
   }
 
   /** Whether an operation renews or revokes a lease whose owner cannot be checked. The caller needs a read barrier first. */
