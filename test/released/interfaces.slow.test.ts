@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { interfaces } from './interfaces/all.ts';
-import { incompatibleTypes } from './interfaces/compatible-types.ts';
 import { answersTo } from './interfaces/interface.ts';
 import { answersOf, lost, recordOf, releases, THIS_BUILD, type Answered } from './interfaces/releases.ts';
 import { Subject } from './interfaces/subject.ts';
@@ -27,8 +26,6 @@ for (const release of releases) {
       subject = await Subject.start(THIS_BUILD);
     });
     after(() => subject[Symbol.asyncDispose]());
-
-    test('types', () => assertNone(incompatibleTypes(release), 'TypeScript programs'));
 
     const recorded = readdirSync(recordOf(release)).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);
     // Replay in the order of the recording: some metrics exist only after earlier requests.

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { compile } from './compile.ts';
 import { DeclarationFiles, type Node } from './declaration-files.ts';
 import { DECLARATIONS, flatDeclarations, moduleOf } from './flat-declarations.ts';
+import { keepsMembers, LOST_MEMBERS } from './lost-members.ts';
 import { answersOf, recordOf, THIS_BUILD } from './releases.ts';
 
 /**
@@ -33,13 +34,19 @@ interface Use {
   readonly lines: readonly string[];
 }
 
+/** Shows that the types were checked: after a syntax error anywhere, the compiler reports no type errors. */
+const MUST_FAIL = keepsMembers('{ f: (o: {}) => void }', '{ f: (o: { removed?: 1 }) => void }');
+
 /** The exports that no longer compile, grouped by compiler error. */
 export function incompatibleTypes(release: string): string[] {
   const types = new ReleasedTypes(release);
   const today = flatDeclarations(THIS_BUILD);
   const released = types.texts(today.get(DECLARATIONS) ?? '');
-  const lines = [...types.entries.map(importOf), ...types.uses.flatMap((use) => use.lines)];
+  const preamble = [LOST_MEMBERS, ...types.entries.map(importOf)];
+  const lines = [...preamble, MUST_FAIL, ...types.uses.flatMap((use) => use.lines)];
   const errors = compile(new Map(Object.entries({ today, released })), lines);
+  if (!errors.has(MUST_FAIL) || preamble.some((line) => errors.has(line)))
+    throw new Error(`the types were not compared: ${[...new Set(errors.values())].join(' ')}`);
   const broken = new Map<string, string[]>();
   for (const { of, lines } of types.uses) {
     const [reason, ...others] = lines.map((line) => errors.get(line));
@@ -49,9 +56,13 @@ export function incompatibleTypes(release: string): string[] {
   return [...broken].map(([reason, exports]) => `${exports.join(', ')}: ${reason}`);
 }
 
+/** The identifier under which the program imports an entry point. */
+const namespaceOf = (when: string, entry: string): string =>
+  `${when}_${moduleOf(entry).replaceAll('-', '_')}`;
+
 const importOf = (entry: string): string =>
   ['today', 'released']
-    .map((when) => `import type * as ${when}_${moduleOf(entry)} from './${when}/${moduleOf(entry)}.js';`)
+    .map((when) => `import type * as ${namespaceOf(when, entry)} from './${when}/${moduleOf(entry)}.js';`)
     .join(' ');
 
 /** A statement that compiles if `given` is assignable to `wanted`. */
@@ -99,22 +110,38 @@ class ReleasedTypes {
     const module = moduleOf(entry);
     return [...this.#files.exportsOf(this.#path(module))].flatMap(([name, declared]) => {
       const of = `${name} of ${entry}`;
-      const [today, released] = [`today_${module}.${name}`, `released_${module}.${name}`];
-      const asValue = { of, lines: [fits(`typeof ${today}`, `typeof ${released}`)] };
+      const [today, released] = [
+        `${namespaceOf('today', entry)}.${name}`,
+        `${namespaceOf('released', entry)}.${name}`,
+      ];
+      const asValue = [fits, keepsMembers].map((check) => ({
+        of,
+        lines: [check(`typeof ${today}`, `typeof ${released}`)],
+      }));
       const asType = this.#files
         .nodesOf(declared)
         .filter(({ type }) => /Interface|TypeAlias/.test(type))
-        .map((node) => ({ of, lines: typeLines(today, released, node, kindOf(declared.name, node)) }));
-      return [...(values.includes(name) ? [asValue] : []), ...asType];
+        .flatMap((node) => {
+          const [now, then] = [today + anyArguments(node), released + anyArguments(node)];
+          return [
+            { of, lines: typeLines(now, then, kindOf(declared.name, node)) },
+            { of, lines: [keepsMembers(now, then)] },
+          ];
+        });
+      return [...(values.includes(name) ? asValue : []), ...asType];
     });
   }
 }
 
-function typeLines(today: string, released: string, node: Node, kind: Kind): string[] {
+/** The type arguments for a generic type, or an empty string. */
+function anyArguments(node: Node): string {
   const { params = [] } = (node['typeParameters'] ?? {}) as { params?: readonly Node[] };
-  const any = params.length === 0 ? '' : `<${params.map(() => 'any').join()}>`;
-  const hasAll = fits(`${today}${any}`, `${released}${any}`);
-  const takesAll = fits(`${released}${any}`, `${today}${any}`);
+  return params.length === 0 ? '' : `<${params.map(() => 'any').join()}>`;
+}
+
+function typeLines(today: string, released: string, kind: Kind): string[] {
+  const hasAll = fits(today, released);
+  const takesAll = fits(released, today);
   // A plain type must stay assignable in at least one direction. The functions that use it determine which.
   return { 'made-by-kvraft': [hasAll], choice: [takesAll], plain: [hasAll, takesAll] }[kind];
 }

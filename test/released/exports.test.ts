@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { incompatibleTypes } from './interfaces/compatible-types.ts';
+import { missingAtRunTime, withInstances } from './interfaces/instances.ts';
+import { releases } from './interfaces/releases.ts';
+
+for (const release of releases) {
+  test(`the declarations have every type and member of release ${release}`, () =>
+    assert.deepEqual(incompatibleTypes(release), []));
+}
+
+test('the exports and their instances have every member of every release at run time', () =>
+  withInstances(async (instances) => {
+    for (const release of releases) {
+      const missing = await missingAtRunTime(release, instances);
+      assert.deepEqual({ release, missing }, { release, missing: [] });
+    }
+  }));
