@@ -179,6 +179,37 @@ test('garbage collection does not fill a nearly full disk, and continues in the 
   }
 });
 
+/** Saves a checkpoint that has collected the only value file, but is not durable yet. */
+function collectedFile(): SmallStorage {
+  const below = new SmallStorage();
+  const storage = new ValueStorage(below, options);
+  storage.load();
+  storage.isOn = true;
+  storage.put('ka', new Uint8Array(400));
+  assert.ok(storage.separate(Infinity, 0));
+  storage.save();
+  for (const done of below.waiting.splice(0)) done(null);
+  storage.delete('ka');
+  assert.ok(storage.separate(Infinity, 0));
+  storage.save();
+  assert.deepEqual(getSaved(below).files, []);
+  return below;
+}
+
+test('a collected value file is removed only once its checkpoint is durable', () => {
+  const below = collectedFile();
+  assert.deepEqual(below.files.names(), [fileName(1)]);
+  for (const done of below.waiting.splice(0)) done(null);
+  assert.deepEqual(below.files.names(), []);
+});
+
+test('a collected value file stays if its checkpoint fails', () => {
+  const below = collectedFile();
+  assert.notEqual(below.waiting.length, 0);
+  for (const done of below.waiting.splice(0)) done(new Error('the disk is full'));
+  assert.deepEqual(below.files.names(), [fileName(1)]);
+});
+
 const LARGE = 10_000;
 const large = (name: string): string => ''.padEnd(LARGE, name);
 const names = Array.from({ length: 200 }, (_, i) => `key-${i}`);
