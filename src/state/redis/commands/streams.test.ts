@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
+import {
+  assertError,
+  assertPagedReplies,
+  assertReplies,
+  Redis,
+  type Parsed,
+} from '#test/support/state/redis/redis.js';
 
 /** The value of a field in the first item of an XINFO reply. */
 function infoField(reply: Parsed, name: string): Parsed | undefined {
@@ -95,4 +101,56 @@ test('XREAD with + returns the last entry, or waits for the next one', () => {
   assert.deepEqual(redis.call(...read), [['s', [['2-0', ['f', 'b']]]]]);
   redis.call('xtrim', 's', 'maxlen', 0);
   assert.equal(redis.send({ commands: [read] }).blocked?.retry?.at(-1), '3-0');
+});
+
+test('ids only increase, and ranges can exclude their bounds', () => {
+  assertReplies([
+    ['xadd s nomkstream 1 f v', null],
+    ['xadd s 0-0 f v', new Error('ERR The ID specified in XADD must be greater than 0-0')],
+    ['xadd s 1-1 a 1', '1-1'],
+    ['xadd s 1-* b 2', '1-2'],
+    [
+      'xadd s 1-2 c 3',
+      new Error('ERR The ID specified in XADD is equal or smaller than the target stream top item'),
+    ],
+    ['xadd s 5 c 3', '5-0'],
+    ['xrange s (1-1 + count 1', [['1-2', ['b', '2']]]],
+    ['xrevrange s + - count 1', [['5-0', ['c', '3']]]],
+    ['xread streams s 1-2', [['s', [['5-0', ['c', '3']]]]]],
+    ['xdel s 5 9', 1],
+    [
+      'xadd s 4 d 4',
+      new Error('ERR The ID specified in XADD is equal or smaller than the target stream top item'),
+    ],
+    ['xtrim s minid 1-2', 1],
+    ['xtrim s maxlen 0', 1],
+    ['xlen s', 0],
+    ['exists s', 1],
+  ]);
+});
+
+test('a large stream is read and trimmed across its pages', () => {
+  assertPagedReplies([
+    ["eval for\ti=1,2000\tdo\tredis.call('xadd','s',i,'f',i)end 0", null],
+    [
+      'xrange s 63 65',
+      [
+        ['63-0', ['f', '63']],
+        ['64-0', ['f', '64']],
+        ['65-0', ['f', '65']],
+      ],
+    ],
+    ['xdel s 1000*(#)', 999],
+    ['xrange s - + count 1', [['1000-0', ['f', '1000']]]],
+    ['xtrim s minid 1200', 200],
+    [
+      'xrevrange s 1201 -',
+      [
+        ['1201-0', ['f', '1201']],
+        ['1200-0', ['f', '1200']],
+      ],
+    ],
+    ['xtrim s maxlen 700', 101],
+    ['xlen s', 700],
+  ]);
 });

@@ -103,3 +103,27 @@ export function assertError(reply: Parsed | undefined, pattern: RegExp): void {
   assert(reply instanceof Error, `expected an error, got ${JSON.stringify(reply)}`);
   assert.match(reply.message, pattern);
 }
+
+/** A command, and the reply of Redis 7.2 to it. */
+export type Exchange = readonly [command: string, reply: Parsed];
+
+/** Splits a command into words. `3*(f# v#)` repeats the words in parentheses, with `#` counting from 0. */
+function wordsOf(command: string): string[] {
+  const repeat = (_: string, count: string, words: string): string =>
+    Array.from({ length: Number(count) }, (_, at) => words.replaceAll('#', String(at))).join(' ');
+  return command.replaceAll(/(\d+)\*\((.*?)\)/g, repeat).split(' ');
+}
+
+/** Runs the commands on a new state machine, checks each reply and the saved state, and returns the machine. */
+export function assertReplies(exchanges: readonly Exchange[]): Redis {
+  const redis = new Redis();
+  for (const [command, reply] of exchanges)
+    assert.deepEqual([command, redis.call(...wordsOf(command))], [command, reply]);
+  checkSaved(redis.opened);
+  return redis;
+}
+
+/** Like `assertReplies`, for commands that leave a collection of several pages. */
+export function assertPagedReplies(exchanges: readonly Exchange[]): void {
+  assert.ok(assertReplies(exchanges).pageCount > 2, 'a collection spans several pages');
+}
