@@ -183,7 +183,7 @@ test('a holder whose lease another client revoked gets LOCK_LOST by the time it 
   const cluster = new FakeCluster(8);
   const holder = new Contender(cluster);
   holder.acquire();
-  const ops = [{ op: 'lease-revoke', lease: cluster.machine.holdings.lastIds.lease }] as const;
+  const ops = [{ op: 'lease-revoke', lease: cluster.machine.listings.lastIds.lease }] as const;
   cluster.connected().write({ ops, atomic: false, fence: null, deadlineMs: Infinity }, () => undefined);
   new Contender(cluster).acquire();
   holder.release();

@@ -5,7 +5,7 @@ import { KvraftError } from '../base/errors.ts';
 import { trimPath } from '../base/input/files.ts';
 import { parseDuration } from '../base/input/parse-duration.ts';
 import { isGarbled, NOT_UTF_8 } from '../base/input/text.ts';
-import { doubtAboutPath, isQuoted, splitList, trimWord } from '../base/input/words.ts';
+import { warningAboutPath, isQuoted, splitList, trimWord } from '../base/input/words.ts';
 import type { ConfigInput } from './config-input.ts';
 
 /** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */
@@ -15,8 +15,8 @@ const NO_HOST = /[\s:/,;@[\]]/;
 export interface ConfigNotes {
   /** The line of each setting, by its path in lower case. */
   readonly lines: ReadonlyMap<string, number>;
-  /** Receives the messages of `doubt`. */
-  readonly doubts: string[];
+  /** Receives the messages of `warn`. */
+  readonly warnings: string[];
 }
 
 /**
@@ -42,7 +42,7 @@ export class ConfigFields<Field extends string = string> {
     location: string,
     value: unknown,
     variables = new Variables({}),
-    notes: ConfigNotes = { lines: new Map(), doubts: [] },
+    notes: ConfigNotes = { lines: new Map(), warnings: [] },
   ) {
     this.#file = file;
     this.#location = location;
@@ -70,8 +70,8 @@ export class ConfigFields<Field extends string = string> {
   }
 
   /** Records a fault that cannot be an error, because a release has accepted it. The field keeps the meaning that it had there. */
-  doubt(name: string, message: string): void {
-    this.#notes.doubts.push(this.fault(name, message).message);
+  warn(name: string, message: string): void {
+    this.#notes.warnings.push(this.fault(name, message).message);
   }
 
   /** Whether the file or a variable sets a field that has been read. */
@@ -98,8 +98,8 @@ export class ConfigFields<Field extends string = string> {
     const isVariable = this.#replaced.has(name);
     const path = trimPath(written, isVariable ? '' : dirname(this.#file));
     if (path === '' && written !== '') throw this.fault(name, `expected a path, got ${describe(written)}`);
-    const doubt = doubtAboutPath(path);
-    if (doubt !== null) this.doubt(name, `the path ${describe(path)} ${doubt}`);
+    const warning = warningAboutPath(path);
+    if (warning !== null) this.warn(name, `the path ${describe(path)} ${warning}`);
     return isVariable ? resolve(path) : path;
   }
 
@@ -143,7 +143,7 @@ export class ConfigFields<Field extends string = string> {
     const needed = names.map((each) => variableName(location, each)).join(', ');
     for (const other of others) {
       if (readFlag(this.#variables.find(location, other) ?? 'false') === false) continue;
-      this.#notes.doubts.push(
+      this.#notes.warnings.push(
         `${variableName(location, other)}: has no effect without the setting ${location} or ${needed}`,
       );
     }
@@ -248,9 +248,9 @@ export class ConfigFields<Field extends string = string> {
     if (text !== undefined) this.#replaced.add(name);
     const value = text === undefined ? written : read(text);
     if ([value].flat().some((each) => typeof each === 'string' && isGarbled(each)))
-      this.doubt(name, NOT_UTF_8);
+      this.warn(name, NOT_UTF_8);
     if (text !== undefined && read === splitList && isQuoted(trimWord(text)))
-      this.doubt(name, 'includes its quotes');
+      this.warn(name, 'includes its quotes');
     return value;
   }
 

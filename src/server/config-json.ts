@@ -54,7 +54,7 @@ function parserCause(code: string, rest: string): string {
 
 /** Finds the line of each setting, and the settings that appear twice, of which the parser silently keeps the last. */
 function notesOf(text: string, file: string): ConfigNotes {
-  const notes = { lines: new Map<string, number>(), doubts: [] as string[] };
+  const notes = { lines: new Map<string, number>(), warnings: [] as string[] };
   const objects: Map<string, number>[] = [];
   const hasLines = /[\r\n]/.test(text.trim());
   visit(
@@ -70,7 +70,7 @@ function notesOf(text: string, file: string): ConfigNotes {
         const location = steps.join('').replace(/^\./, '');
         const first = objects.at(-1)?.get(name);
         if (first !== undefined)
-          notes.doubts.push(
+          notes.warnings.push(
             `${file}: line ${line}: ${location}: duplicate setting, which overrides the one on line ${first}`,
           );
         objects.at(-1)?.set(name, line);

@@ -63,7 +63,7 @@ export function parseSecret(top: TopFields, directory: string): SecretConfig | n
   if (text !== '') return { file: null, text, source: 'clusterSecret', isRequired };
   if (path === '') {
     if (isRequired && top.isSet('clusterSecretRequired'))
-      top.doubt('clusterSecretRequired', 'has no effect without clusterSecretFile or clusterSecret');
+      top.warn('clusterSecretRequired', 'has no effect without clusterSecretFile or clusterSecret');
     return null;
   }
   const file = resolve(directory, path);

@@ -66,8 +66,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly audit: AuditConfig | null;
   /** The names of the environment variables that override settings in the file. */
   readonly variables: readonly string[];
-  /** Messages about settings that earlier releases accept, but that probably do not do what the user meant. See `checkDoubts`. */
-  readonly doubts: readonly string[];
+  /** Messages about settings that earlier releases accept, but that probably do not do what the user meant. See `checkConfigWarnings`. */
+  readonly warnings: readonly string[];
 }
 
 export const SERVER_ID_MAX = 65_535;
@@ -161,7 +161,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     audit: parseAudit(top, dirname(file)),
     ...engine,
     variables: [...variables.found],
-    doubts: notes.doubts,
+    warnings: notes.warnings,
   };
   top.done();
   checkServers(top, config, serverPorts);

@@ -1,7 +1,7 @@
 import { messageOf } from '../base/errors.ts';
 import { REBUILD_OPTION } from '../base/rebuild-option.ts';
 import { openClusterKeys } from './cluster-secret.ts';
-import { checkDoubts } from './config-doubts.ts';
+import { checkConfigWarnings } from './config-warnings.ts';
 import { serverDirectory } from './config.ts';
 import { REMOVED, watchMembership, type MembershipState } from './members/membership-check.ts';
 import { openServer, type RunningServer, type ServerSetup } from './server.ts';
@@ -12,7 +12,7 @@ import { openServer, type RunningServer, type ServerSetup } from './server.ts';
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const { config, logger, onFatal } = given;
-  checkDoubts(config, serverDirectory(config, given.serverId), logger);
+  checkConfigWarnings(config, serverDirectory(config, given.serverId), logger);
   const setup = { ...given, ...(await openClusterKeys(config, logger)) };
   let server = await openServer(setup);
   if (config.engine !== 'raft') return server;

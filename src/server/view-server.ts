@@ -10,7 +10,7 @@ import { openViewServer, type OpenViewServer } from '../replication/replica/view
 import { openLmdbStore } from '../replication/store/lmdb-backend.ts';
 import { lockDirectory, type DirectoryLock } from '../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../replication/wal/node-vfs.ts';
-import { checkDoubts } from './config-doubts.ts';
+import { checkConfigWarnings } from './config-warnings.ts';
 import { monitorDirectory, type ClusterConfig } from './config.ts';
 import { monitorNode, type MonitorConfig } from './config-monitors.ts';
 import { monitorAddress } from './addresses.ts';
@@ -46,7 +46,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   const { config, logger } = setup;
   const own = ownViewServer(setup);
   const directory = monitorDirectory(config, own.id);
-  checkDoubts(config, directory, logger);
+  checkConfigWarnings(config, directory, logger);
   const keys = await openClusterKeys(config, logger);
   for (const warning of serverPortWarnings({ ...config, ...own, logPort: own.port }))
     logger.warn({}, warning);

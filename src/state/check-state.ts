@@ -6,7 +6,7 @@ import { expiryKey } from './keys/expiry.ts';
 import { checkHistory } from './history/saved-history.ts';
 import { decodeLease, leaseKey, leaseMemberKey } from './leases/leases.ts';
 import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './state-header.ts';
-import { notes } from './noted.ts';
+import { metadataEntries } from './metadata.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import { defaultKvOptions } from './options.ts';
 import { Quotas } from './keys/quotas.ts';
@@ -49,7 +49,7 @@ export function checkState(below: StateStorage): StateCheck {
   addSessions(storage, hash);
   addLeases(storage, hash);
   for (const [key, bytes] of accessEntries(storage)) hash.addEntry(key, bytes);
-  for (const [key, bytes] of notes(storage)) hash.addEntry(key, bytes);
+  for (const [key, bytes] of metadataEntries(storage)) hash.addEntry(key, bytes);
   for (const [key, bytes] of redisRows(storage)) hash.addEntry(key, bytes);
   for (const [key, bytes] of storage.range(prefixRange(namespaces.pubsub))) hash.addEntry(key, bytes);
   const redis = new RedisState(storage, hash);

@@ -16,7 +16,7 @@ import { lastingPin } from './history/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { Revisions } from './history/revisions.ts';
 import { FileSpace } from './file-space.ts';
-import { Holdings } from './holdings.ts';
+import { Listings } from './listings.ts';
 import type { KeySpace } from './keys/key-space.ts';
 import type { Lease } from './leases/leases.ts';
 import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader } from './state-header.ts';
@@ -59,7 +59,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The quotas on key prefixes, and their current usage. */
   readonly quotas: QuotaView;
   /** Lists of sessions, leases and leased keys, for operators. */
-  readonly holdings: Holdings;
+  readonly listings: Listings;
   /** Answers read-only Redis requests. */
   readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'scriptCount' | 'reportAccesses'>;
   readonly pubsub: PubSubView;
@@ -80,7 +80,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.quotas = parts.quotas;
     this.redis = parts.redisExecutor;
     this.revisions = new Revisions(parts.past, this);
-    this.holdings = new Holdings(parts.storage, parts.leases, parts.sessions);
+    this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
     this.space = new FileSpace(parts.storage, parts.history);
     this.pubsub = parts.redis.pubsub;
   }
@@ -358,11 +358,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   nextDeadlineMs(): number | null {
-    return this.#parts.upkeep.nextMs();
+    return this.#parts.maintenance.nextMs();
   }
 
   deadlineCommand(nowMs = this.#stampMs): Uint8Array {
-    return encodeCommand(this.#parts.upkeep.command(nowMs, this.#release));
+    return encodeCommand(this.#parts.maintenance.command(nowMs, this.#release));
   }
 
   resumeCommand(outage: Outage, isBehind: boolean): Uint8Array | null {
@@ -385,7 +385,7 @@ export class KvStateMachine implements StateMachine<Reply> {
         if (this.#mayUse(command)) this.#parts.sessions.end(command.session);
         return { status: 'ended' };
       case 'expire':
-        return this.#parts.upkeep.run(command, stampMs);
+        return this.#parts.maintenance.run(command, stampMs);
       case 'resume':
         this.#parts.leases.resume(command, stampMs);
         return { status: 'kept-alive' };
@@ -419,7 +419,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   #batch(batch: BatchCommand, stampMs: number): Reply {
-    this.#parts.upkeep.writtenMs = stampMs;
+    this.#parts.maintenance.writtenMs = stampMs;
     if (this.isHalfRestored) return { status: 'half-restored' };
     const { session, number, lowest, access } = batch;
     if (!this.#mayUse({ session, user: access?.user ?? 0 })) {

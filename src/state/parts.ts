@@ -17,7 +17,7 @@ import { Restore } from './backup/restore.ts';
 import { Sessions } from './sessions/sessions.ts';
 import { StateHash } from './state-hash.ts';
 import { Txn } from './txn/txn.ts';
-import { Upkeep } from './upkeep.ts';
+import { Maintenance } from './maintenance.ts';
 import { ValueStorage } from './values/value-storage.ts';
 
 interface Host {
@@ -73,7 +73,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     ...state,
     txn,
     redisExecutor,
-    upkeep: new Upkeep(state),
+    maintenance: new Maintenance(state),
     restore: new Restore({ ...state, raiseIds }),
   };
 }

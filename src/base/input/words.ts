@@ -27,7 +27,7 @@ export const splitList = (text: string): string[] =>
 export const isQuoted = (text: string): boolean => /^(["']).*\1$/s.test(text);
 
 /** Returns the reason why a path is probably not what the user meant, or null. */
-export function doubtAboutPath(path: string): string | null {
+export function warningAboutPath(path: string): string | null {
   if (path !== trimWord(path)) return 'starts or ends with whitespace';
   if (isQuoted(path)) return 'includes its quotes';
   if (/^~(?:[/\\]|$)/.test(path)) return 'starts with ~, which is not expanded to the home directory';

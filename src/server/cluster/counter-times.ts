@@ -1,4 +1,4 @@
-import { Trail } from '../../replication/replica/traces/trail.ts';
+import { CounterTimeline } from '../../replication/replica/traces/counter-timeline.ts';
 
 /** The number of samples kept: twenty minutes at one per second, and a week at one per minute. */
 const SECONDS = 1_200;
@@ -11,8 +11,8 @@ const MINUTE_MS = 60_000;
  * twenty minutes, and to the minute for a week.
  */
 export class CounterTimes {
-  readonly #seconds = new Trail(SECONDS);
-  readonly #minutes = new Trail(MINUTES);
+  readonly #seconds = new CounterTimeline(SECONDS);
+  readonly #minutes = new CounterTimeline(MINUTES);
   /** The counter's value at startup. The times of values up to this one are unknown. */
   readonly #before: number;
   #last: number;

@@ -43,8 +43,8 @@ export class Diagnostics {
     this.#series = new SeriesLog(clock, () => this.#counts());
     this.#times = {
       versions: new CounterTimes(machine.version),
-      leases: new CounterTimes(machine.holdings.lastIds.lease),
-      sessions: new CounterTimes(machine.holdings.lastIds.session),
+      leases: new CounterTimes(machine.listings.lastIds.lease),
+      sessions: new CounterTimes(machine.listings.lastIds.session),
     };
     const servers = (): number[] => this.#servers;
     const logTimeMs = (): number => replica.logTimeMs;
@@ -98,8 +98,8 @@ export class Diagnostics {
       this.#awaitEntry();
       const nowMs = clock.wallMs();
       this.#times.versions.note(machine.version, nowMs);
-      this.#times.leases.note(machine.holdings.lastIds.lease, nowMs);
-      this.#times.sessions.note(machine.holdings.lastIds.session, nowMs);
+      this.#times.leases.note(machine.listings.lastIds.lease, nowMs);
+      this.#times.sessions.note(machine.listings.lastIds.session, nowMs);
     };
     replica.onExecuted = () => {
       replica.onExecuted = null;

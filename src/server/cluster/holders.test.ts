@@ -52,8 +52,8 @@ async function pagesOf(seed: number): Promise<Record<string, unknown[]>> {
   for (const at of noise(3)) etcdLock(0xb0n + BigInt(at));
   etcdLock(0xa1n);
 
-  const leases = machine.holdings.leases.bind(machine.holdings);
-  machine.holdings.leases = (after, limit) =>
+  const leases = machine.listings.leases.bind(machine.listings);
+  machine.listings.leases = (after, limit) =>
     leases(after, limit).map((lease) => ({ ...lease, owner: own.includes(lease.id) ? USER : USER + 1 }));
   const counter = new CounterTimes(Infinity);
   const holders = new Holders({

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { SERVER } from '../../state/commands.ts';
-import type { LeasedKey } from '../../state/holdings.ts';
+import type { LeasedKey } from '../../state/listings.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../listeners/escaped-bytes.ts';
@@ -133,7 +133,7 @@ export class Holders {
       clock,
       ROWS_MAX,
       (last: { id: number; owner: number; expiresAtMs: number } | undefined, count) =>
-        machine.holdings.leases(last?.id ?? after, count),
+        machine.listings.leases(last?.id ?? after, count),
       (lease) => (isOwn(lease.owner, reader) && machine.lease(lease.id) !== undefined ? lease : null),
     );
     const { presence, silent } = await this.#presence({ leases: seen.map(({ id }) => id) });
@@ -143,7 +143,7 @@ export class Holders {
         clock,
         KEYS_MAX,
         (last: LeasedKey = { lease: id, key: '' }, count) =>
-          machine.holdings.leasedKeys(last, count).filter(({ lease }) => lease === id),
+          machine.listings.leasedKeys(last, count).filter(({ lease }) => lease === id),
         ({ key }) => (reader.enforcedPermissions?.may('read', key) === false ? null : escapeBytes(key)),
       );
       rows.push({
@@ -163,7 +163,7 @@ export class Holders {
       clock,
       ROWS_MAX,
       (last: { id: number; owner: number; lastActivityMs: number } | undefined, count) =>
-        machine.holdings.sessions(last?.id ?? after, count),
+        machine.listings.sessions(last?.id ?? after, count),
       (session) => (isOwn(session.owner, reader) ? session : null),
     );
     const { presence, silent } = await this.#presence({ sessions: seen.map(({ id }) => id) });

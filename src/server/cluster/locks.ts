@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Permissions } from '../../state/access/permissions.ts';
-import type { LeasedKey } from '../../state/holdings.ts';
+import type { LeasedKey } from '../../state/listings.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { prefixEnd } from '../../api/transaction.ts';
 import type { RecordView } from '../../state/keys/records.ts';
@@ -50,7 +50,7 @@ export const findLocks = (
   scan(
     clock,
     limit,
-    (last: LeasedKey = after, count) => machine.holdings.leasedKeys(last, count),
+    (last: LeasedKey = after, count) => machine.listings.leasedKeys(last, count),
     (key) => (permissions?.may('read', key.key) === false ? null : lockOf(machine, key, permissions)),
   );
 

@@ -8,7 +8,7 @@ import type { ManagingCommand, RestoreCommand } from '../commands.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { namespaces } from '../namespaces.ts';
-import { Noted, notedIn } from '../noted.ts';
+import { MetadataEntry, readMetadata } from '../metadata.ts';
 import {
   changeRecord,
   collectionId,
@@ -43,7 +43,7 @@ const isId = (id: number): boolean => id <= limits.restoredVersionMax;
 
 /** True if a saved state is a partly restored backup. */
 export const isHalfRestored = (state: Pick<StateStorage, 'get'>): boolean =>
-  notedIn<RestoreState>(state, NAME)?.isOver === false;
+  readMetadata<RestoreState>(state, NAME)?.isOver === false;
 
 /** The progress of the current restore, or the final state of the last one. */
 interface RestoreState {
@@ -90,13 +90,13 @@ interface RestoredParts {
  */
 export class Restore {
   readonly #parts: RestoredParts;
-  readonly #noted: Noted<RestoreState>;
-  readonly #lastBackup: Noted<{ readonly takenAtMs: number }>;
+  readonly #metadata: MetadataEntry<RestoreState>;
+  readonly #lastBackup: MetadataEntry<{ readonly takenAtMs: number }>;
 
   constructor(parts: RestoredParts) {
     this.#parts = parts;
-    this.#noted = new Noted(parts.storage, parts.hash, NAME);
-    this.#lastBackup = new Noted(parts.storage, parts.hash, 'backup');
+    this.#metadata = new MetadataEntry(parts.storage, parts.hash, NAME);
+    this.#lastBackup = new MetadataEntry(parts.storage, parts.hash, 'backup');
   }
 
   /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
@@ -106,11 +106,11 @@ export class Restore {
 
   /** True while a backup is only partly restored. */
   get isInFlight(): boolean {
-    return this.#noted.value?.isOver === false;
+    return this.#metadata.value?.isOver === false;
   }
 
   load(): void {
-    this.#noted.load();
+    this.#metadata.load();
     this.#lastBackup.load();
   }
 
@@ -141,7 +141,7 @@ export class Restore {
     stampMs: number,
   ): RestoreReply {
     const { keys, removal, access, quotas, redis, raiseIds } = this.#parts;
-    const state = this.#noted.value;
+    const state = this.#metadata.value;
     if (state !== null && !state.isOver && state.backup === backup) return this.#reply();
     if (state?.attempt === attempt) return this.#reply();
     if (this.isInFlight) return { status: 'other-restore' };
@@ -159,7 +159,7 @@ export class Restore {
     keys.restart(version);
     if (redis.isOn) redis.turnOn(keys.state, []);
     raiseIds(version);
-    this.#noted.value = {
+    this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
       ...{ takesAccess: access.isEmpty, takesQuotas: quotas.isEmpty, access: null },
     };
@@ -170,7 +170,7 @@ export class Restore {
     { backup, number, block }: Extract<RestoreCommand, { command: 'restore-block' }>,
     stampMs: number,
   ): RestoreReply {
-    const state = this.#noted.value;
+    const state = this.#metadata.value;
     if (state === null || state.isOver || state.backup !== backup) return { status: 'no-restore' };
     // The block is a duplicate or out of order. The reply tells the sender which block is expected.
     if (number !== state.next) return this.#reply();
@@ -186,35 +186,35 @@ export class Restore {
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
     }
-    this.#noted.value = { ...state, next: number + 1, access, collection };
+    this.#metadata.value = { ...state, next: number + 1, access, collection };
     return this.#reply();
   }
 
   #end({ backup, blocks }: Extract<RestoreCommand, { command: 'restore-end' }>): RestoreReply {
-    const state = this.#noted.value;
+    const state = this.#metadata.value;
     if (state === null || state.backup !== backup) return { status: 'no-restore' };
     if (state.next === blocks && !state.isOver) {
       if (state.takesAccess && state.access !== null) this.#parts.access.restored(state.access);
-      this.#noted.value = { ...state, isOver: true };
+      this.#metadata.value = { ...state, isOver: true };
     }
     return this.#reply();
   }
 
   /** Aborts the restore in progress and empties the store. */
   #drop(stampMs: number): RestoreReply {
-    const state = this.#noted.value;
+    const state = this.#metadata.value;
     if (state === null || state.isOver) return { status: 'no-restore' };
     this.#parts.removal.flush(stampMs);
     if (state.collection !== undefined) this.#parts.redis.pages.discard(state.collection, Infinity);
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
     // Reset `next`, so that a client that is still sending blocks does not mistake this for completion.
-    this.#noted.value = { ...state, next: 0, isOver: true };
+    this.#metadata.value = { ...state, next: 0, isOver: true };
     return this.#reply();
   }
 
   #reply(): RestoreReply {
-    const { next = 0, isOver = true } = this.#noted.value ?? {};
+    const { next = 0, isOver = true } = this.#metadata.value ?? {};
     return { status: 'restoring', next, isOver };
   }
 

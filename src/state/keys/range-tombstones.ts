@@ -2,7 +2,7 @@ import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { History } from '../history/history.ts';
 import type { Moment } from '../history/moment.ts';
 import { namespaces } from '../namespaces.ts';
-import { Noted, notedIn } from '../noted.ts';
+import { MetadataEntry, readMetadata } from '../metadata.ts';
 import { recordVersion } from './records.ts';
 import type { StateHash } from '../state-hash.ts';
 import { includesRange, isInRange, type KeyRange } from '../../api/transaction.ts';
@@ -36,22 +36,22 @@ export function isHiddenBy(list: readonly RangeTombstone[], key: string, record:
 }
 
 export const savedTombstones = (state: Pick<StateStorage, 'get'>): readonly RangeTombstone[] =>
-  (notedIn<Saved>(state, NAME) ?? EMPTY).list;
+  (readMetadata<Saved>(state, NAME) ?? EMPTY).list;
 
 /** The deletions of large ranges whose records are still stored. From release 3; see docs/adr/0032-a-revision-is-one-state.md. */
 export class RangeTombstones {
   readonly #storage: StateStorage;
   readonly #history: History;
-  readonly #noted: Noted<Saved>;
+  readonly #metadata: MetadataEntry<Saved>;
 
   constructor(storage: StateStorage, hash: StateHash, history: History) {
     this.#storage = storage;
     this.#history = history;
-    this.#noted = new Noted(storage, hash, NAME);
+    this.#metadata = new MetadataEntry(storage, hash, NAME);
   }
 
   load(): void {
-    this.#noted.load();
+    this.#metadata.load();
   }
 
   /** The list is replaced on every change, so a caller can keep it. */
@@ -68,7 +68,7 @@ export class RangeTombstones {
   }
 
   startAnnouncingLeases(): void {
-    if (!this.announcesLeases) this.#noted.value = { ...this.#saved, announcesLeases: true };
+    if (!this.announcesLeases) this.#metadata.value = { ...this.#saved, announcesLeases: true };
   }
 
   /** The tombstones at a moment in the history. */
@@ -94,7 +94,7 @@ export class RangeTombstones {
   advance(cursor: string | null): void {
     const [first, ...rest] = this.list;
     if (first === undefined || cursor === null) this.#replace(rest);
-    else this.#noted.value = { ...this.#saved, list: [...rest, { ...first, cursor }] };
+    else this.#metadata.value = { ...this.#saved, list: [...rest, { ...first, cursor }] };
   }
 
   clear(): void {
@@ -102,11 +102,11 @@ export class RangeTombstones {
   }
 
   get #saved(): Saved {
-    return this.#noted.value ?? EMPTY;
+    return this.#metadata.value ?? EMPTY;
   }
 
   #replace(list: readonly RangeTombstone[]): void {
     this.#history.append('note', STORAGE_KEY, this.#storage.get(STORAGE_KEY));
-    this.#noted.value = { ...this.#saved, list, changedAt: this.#history.present.version };
+    this.#metadata.value = { ...this.#saved, list, changedAt: this.#history.present.version };
   }
 }

@@ -3,15 +3,15 @@ import { Durations } from '../../../base/durations.ts';
 import type { PeerMessage } from '../../net/transport.ts';
 import type { Ready } from '../../raft/ready.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
-import { Trail } from './trail.ts';
+import { CounterTimeline } from './counter-timeline.ts';
 
 /** The leader's timing records for one follower. */
 interface Followed {
   /** When each log index was sent, and when it was acknowledged. */
-  readonly sent: Trail;
-  readonly acknowledged: Trail;
+  readonly sent: CounterTimeline;
+  readonly acknowledged: CounterTimeline;
   /** When the follower answered each read round. */
-  readonly answered: Trail;
+  readonly answered: CounterTimeline;
   /** When the last round trip was sampled. */
   sampledMs: number;
 }
@@ -40,10 +40,10 @@ export class LogTimes {
   readonly roundTrips = new Map<number, Durations>();
   readonly #id: MemberId;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #appended = new Trail();
-  readonly #written = new Trail();
-  readonly #committed = new Trail();
-  readonly #rounds = new Trail();
+  readonly #appended = new CounterTimeline();
+  readonly #written = new CounterTimeline();
+  readonly #committed = new CounterTimeline();
+  readonly #rounds = new CounterTimeline();
   readonly #followed = new Map<MemberId, Followed>();
   #term = 0;
   /** When the current leader became known, or Infinity if there is none. */
@@ -62,7 +62,7 @@ export class LogTimes {
   restart(term: number, hasLeader: boolean): void {
     this.#term = term;
     this.#ledSinceMs = hasLeader ? this.#clock.monotonicMs() : Infinity;
-    for (const trail of [this.#appended, this.#written, this.#committed, this.#rounds]) trail.clear();
+    for (const timeline of [this.#appended, this.#written, this.#committed, this.#rounds]) timeline.clear();
     this.#followed.clear();
   }
 
@@ -171,9 +171,9 @@ export class LogTimes {
     let followed = this.#followed.get(member);
     if (followed === undefined) {
       followed = {
-        sent: new Trail(),
-        acknowledged: new Trail(),
-        answered: new Trail(),
+        sent: new CounterTimeline(),
+        acknowledged: new CounterTimeline(),
+        answered: new CounterTimeline(),
         sampledMs: -Infinity,
       };
       this.#followed.set(member, followed);

@@ -21,7 +21,7 @@ import type { Sessions } from './sessions/sessions.ts';
 const PURGED_DURING_WRITES = 200;
 const QUIET_AFTER_MS = 250;
 
-interface UpkeepParts {
+interface MaintenanceParts {
   readonly storage: StateStorage;
   readonly options: KvOptions;
   readonly keys: KeySpace;
@@ -40,14 +40,14 @@ interface UpkeepParts {
  * Periodic maintenance through expire commands: when the next one is due, what the leader puts in it, and how
  * it is applied.
  */
-export class Upkeep {
-  readonly #parts: UpkeepParts;
+export class Maintenance {
+  readonly #parts: MaintenanceParts;
   /** Caches the next of the rarely changing deadlines, and whether those of scans were included. */
   #found = { nextMs: Infinity, mayScan: true };
   /** The log time of the last batch. It may differ between servers. */
   writtenMs = -Infinity;
 
-  constructor(parts: UpkeepParts) {
+  constructor(parts: MaintenanceParts) {
     this.#parts = parts;
   }
 

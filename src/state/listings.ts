@@ -24,7 +24,7 @@ export interface LeasedKey {
  * Paginated lists of sessions, leases and leased keys. Leases and keys are read in storage order, so every
  * page costs the same.
  */
-export class Holdings {
+export class Listings {
   readonly #storage: StateStorage;
   readonly #leases: Pick<Leases, 'lastId'>;
   readonly #sessions: Pick<Sessions, 'lastId' | 'page'>;

@@ -2,12 +2,12 @@ import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 
-/** The names of all notes. */
+/** The names of all metadata entries. */
 const names = ['backup', 'restore', 'tombstones'] as const;
 type Name = (typeof names)[number];
 
-/** Yields the storage entries of all notes in a state. */
-export function* notes(state: Pick<StateStorage, 'get'>): IterableIterator<[StateKey, Uint8Array]> {
+/** Yields the storage entries of all metadata in a state. */
+export function* metadataEntries(state: Pick<StateStorage, 'get'>): IterableIterator<[StateKey, Uint8Array]> {
   for (const name of names) {
     const bytes = state.get(keyOf(name));
     if (bytes !== undefined) yield [keyOf(name), bytes];
@@ -16,9 +16,9 @@ export function* notes(state: Pick<StateStorage, 'get'>): IterableIterator<[Stat
 
 const keyOf = (name: Name): StateKey => namespaces.machine + name;
 
-/** Returns the note with this name in a state, or null if there is none. */
+/** Returns the metadata entry with this name in a state, or null if there is none. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller asserts the stored type
-export function notedIn<T>(state: Pick<StateStorage, 'get'>, name: Name): T | null {
+export function readMetadata<T>(state: Pick<StateStorage, 'get'>, name: Name): T | null {
   const bytes = state.get(keyOf(name));
   return bytes === undefined ? null : (JSON.parse(Buffer.from(bytes).toString('utf8')) as T);
 }
@@ -26,7 +26,7 @@ export function notedIn<T>(state: Pick<StateStorage, 'get'>, name: Name): T | nu
 /**
  * A small value that the machine stores next to its header. It changes rarely, so it is stored as human-readable JSON.
  */
-export class Noted<T> {
+export class MetadataEntry<T> {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly #name: Name;
@@ -48,6 +48,6 @@ export class Noted<T> {
   }
 
   load(): void {
-    this.#value = notedIn(this.#storage, this.#name);
+    this.#value = readMetadata(this.#storage, this.#name);
   }
 }

@@ -11,13 +11,17 @@ import type { ClusterConfig } from './config.ts';
  * Refuses to start a new server with doubtful settings. A server that has data in `directory` only logs them, because an earlier release
  * may have created that data with the same configuration.
  */
-export function checkDoubts({ doubts, audit }: ClusterConfig, directory: string, logger: Logger): void {
-  if (doubts.length > 0 && !Identity.exists(nodeVfs, directory))
-    throw new KvraftError('INVALID_CONFIG', doubts.join('; '));
-  for (const doubt of doubts)
+export function checkConfigWarnings(
+  { warnings, audit }: ClusterConfig,
+  directory: string,
+  logger: Logger,
+): void {
+  if (warnings.length > 0 && !Identity.exists(nodeVfs, directory))
+    throw new KvraftError('INVALID_CONFIG', warnings.join('; '));
+  for (const warning of warnings)
     logger.warn(
       {},
-      `${doubt}. This server starts because it has data in ${directory}, but a new one would not`,
+      `${warning}. This server starts because it has data in ${directory}, but a new one would not`,
     );
   // Keys can have this form too, so it is never an error.
   const prefixes = [...(audit?.reads ?? []), ...(audit?.writes ?? [])].map((bytes) => decodeUtf8(bytes));

@@ -12,7 +12,7 @@ export interface Event {
  * Recording is cheap and allocates nothing, so it is done for every message. Lookups happen later, only for
  * the few slow requests.
  */
-export class Trail {
+export class CounterTimeline {
   readonly #values: Float64Array;
   readonly #atMs: Float64Array;
   readonly #tookMs: Float64Array;

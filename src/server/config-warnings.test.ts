@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { savedForms, unsupportedForms } from '#test/support/base/input/saved-forms.js';
 import { silentLogger } from '../base/logger.ts';
-import { checkDoubts } from './config-doubts.ts';
+import { checkConfigWarnings } from './config-warnings.ts';
 import type { Environment } from './config-fields.ts';
 import { readConfig, type ClusterConfig } from './config.ts';
 
@@ -25,13 +25,13 @@ const configWith = (settings: string): string =>
 test('every way of saving a configuration gives the same settings, or an error with the cause', () => {
   const text = configWith('// Für alle\n"auditLog": {"file": "audit.log", "reads": [" gehälter/ "]},');
   const expected = read(text);
-  assert.deepEqual(expected.doubts, []);
+  assert.deepEqual(expected.warnings, []);
   assert.deepEqual(expected.audit?.reads, [Buffer.from(' gehälter/ ').toString('latin1')]);
   for (const [form, bytes] of savedForms(text)) assert.deepEqual(read(bytes), expected, form);
   for (const [message, bytes] of unsupportedForms(text))
     assert.throws(() => read(bytes), { code: 'INVALID_CONFIG', message });
   assert.deepEqual(
-    read(Buffer.from(configWith('// Für alle'), 'latin1')).doubts,
+    read(Buffer.from(configWith('// Für alle'), 'latin1')).warnings,
     [],
     'a comment can have any encoding',
   );
@@ -96,10 +96,10 @@ test('doubtful settings are reported, and keep the meaning that they have in rel
     ['"path": "old\\r"', 'old\r', /ends with whitespace/],
     ['"path": "b\xfcro"', 'b\ufffdro', /line 3: path: is not valid UTF-8/],
   ];
-  for (const [settings, expected, doubt] of paths) {
-    const { path, doubts } = read(Buffer.from(configWith(settings), 'latin1'));
+  for (const [settings, expected, warning] of paths) {
+    const { path, warnings } = read(Buffer.from(configWith(settings), 'latin1'));
     assert.equal(path, join(directory, expected));
-    assert.match(doubts.join(), doubt);
+    assert.match(warnings.join(), warning);
   }
   const others: [string, Environment, RegExp][] = [
     ['"auditLog": {"file": "a", "file": "b"}', {}, /auditLog\.file: duplicate setting/],
@@ -116,14 +116,14 @@ test('doubtful settings are reported, and keep the meaning that they have in rel
     ['"clusterSecretRequired": false', { KVRAFT_TLS_CLIENT_CERT_AUTH: 'false' }, /^$/],
     ['"path": "~/kv"', { KVRAFT_PATH: '/state' }, /^$/],
   ];
-  for (const [settings, environment, doubt] of others)
-    assert.match(read(Buffer.from(configWith(settings), 'latin1'), environment).doubts.join(), doubt);
+  for (const [settings, environment, warning] of others)
+    assert.match(read(Buffer.from(configWith(settings), 'latin1'), environment).warnings.join(), warning);
 });
 
 test('an audit prefix with combining accents is kept, with a warning', () => {
   const config = read(configWith('"auditLog": {"file": "a", "writes": ["\u00e4/", "a\u0308/"]}'));
   const warnings: string[] = [];
-  checkDoubts(config, directory, {
+  checkConfigWarnings(config, directory, {
     ...silentLogger,
     warn: (_: object, text: string) => void warnings.push(text),
   });
