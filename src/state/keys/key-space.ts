@@ -25,6 +25,7 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { StateHash } from '../state-hash.ts';
 import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
+import { headOf, type StandIn } from '../values/stand-in.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);
@@ -182,11 +183,12 @@ export class KeySpace {
    * Like `stored`, for a caller that needs only the record's header and length, or replaces or removes it next. A large
    * value is then not read, unless a pin would need it. See `ValueStorage.getHead`.
    */
-  header(key: string, forUpdate = false): Uint8Array | undefined {
+  header(key: string, forUpdate = false): Uint8Array | StandIn | undefined {
     if (this.#pinned.count > 0) return this.stored(key, forUpdate);
     const record = this.#storage.getHead(this.#recordKey(key), forUpdate);
+    const head = headOf(record);
     // The size and the id of a collection are in its value.
-    return record !== undefined && isCollection(record) ? this.stored(key, forUpdate) : record;
+    return head !== undefined && isCollection(head) ? this.stored(key, forUpdate) : record;
   }
 
   /** Returns the key's record even if it has expired, but not if it was flushed or deleted. */

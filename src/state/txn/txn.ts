@@ -20,6 +20,7 @@ import { removedBytes } from '../redis/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from '../keys/removal.ts';
+import { headOf } from '../values/stand-in.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 
@@ -158,7 +159,7 @@ export class Txn {
    */
   begin(mode: Exclude<Mode, 'single'>, keys: readonly string[], isGrouped: boolean): void {
     this.#reset();
-    for (const key of keys) this.#keys.current(key, this.stampMs, this.#keys.header(key));
+    for (const key of keys) this.#keys.current(key, this.stampMs, headOf(this.#keys.header(key)));
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
     this.recordOptions = { hasHistory: this.#release >= 2, isAtomic: isGrouped, allocate: permanentRecord };
@@ -169,7 +170,7 @@ export class Txn {
    * false if the operation must be deferred. `isDiscarded`: nothing needs the old value, so the store may skip or overwrite it.
    */
   beginSingle(key: string, isDiscarded: boolean): boolean {
-    const stored = isDiscarded ? this.#keys.header(key, true) : this.#keys.stored(key);
+    const stored = isDiscarded ? headOf(this.#keys.header(key, true)) : this.#keys.stored(key);
     const cost = this.#budget.costOf(stored);
     if (!this.#budget.allows(cost)) return false;
     const record = this.#keys.current(key, this.stampMs, stored);

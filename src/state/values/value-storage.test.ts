@@ -20,6 +20,7 @@ import { MemoryStorage } from '../memory-storage.ts';
 import { fileName, isValueFile, REFERENCE_BYTES } from './reference.ts';
 import { getSaved } from './saved-values.ts';
 import { ValueFile } from './value-file.ts';
+import { headOf } from './stand-in.ts';
 import { ValueStorage } from './value-storage.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 10_000;
@@ -74,7 +75,7 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
         retained = retained.filter((each) => each.position >= start);
       } else {
         const old = model.get(action.key);
-        const head = storage.getHead(action.key, true);
+        const head = headOf(storage.getHead(action.key, true));
         assert.equal(head?.length, old?.length);
         assert.equal(text(head)?.slice(0, 56), old?.slice(0, 56));
         const known = position % 2 === 0 ? head : old === undefined ? old : bytes(old);

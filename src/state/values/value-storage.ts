@@ -18,6 +18,7 @@ import {
 } from './reference.ts';
 import { RetainedValues } from './retained-values.ts';
 import { getSaved, NO_VALUES, putSaved } from './saved-values.ts';
+import { asStandIn, type StandIn } from './stand-in.ts';
 import { type SavedFile, ValueFile } from './value-file.ts';
 
 /**
@@ -101,11 +102,8 @@ export class ValueStorage implements StateStorage {
     return reference === null ? stored : this.#read(reference);
   }
 
-  /**
-   * Like `get`, but reads no file. For a value in a file, it returns a stand-in that has the value's length and head
-   * (`reference.ts`), followed by zeros. `retain` accepts the stand-in for the value. It is valid until the next call.
-   */
-  getHead(key: StateKey, forUpdate: boolean): Uint8Array | undefined {
+  /** Like `get`, but returns a stand-in instead of reading a file. `retain` accepts its `headOf` in place of the value. */
+  getHead(key: StateKey, forUpdate: boolean): Uint8Array | StandIn | undefined {
     const stored = this.#storage.get(key, forUpdate);
     const reference = this.#mayRefer(key) ? this.#remember(key, stored) : null;
     if (stored === undefined || reference === null) return stored;
@@ -115,7 +113,7 @@ export class ValueStorage implements StateStorage {
       this.#standIn = bytes <= buffer.byteLength ? new Uint8Array(buffer, 0, bytes) : new Uint8Array(bytes);
     }
     copyHead(stored, this.#standIn);
-    return this.#standIn;
+    return asStandIn(this.#standIn);
   }
 
   put(key: StateKey, value: Uint8Array): void {
