@@ -6,6 +6,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { Worker } from 'node:worker_threads';
 import { descriptorOf, withDirectReads, writeDirectly } from './direct-socket.ts';
 
 const options = { skip: process.platform === 'win32' };
@@ -100,4 +101,31 @@ test('a destroyed socket does not write to the file that reuses its descriptor',
   assert.equal(writeDirectly(socket, descriptor, Buffer.from('reply')), 0);
   assert.equal(fstatSync(descriptor).size, 0);
   files.forEach((file) => closeSync(file));
+});
+
+test('KVRAFT_DIRECT_SOCKETS=false leaves reads and writes to the stream', async (context) => {
+  // The variable is read when the module loads, so the server runs in a thread with its own environment.
+  const worker = new Worker(
+    `const { parentPort, workerData } = require('node:worker_threads');
+    import(workerData).then(({ descriptorOf, withDirectReads, writeDirectly }) => {
+      const server = require('node:net').createServer((accepted) => {
+        const socket = withDirectReads(accepted);
+        const written = writeDirectly(socket, descriptorOf(socket), Buffer.from('reply'));
+        parentPort.postMessage({ isReplaced: socket !== accepted, written });
+      });
+      server.listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port));
+    });`,
+    {
+      eval: true,
+      env: { KVRAFT_DIRECT_SOCKETS: 'false' },
+      workerData: import.meta.resolve('./direct-socket.js'),
+    },
+  );
+  const [port] = (await once(worker, 'message')) as [number];
+  const client = connect(port, '127.0.0.1');
+  context.after(() => {
+    client.destroy();
+    return worker.terminate();
+  });
+  assert.deepEqual(await once(worker, 'message'), [{ isReplaced: false, written: 0 }]);
 });

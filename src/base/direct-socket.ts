@@ -1,6 +1,7 @@
 /**
  * Reads and writes of plain TCP sockets that bypass Node's streams, which cost a quarter of a small request. Both need the socket's
  * handle, for which Node.js has no documented API. Without one (TLS, Windows, other runtimes), they fall back to the stream.
+ * `KVRAFT_DIRECT_SOCKETS=false` forces that fallback.
  */
 import { writeSync, writevSync } from 'node:fs';
 import { Socket, type OnReadOpts, type Server, type SocketConstructorOpts } from 'node:net';
@@ -11,6 +12,7 @@ interface Handle {
 }
 
 const IS_NODE = !('bun' in process.versions || 'deno' in process.versions);
+const IS_ENABLED = IS_NODE && process.env['KVRAFT_DIRECT_SOCKETS']?.trim().toLowerCase() !== 'false';
 
 /** Every read of this thread goes to this buffer first. It has the size that Node.js allocates for each read. */
 const input = Buffer.allocUnsafeSlow(64 * 1024);
@@ -69,7 +71,7 @@ export function withDirectReads(accepted: Socket): Socket {
 
 /** The descriptor for `writeDirectly`, or -1. */
 export const descriptorOf = (socket: Socket): number =>
-  IS_NODE && !('encrypted' in socket) ? (handleOf(socket)?.fd ?? -1) : -1;
+  IS_ENABLED && !('encrypted' in socket) ? (handleOf(socket)?.fd ?? -1) : -1;
 
 /**
  * Writes as much as the kernel accepts without blocking, and returns the number of bytes. The caller passes the
