@@ -5,7 +5,7 @@ import { isBuiltin } from 'node:module';
 import { isAbsolute, join, relative, sep } from 'node:path';
 import { build } from 'rolldown';
 import { precompile } from '../dist/cli/code-cache.js';
-import { licensesOf } from './pages.mjs';
+import { licensesOf } from './licenses.mjs';
 import { spreadPlugin } from './spread-plugin.mjs';
 
 const root = join(import.meta.dirname, '..');

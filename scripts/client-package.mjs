@@ -1,9 +1,10 @@
 // Builds `kvraft-client` in `dist/kvraft-client`: the client, its adapters and its commands, without the
 // server. Dependencies are bundled, so the package installs nothing else and has no native code.
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { writeCommonJs } from './commonjs.mjs';
+import { licensesOf } from './licenses.mjs';
 
 const root = join(import.meta.dirname, '..');
 const folder = join(root, 'dist', 'kvraft-client');
@@ -62,21 +63,6 @@ function copyTypes(files) {
   for (const file of files) copy(file);
 }
 
-/** Collects the licenses of the bundled packages, which must be distributed with them. */
-function licencesOf(inputs) {
-  const packages = new Set(
-    inputs.flatMap(
-      (path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path.replaceAll('\\', '/'))?.[0] ?? [],
-    ),
-  );
-  return [...packages].map((path) => {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8'));
-    const file = readdirSync(join(root, path)).find((name) => /^licen[cs]e/i.test(name));
-    if (file === undefined) throw new Error(`${name} has no license file`);
-    return `${name} ${version} (${license})\n\n${readFileSync(join(root, path, file), 'utf8').trim()}\n`;
-  });
-}
-
 export function buildClientPackage() {
   rmSync(folder, { recursive: true, force: true });
   const library = bundle(
@@ -131,8 +117,5 @@ export function buildClientPackage() {
   );
   copyFileSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
   writeFileSync(join(folder, 'README.md'), readme());
-  writeFileSync(
-    join(folder, 'THIRD-PARTY-LICENSES.txt'),
-    licencesOf([...library, ...commands]).join(`\n${'-'.repeat(80)}\n\n`),
-  );
+  writeFileSync(join(folder, 'THIRD-PARTY-LICENSES.txt'), licensesOf([...library, ...commands]));
 }

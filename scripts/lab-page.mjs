@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { licensesOf } from './pages.mjs';
+import { licensesOf } from './licenses.mjs';
 
 const root = join(import.meta.dirname, '..');
 

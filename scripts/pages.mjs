@@ -1,7 +1,8 @@
 // Bundles the browser pages. Each is self-contained in `dist/<name>` and loads nothing from other hosts.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { licensesOf } from './licenses.mjs';
 
 const root = join(import.meta.dirname, '..');
 
@@ -35,16 +36,4 @@ export function bundlePages() {
     });
     writeFileSync(join(root, 'dist', name, 'LICENSES.txt'), licensesOf(Object.keys(metafile.inputs)));
   }
-}
-
-/** Collects the licenses of the libraries bundled into a page. */
-export function licensesOf(files) {
-  const folders = files.flatMap((file) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []);
-  return [...new Set(folders)]
-    .map((folder) => {
-      const licence = readdirSync(join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
-      if (licence === undefined) throw new Error(`${folder} has no license file`);
-      return `${folder.replace('node_modules/', '')}\n\n${readFileSync(join(root, folder, licence), 'utf8')}`;
-    })
-    .join('\n\n');
 }
