@@ -83,7 +83,7 @@ export function buildClientPackage() {
     {
       require,
       types: types.replace('./dist/', './dist/types/'),
-      default: `./dist/server/library/${moduleOf(name)}.js`,
+      default: `./dist/library/${moduleOf(name)}.js`,
     },
   ]);
   const own = {
