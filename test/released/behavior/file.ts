@@ -1,0 +1,32 @@
+/** The record is JSON, compressed with Brotli. It contains the encoded log commands, so checking it needs no generator. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
+import type { Outcome } from './observer.ts';
+
+export interface Step extends Outcome {
+  /** The encoded log command, with one character per byte. */
+  readonly command: string;
+  readonly stampMs: number;
+  readonly beginsEntry: boolean;
+}
+
+export interface BehaviorRecord {
+  /** The names in the release's command table. */
+  readonly commands: readonly string[];
+  /** Each log starts from an empty state. */
+  readonly logs: Readonly<Record<string, readonly Step[]>>;
+}
+
+/** The checkout that this file was built in. */
+export const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url));
+
+const pathOf = (release: number): string =>
+  join(CHECKOUT, 'test', 'released', String(release), 'redis-behavior.json.br');
+
+export const readRecord = (release: number): BehaviorRecord =>
+  JSON.parse(brotliDecompressSync(readFileSync(pathOf(release))).toString()) as BehaviorRecord;
+
+export const writeRecord = (release: number, record: BehaviorRecord): void =>
+  writeFileSync(pathOf(release), brotliCompressSync(JSON.stringify(record)));
