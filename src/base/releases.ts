@@ -13,6 +13,56 @@ export const RELEASE = 3;
  */
 export const DRAFT: number = 0;
 
+/** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
+const FEATURES = {
+  /** Backups can be restored through the log. */
+  backups: 2,
+  /** Log commands for users, backups and the history, and the fields of the expire command. */
+  extendedCommands: 2,
+  /** Earlier versions of keys are kept. */
+  history: 2,
+  /** The addresses of the members are in the log, instead of each server's configuration. */
+  replicatedAddresses: 2,
+  /** A large command is split across several log entries. */
+  slicedCommands: 2,
+  /** `identity.json` and the state header have the formats that name their release. */
+  storedRelease: 2,
+
+  /** The keys of an expired or revoked lease are removed in one transaction. */
+  atomicRemoval: 3,
+  /** A quota can have the empty prefix. */
+  emptyPrefixQuota: 3,
+  /** A history that was never compacted includes the empty store. */
+  emptyStoreInHistory: 3,
+  /** A batch can contain large keys, and transactions that omit large values. */
+  extendedOperations: 3,
+  /** Hidden records count towards the number of keys that a transaction is allowed to scan. */
+  hiddenRecordsCounted: 3,
+  /** Keys can have up to `limits.keyBytesCeiling` bytes. */
+  largeKeys: 3,
+  /** A lease stores the name of the client that created it. */
+  leaseClientNames: 3,
+  /** A transaction from the etcd protocol compares a key's lease by its name. */
+  leaseNameComparisons: 3,
+  /** A transaction can leave large values out of its result. */
+  omittedLargeValues: 3,
+  /** A tombstone deletes a range of keys at once. */
+  rangeTombstones: 3,
+  /** Redis requests, collections and their pages. */
+  redis: 3,
+  /** A new leader reports an outage with the resume command. */
+  resumeCommand: 3,
+  /** A single write begins its own transaction, instead of reusing the versions of the previous one. */
+  singleWriteTransactions: 3,
+  /** Large values are stored in value files. */
+  valueFiles: 3,
+} as const;
+
+export type Feature = keyof typeof FEATURES;
+
+/** Whether a cluster version, or data written at a release, has a feature. */
+export const supports = (release: number, feature: Feature): boolean => release >= FEATURES[feature];
+
 /** A release, or one draft of it. */
 export interface ReleaseDraft {
   readonly release: number;

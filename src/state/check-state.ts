@@ -1,4 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
+import { supports } from '../base/releases.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { accessEntries } from './access/access.ts';
 import { ChangeLog } from './legacy/change-log.ts';
@@ -90,7 +91,7 @@ function addRecords(
     checkRecord(key, record);
     hash.replaceRecord(key, undefined, record);
     collections.add(collectionId(record));
-    if (release >= 2 && migration.dueMs === 0 && !hasHistory(record))
+    if (supports(release, 'history') && migration.dueMs === 0 && !hasHistory(record))
       throw damaged(`record of key ${show(key)} was missed by a migration`);
     if (recordVersion(record) < flushedThrough) flushedCount++;
     else {

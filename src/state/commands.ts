@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr/pack';
-import { RELEASE } from '../base/releases.ts';
+import { RELEASE, supports } from '../base/releases.ts';
 import type { CommandDescription, Outage } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
@@ -207,11 +207,14 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
 
 /** Rejects commands that are newer than the cluster version. Users, backups, history and expire fields need release 2. */
 function known(decoded: Command | null, clusterRelease: number): Command | null {
-  const command = clusterRelease < 3 && decoded?.command === 'batch' ? asInRelease2(decoded) : decoded;
-  if (command?.command === 'resume' && clusterRelease < 3) return null;
+  const command =
+    !supports(clusterRelease, 'extendedOperations') && decoded?.command === 'batch'
+      ? asInRelease2(decoded)
+      : decoded;
+  if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   const isNewer =
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
-  return isNewer && clusterRelease < 2 ? null : command;
+  return isNewer && !supports(clusterRelease, 'extendedCommands') ? null : command;
 }
 
 /** Returns the batch as release 2 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import { supports, type Feature } from '../base/releases.ts';
 import type { AccessView } from './access/access.ts';
 import type { Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
@@ -102,16 +103,18 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   upgrade(release: number, stampMs: number): void {
-    if (this.#release < 2 && release >= 2) {
+    const gains = (feature: Feature): boolean =>
+      !supports(this.#release, feature) && supports(release, feature);
+    if (gains('history')) {
       this.#parts.migration.begin(stampMs);
       this.#parts.keys.hasNewDeadlines = true;
       this.#parts.keys.beginHistory();
     }
     // From release 3, a history that was never compacted includes the empty store.
-    if (this.#release < 3 && release >= 3 && this.#parts.history.compactedTo === 1)
+    if (gains('emptyStoreInHistory') && this.#parts.history.compactedTo === 1)
       this.#parts.history.compactedTo = 0;
     this.#release = Math.max(this.#release, release);
-    this.#parts.storage.isOn = this.#release >= 3;
+    this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
   }
 
   /** The cluster version. Commands from newer releases must not be proposed yet. */
@@ -330,7 +333,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   load(): void {
     this.#parts.storage.load();
     const header = loadHeader(this.#parts.storage);
-    this.#parts.storage.isOn = header.release >= 3;
+    this.#parts.storage.isOn = supports(header.release, 'valueFiles');
     this.#stampMs = 0;
     this.#parts.hash.restore(header.sums);
     this.#parts.leases.load(header.lastLease);
@@ -341,7 +344,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.sessions.load(header.lastSession);
     this.#parts.restore.load();
     loadChanges(this.#parts.changes, header);
-    if (this.#release >= 2) this.#parts.history.load(header, header.historyFrom);
+    if (supports(this.#release, 'history')) this.#parts.history.load(header, header.historyFrom);
     else this.#parts.history.end();
     this.#parts.access.load();
     this.#parts.quotas.load();

@@ -1,3 +1,4 @@
+import { supports } from '../base/releases.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Access } from './access/access.ts';
 import type { AtomicRemoval } from './keys/atomic-removal.ts';
@@ -68,7 +69,7 @@ export class Maintenance {
 
   /** Builds the expire command for log time `nowMs` at this cluster version. */
   command(nowMs: number, release: number): ExpireCommand {
-    if (release < 2) return { command: 'expire' };
+    if (!supports(release, 'extendedCommands')) return { command: 'expire' };
     const { history, removal } = this.#parts;
     const oldest = history.dueVersion(nowMs);
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;

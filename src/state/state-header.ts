@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../base/byte-strings.ts';
 import { KvraftError } from '../base/errors.ts';
+import { supports } from '../base/releases.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
@@ -102,12 +103,15 @@ const counters = [
 export function saveHeader(storage: StateStorage, header: StateHeader): void {
   const { release, migration, purgeCursor } = header;
   const fields = Buffer.alloc(AT.purgeCursor);
-  writeUint32(fields, AT.format, release === 1 ? FORMAT_1 : FORMAT);
+  writeUint32(fields, AT.format, supports(release, 'storedRelease') ? FORMAT : FORMAT_1);
   for (const name of counters) writeUint53(fields, AT[name], header[name]);
   writeUint32(fields, AT.sumA, header.sums[0]);
   writeUint32(fields, AT.sumB, header.sums[1]);
   const cursors = Buffer.from(purgeCursor + migration.cursor, 'latin1');
-  storage.put(HEADER_KEY, Buffer.concat([fields, ...(release === 1 ? [] : [moreFields(header)]), cursors]));
+  storage.put(
+    HEADER_KEY,
+    Buffer.concat([fields, ...(supports(release, 'storedRelease') ? [moreFields(header)] : []), cursors]),
+  );
 }
 
 function moreFields({ release, migration, purgeCursor, historyFrom }: StateHeader): Buffer {
@@ -177,13 +181,13 @@ function moreOf(bytes: Buffer): More {
 export const loadChanges = (
   changes: Pick<ChangeLog, 'load'>,
   { changesCompactedThrough, release, version }: StateHeader,
-): void => changes.load(changesCompactedThrough, release === 1 ? version : null);
+): void => changes.load(changesCompactedThrough, supports(release, 'history') ? null : version);
 
 /** Returns the header fields that the state hash covers, in hashing order. */
 export const hashedCounters = (header: StateHeader): number[] => [
   ...counters.map((name) => header[name]),
   crc32(bytesOf(header.purgeCursor)),
-  ...(header.release === 1 ? [] : hashedSinceRelease2(header)),
+  ...(supports(header.release, 'storedRelease') ? hashedSinceRelease2(header) : []),
 ];
 
 const hashedSinceRelease2 = ({ release, migration, historyFrom }: StateHeader): number[] => [

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import { supports } from '../../base/releases.ts';
 import type { StateMachine } from '../../base/state-machine.ts';
 import type { Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
@@ -179,7 +180,9 @@ export class Deadlines {
     const outage = { lastStampMs, durationMs: Math.max(0, Math.min(awayMs, stampMs - lastStampMs)) };
     // The term's first entry is empty.
     const isBehind = node.lastIndex - store.position.index > 1;
-    const command = identity.needs.release < 3 ? null : machine.resumeCommand?.(outage, isBehind);
+    const command = supports(identity.needs.release, 'resumeCommand')
+      ? machine.resumeCommand?.(outage, isBehind)
+      : null;
     const index = command ? this.#router.appendOwn(command, stampMs) : Infinity;
     if (index === null) return false;
     this.#reportIndex = index;

@@ -2,6 +2,7 @@ import type { Durations } from '../../base/durations.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
+import { supports } from '../../base/releases.ts';
 import type { StateMachine } from '../../base/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
@@ -96,7 +97,7 @@ export class Requests<Result> {
       entryBytes,
       wholeBytesMax: options.sliceBytes ?? WHOLE_BYTES_MAX,
       sliceBytes: options.sliceBytes ?? Math.min(SLICE_BYTES, entryBytes),
-      sliced: () => (release() < 2 ? null : this.#sliced),
+      sliced: () => (supports(release(), 'slicedCommands') ? this.#sliced : null),
       logTimeMs: () => logTime.nowMs(),
       backlog: () => store.dirtyBytes / options.dirtyBytesMax,
       schedule,

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { supports } from '../../base/releases.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
@@ -490,7 +491,7 @@ function withOwner(ops: readonly Op[], { userId, clientName }: Principal, releas
     if (!createsLease(op) || (op.op === 'lease-open' && op.owner === SHARED_OWNER)) return op;
     const { owner: _owner, clientName: _clientName, ...grant } = op;
     const owned = userId === 0 ? grant : { ...grant, owner: userId };
-    return clientName === '' || release < 3 ? owned : { ...owned, clientName };
+    return clientName === '' || !supports(release, 'leaseClientNames') ? owned : { ...owned, clientName };
   });
 }
 

@@ -1,6 +1,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { limits } from '../../base/limits.ts';
+import { supports } from '../../base/releases.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
 import { isSavedAccess } from '../access/saved-access.ts';
 import { decodeBlock, type BackupEntry } from './backup-block.ts';
@@ -220,9 +221,9 @@ export class Restore {
 
   #isSound([key, record]: BackupEntry): boolean {
     // Release 2 rejects the quota on the empty prefix.
-    if (key === namespaces.quota && this.#parts.release() < 3) return false;
+    if (key === namespaces.quota && !supports(this.#parts.release(), 'emptyPrefixQuota')) return false;
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
-    const hasRedis = this.#parts.release() >= 3;
+    const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
       return hasRedis && key.length === PAGE_KEY_BYTES && isId(collectionOfPage(key)) && isWholePage(record);
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);

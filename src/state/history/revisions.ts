@@ -1,3 +1,4 @@
+import { supports } from '../../base/releases.ts';
 import { historyOf } from '../keys/records.ts';
 import type { History } from './history.ts';
 import { OldKeys, type HistoryParts } from './old-keys.ts';
@@ -23,7 +24,9 @@ export class Revisions {
     const history = this.#history;
     if (!history.isOn) return this.#store.version + 1;
     // Before release 3, a complete history and one that was compacted at its first change are the same.
-    const isComplete = history.oldestVersion === 1 && (history.compactedTo === 0 || this.#store.release < 3);
+    const isComplete =
+      history.oldestVersion === 1 &&
+      (history.compactedTo === 0 || !supports(this.#store.release, 'emptyStoreInHistory'));
     return isComplete ? 0 : history.oldestVersion;
   }
 

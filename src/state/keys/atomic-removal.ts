@@ -6,6 +6,7 @@
  * and `Removal` removes their records later. Before release 3, keys were hidden without a change.
  */
 import { assert } from '../../base/assert.ts';
+import { supports } from '../../base/releases.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { KvOptions } from '../options.ts';
@@ -76,7 +77,8 @@ export class AtomicRemoval {
   expire(stampMs: number): void {
     const keys = this.#keys;
     keys.hasNewDeadlines = true;
-    if (this.#release() < 3 || (keys.nextDueMs ?? Infinity) > stampMs) return keys.expire(stampMs);
+    if (!supports(this.#release(), 'atomicRemoval') || (keys.nextDueMs ?? Infinity) > stampMs)
+      return keys.expire(stampMs);
     const { goneThroughMs } = keys;
     const limit = this.#options.eagerKeysMax + 1;
     const canAnnounce = this.#canAnnounce;
@@ -88,7 +90,7 @@ export class AtomicRemoval {
 
   /** Call before a write at `stampMs`, which would otherwise remove only the expired lease's keys that it meets. */
   expireLeases(stampMs: number): void {
-    if (this.#leases.count === 0 || this.#release() < 3) return;
+    if (this.#leases.count === 0 || !supports(this.#release(), 'atomicRemoval')) return;
     if ((this.#leases.nextAfterMs(this.#keys.goneThroughMs) ?? Infinity) <= stampMs) this.expire(stampMs);
   }
 
@@ -96,7 +98,7 @@ export class AtomicRemoval {
   revoke(lease: number, stampMs: number): boolean {
     const canAnnounce = this.#canAnnounce;
     if (!this.#leases.revoke(lease, stampMs)) return false;
-    if (this.#release() >= 3) this.#remove([lease], [], canAnnounce);
+    if (supports(this.#release(), 'atomicRemoval')) this.#remove([lease], [], canAnnounce);
     return true;
   }
 

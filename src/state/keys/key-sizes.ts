@@ -1,12 +1,12 @@
 /** The key size limit, which depends on the cluster version. The decoders accept the limit of the newest release. */
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { versionFor } from '../../base/releases.ts';
+import { supports, versionFor } from '../../base/releases.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import { touchedBy, type Transaction } from '../../api/transaction.ts';
 
 export const keyBytesCeilingAt = (release: number): number =>
-  release >= 3 ? limits.keyBytesCeiling : limits.keyBytesCeilingOfRelease2;
+  supports(release, 'largeKeys') ? limits.keyBytesCeiling : limits.keyBytesCeilingOfRelease2;
 
 /** Returns null if a key of this size can be stored at this cluster version. */
 export function keyTooLong(bytes: number, release: number): KvraftError | null {

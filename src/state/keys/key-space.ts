@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { limits } from '../../base/limits.ts';
+import { supports } from '../../base/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { ChangeLog } from '../legacy/change-log.ts';
@@ -473,7 +474,12 @@ export class KeySpace {
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);
-    if (!this.#redis.isOn && old === undefined && key.startsWith(REDIS_PREFIX) && this.#release() >= 3)
+    if (
+      !this.#redis.isOn &&
+      old === undefined &&
+      key.startsWith(REDIS_PREFIX) &&
+      supports(this.#release(), 'redis')
+    )
       this.turnOnRedis();
     if (this.#redis.isOn && this.#redis.replaced(key, old, record)) this.hasNewDeadlines = true;
     // Write last, because the storage may overwrite `old` in place.

@@ -7,6 +7,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import { supports } from '../../base/releases.ts';
 import type { Access } from '../access/access.ts';
 import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -115,7 +116,7 @@ export class Txn {
   /** Prepares for a batch. Returns false if users or roles have changed since its permissions were checked: it must not run. */
   open({ atomic, access }: BatchCommand, stampMs: number, release: number): boolean {
     if (release !== this.#release)
-      this.#singleRecordOptions = { ...this.#singleRecordOptions, hasHistory: release >= 2 };
+      this.#singleRecordOptions = { ...this.#singleRecordOptions, hasHistory: supports(release, 'history') };
     this.stampMs = stampMs;
     this.#release = release;
     this.#budget = atomic ? this.#atomicBudget : this.#plainBudget;
@@ -162,7 +163,11 @@ export class Txn {
     for (const key of keys) this.#keys.current(key, this.stampMs, headOf(this.#keys.header(key)));
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
-    this.recordOptions = { hasHistory: this.#release >= 2, isAtomic: isGrouped, allocate: permanentRecord };
+    this.recordOptions = {
+      hasHistory: supports(this.#release, 'history'),
+      isAtomic: isGrouped,
+      allocate: permanentRecord,
+    };
   }
 
   /**
@@ -224,7 +229,7 @@ export class Txn {
       if (allowance?.take(removedBytes(record)) === false) return false;
       const isVisible = this.#keys.isVisible(record, key);
       // Before release 3, hidden records did not count.
-      const isCounted = allowance === null && (isVisible || this.#release >= 3);
+      const isCounted = allowance === null && (isVisible || supports(this.#release, 'hiddenRecordsCounted'));
       if (isCounted && ++this.#scannedKeys > SCANNED_KEYS_MAX) return false;
       if (!isVisible) continue;
       if (!visitPending(key)) return false;
@@ -268,7 +273,10 @@ export class Txn {
    * `commit` is deferred while there are too many tombstones. From release 3.
    */
   hideRange(range: KeyRange): void {
-    assert(this.#release >= 3 && this.#mode !== 'single', 'this transaction can delete a range');
+    assert(
+      supports(this.#release, 'rangeTombstones') && this.#mode !== 'single',
+      'this transaction can delete a range',
+    );
     const version = this.version + 1;
     this.#hidden.push(range);
     this.#writes.push({
@@ -342,7 +350,8 @@ export class Txn {
     this.#replyBytes += replyBytes;
     const keys = this.#keys;
     // Before release 3, a single touch reused the versions of the previous transaction, which a restart loses.
-    if (this.#mode !== 'single' || this.#release >= 3) keys.beginTransaction(this.version - keys.version);
+    if (this.#mode !== 'single' || supports(this.#release, 'singleWriteTransactions'))
+      keys.beginTransaction(this.version - keys.version);
     for (const { kind, key, old, record, range } of this.#writes) {
       if (range !== undefined) keys.deleteRange(range);
       else if (record === undefined) keys.delete(key, old as Uint8Array);

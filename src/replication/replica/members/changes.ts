@@ -1,3 +1,4 @@
+import { supports } from '../../../base/releases.ts';
 import { isLoopback, isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
@@ -64,7 +65,7 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
   if (change.kind === 'transfer') return transfer(change.server, options);
   if (change.kind === 'remove') return remove(change.server, options);
   const { node, addressBook, recorder, release } = options;
-  if (release < 2) {
+  if (!supports(release, 'replicatedAddresses')) {
     return refused(
       'the cluster version is 1, in which each server uses the addresses in its own configuration: ' +
         'upgrade the cluster (see kvraft upgrade), or edit the configuration',

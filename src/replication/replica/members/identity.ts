@@ -7,6 +7,7 @@ import {
   needFor,
   RELEASE,
   RELEASE_1,
+  supports,
   type ReleaseNeed,
 } from '../../../base/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
@@ -210,7 +211,9 @@ export class Identity {
     if (needs.release === this.needs.release) return;
     const { format: _format, needs: _needs, ...rest } = this.#file;
     this.#save(
-      needs.release === 1 ? { format: FORMAT_1, ...rest } : { format: FORMAT, needs: { ...needs }, ...rest },
+      supports(needs.release, 'storedRelease')
+        ? { format: FORMAT, needs: { ...needs }, ...rest }
+        : { format: FORMAT_1, ...rest },
     );
   }
 

@@ -1,5 +1,6 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
+import { supports } from '../../../base/releases.ts';
 import type { ManagingCommand } from '../../../state/commands.ts';
 import type { Reply } from '../../../api/replies.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
@@ -70,7 +71,7 @@ function refusalOf(reply: Reply, release: number): KvraftError {
     case 'no-restore':
       return new KvraftError('NOT_FOUND', 'no restore of this backup is in progress');
     default: {
-      if (release >= 2)
+      if (supports(release, 'backups'))
         return new KvraftError('INVALID_ARGUMENT', `the cluster refused the request: ${reply.status}`);
       const message = 'the cluster version is 1, which does not support backups: finish the upgrade';
       return new KvraftError('UNSUPPORTED_VERSION', message);

@@ -1,4 +1,5 @@
 import { KvraftError } from '../../../../base/errors.ts';
+import { supports } from '../../../../base/releases.ts';
 import {
   onlyKeyOf,
   type FoundKey,
@@ -47,7 +48,9 @@ export function kvAnswers(
     done: (result: TransactionResult, version: number) => void,
     hasEarlierRanges = false,
   ): void => {
-    const transaction: Transaction = store.release >= 3 ? { ...steps, omitsLarge: true } : steps;
+    const transaction: Transaction = supports(store.release, 'omittedLargeValues')
+      ? { ...steps, omitsLarge: true }
+      : steps;
     carryOut({ op: 'transaction', transaction }, call, ({ status, version, outcome }) => {
       if (status === 'not-found') return call.fail(refusal('keyNotFound'));
       if (outcome === undefined)

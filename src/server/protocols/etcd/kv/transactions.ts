@@ -1,5 +1,6 @@
 /** Converts etcd requests to store transactions, and their results to etcd responses. */
 import { KvraftError } from '../../../../base/errors.ts';
+import { supports } from '../../../../base/releases.ts';
 import type {
   Comparison,
   FoundKey,
@@ -118,7 +119,9 @@ function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Compariso
         range,
         by: 'lease',
         relation: holds,
-        operand: store.release >= 3 ? compare.lease : leaseIn(store, compare.lease),
+        operand: supports(store.release, 'leaseNameComparisons')
+          ? compare.lease
+          : leaseIn(store, compare.lease),
       };
   }
 }
