@@ -76,15 +76,21 @@ export class ExceptionLog {
     return this.#count;
   }
 
-  readonly report: OnException = (error) => {
+  readonly report: OnException = (error) =>
+    this.#log(
+      error,
+      'closed a connection after an unexpected exception in its handler; please report this bug',
+    );
+
+  readonly reportRedis: OnException = (error) =>
+    this.#log(error, 'aborted a Redis request after an unexpected exception; please report this bug');
+
+  #log(error: unknown, message: string): void {
     this.#count++;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
     this.#loggedMs = nowMs;
     const stack = error instanceof Error ? error.stack : undefined;
-    this.#logger.error(
-      { error: messageOf(error), stack, exceptions: this.#count },
-      'closed a connection after an unexpected exception in its handler; please report this bug',
-    );
-  };
+    this.#logger.error({ error: messageOf(error), stack, exceptions: this.#count }, message);
+  }
 }

@@ -265,6 +265,7 @@ class Server implements OpenServer {
     const onFull = (): void => logger.warn({}, fullMessage);
     this.#exceptions = parts.exceptions;
     const onException = parts.exceptions.report;
+    machine.redis.onException = parts.exceptions.reportRedis;
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     const whyClosed = (): string => setup.whyClosed?.(machine.access.isOn) ?? '';

@@ -62,7 +62,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly listings: Listings;
   /** Answers read-only Redis requests. */
-  readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'scriptCount' | 'reportAccesses'>;
+  readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'scriptCount' | 'reportAccesses' | 'onException'>;
   readonly pubsub: PubSubView;
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */

@@ -46,6 +46,8 @@ const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
 
 const DONE: OpResult = { status: 'ok', version: 0, value: OK_BYTES, flags: 0 };
 
+const DAMAGED = 'ERR internal error: a collection is damaged, so the request was not executed';
+
 const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
 interface ExecutorParts {
@@ -78,6 +80,8 @@ export class RedisExecutor {
   #reads = 0;
   /** The estimated duration of the requests since the machine last reset this. */
   spentMs = 0;
+  /** Receives an unexpected exception that has aborted a request, so that the server can log its stack. */
+  onException: (error: Error) => void = () => undefined;
 
   constructor(parts: ExecutorParts) {
     this.#parts = parts;
@@ -130,7 +134,7 @@ export class RedisExecutor {
     };
     const db = new Database(context, request.database, request.resp, this.#known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
-    const reply = isChanged ? NULL_ARRAY : execute(db, request);
+    const reply = isChanged ? NULL_ARRAY : execute(db, request, this.#abortLogged);
     this.#entryWork += db.work.used + COST.command;
     // Work above the limit was refused before it was done.
     this.spentMs += (Math.min(db.work.used, limits.redisWorkMax) - db.work.saved) / UNITS_PER_MS;
@@ -178,7 +182,7 @@ export class RedisExecutor {
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
     };
     const db = new Database(context, request.database, request.resp);
-    const reply = execute(db, request);
+    const reply = execute(db, request, this.#abortRead);
     const { accesses } = db;
     if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null, accesses };
     return { reply, blocked: blockedOf(db, request), accesses };
@@ -197,6 +201,16 @@ export class RedisExecutor {
     if (record === undefined || type === undefined) return null;
     return { type, length: readUint53(rawValue(record), COLLECTION.length), version: recordVersion(record) };
   }
+
+  /** The reply is stored in the session, so it must be the one that release 3 gives, even if a bug is the cause. */
+  readonly #abortLogged = (error: TypeError): Aborted => {
+    this.onException(error);
+    return new Aborted(DAMAGED);
+  };
+  readonly #abortRead = (error: TypeError): Aborted => {
+    this.onException(error);
+    return new Aborted("ERR internal error: the request was not executed; see the server's log");
+  };
 
   readonly #visible: Context['record'] = (key) => this.#parts.keys.visible(key);
   readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
@@ -289,7 +303,11 @@ const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
   watched === undefined ? db.blocked : null;
 
 /** Returns the reply, or the reason why the writes must be discarded. */
-function execute(db: Database, { commands, watched }: RedisRequest): Reply | Aborted {
+function execute(
+  db: Database,
+  { commands, watched }: RedisRequest,
+  abort: (error: TypeError) => Aborted,
+): Reply | Aborted {
   try {
     const reply =
       watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
@@ -301,8 +319,9 @@ function execute(db: Database, { commands, watched }: RedisRequest): Reply | Abo
   } catch (error) {
     if (error instanceof Aborted) return error;
     // A backup can hold any bytes in a collection. They are the same on all replicas, and must not stop them all.
-    if (error instanceof Malformed || error instanceof TypeError)
-      return new Aborted('ERR internal error: a collection is damaged, so the request was not executed');
+    if (error instanceof Malformed) return new Aborted(DAMAGED);
+    // This is either a bug, or damage that decodes but breaks an invariant.
+    if (error instanceof TypeError) return abort(error);
     throw error;
   }
 }
