@@ -2,7 +2,8 @@
 import { option } from '#dist/state/redis/arguments.js';
 import { differences, relativeTtls, withoutFields } from './differences.ts';
 import { rowOf, type Args, type Endpoint, type Step } from './endpoints.ts';
-import { isError, isNull, mapScalars, rowsOf, show, type Frame } from './frames.ts';
+import { isError, isNull, mapScalars, rowsOf, show } from './frames.ts';
+import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 /** An unlisted difference. `kind` stays the same while a sequence is shrunk. */
 export class Mismatch extends Error {

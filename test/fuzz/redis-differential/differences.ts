@@ -7,7 +7,8 @@ import { option } from '#dist/state/redis/arguments.js';
 import { keysOf, NO_KEYS } from '#dist/state/redis/command.js';
 import { formatDouble, parseInt64 } from '#dist/api/redis/numbers.js';
 import { rowOf, type Args } from './endpoints.ts';
-import { isError, mapScalars, type Frame } from './frames.ts';
+import { isError, mapScalars } from './frames.ts';
+import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 export interface Difference {
   readonly text: string;

@@ -19,7 +19,8 @@ import type { RedisRequest } from '#dist/api/redis/request.js';
 import { findCommand } from '#dist/state/redis/table.js';
 import { DATA_PARENT } from '../differential/servers.ts';
 import { HOST, sleep, type FindPorts } from '../server/fuzzed-server.ts';
-import { isError, parseFrame, type Frame } from './frames.ts';
+import { isError } from './frames.ts';
+import { parseFrame, type Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 export type Args = readonly string[];
 

@@ -9,6 +9,7 @@ import type { ClientServer } from '../rpc-server.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { WorldOptions } from '../world-options.ts';
 import { redisPortOf } from './redis-port.ts';
+import { parseFrame, type Frame } from './resp-frames.ts';
 
 export type Args = readonly string[];
 /** A status is a string that starts with `+`. All aggregates are arrays. */
@@ -89,39 +90,20 @@ export class RespClient {
 
   #received(text: string): void {
     this.#input += text;
-    for (let parsed = parse(this.#input, 0); parsed !== null; parsed = parse(this.#input, 0)) {
-      this.#input = this.#input.slice(parsed.end);
+    for (let parsed = parseFrame(this.#input); parsed !== null; parsed = parseFrame(this.#input)) {
+      const [frame, end] = parsed;
+      this.#input = this.#input.slice(end);
       const done = this.#waiting.shift() ?? this.onMessage;
       if (this.#waiting.length === 0) this.#closeAfter(Infinity);
-      done(parsed.reply);
+      done(replyOf(frame));
     }
   }
 }
 
-/** Returns null if the reply is incomplete. */
-function parse(text: string, start: number): { readonly reply: Reply; readonly end: number } | null {
-  const lineEnd = text.indexOf('\r\n', start);
-  if (lineEnd < 0) return null;
-  const type = text.charAt(start);
-  const line = text.slice(start + 1, lineEnd);
-  let end = lineEnd + 2;
-  if (type === '-') return { reply: { error: line }, end };
-  if (type === ':') return { reply: Number(line), end };
-  if ('+,#('.includes(type)) return { reply: type + line, end };
-  if (type === '_' || line === '-1') return { reply: null, end };
-  if (!'$=*~>%'.includes(type) || !/^\d+$/.test(line))
-    throw new SimFailure(`a server sent malformed RESP: ${JSON.stringify(type + line)}`);
-  const count = Number(line) * (type === '%' ? 2 : 1);
-  if ('$='.includes(type))
-    return end + count + 2 > text.length
-      ? null
-      : { reply: text.slice(end, end + count), end: end + count + 2 };
-  const items: Reply[] = [];
-  while (items.length < count) {
-    const item = parse(text, end);
-    if (item === null) return null;
-    items.push(item.reply);
-    end = item.end;
-  }
-  return { reply: items, end };
+function replyOf({ type, text, items }: Frame): Reply {
+  if (type === '-') return { error: text };
+  if (type === ':') return Number(text);
+  if (type === '_' || type.startsWith('null')) return null;
+  if ('+,#('.includes(type)) return type + text;
+  return '$='.includes(type) ? text : items.map(replyOf);
 }

@@ -7,6 +7,7 @@ import type { Op } from '#dist/api/ops.js';
 import type { KvOptions } from '#dist/state/options.js';
 import type { OpResult } from '#dist/api/replies.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
+import { parseFrame, type Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 export const EPOCH_MS = 1_800_000_000_000;
 
@@ -69,17 +70,14 @@ export class Redis {
 /** Parses the RESP2 reply in a result. */
 export function replyOf({ status, value }: OpResult): Parsed {
   assert(value !== undefined, status);
-  const text = textOf(value);
-  let at = 0;
-  const next = (): Parsed => {
-    const [type, line] = [text[at], text.slice(at + 1, text.indexOf('\r\n', at))];
-    at += line.length + 3;
-    if (type === '+' || type === '-') return type === '+' ? line : new Error(line);
-    const number = Number(line);
-    if (type === ':' || number < 0) return type === ':' ? number : null;
-    return type === '*' ? Array.from({ length: number }, next) : text.slice(at, (at += number + 2) - 2);
-  };
-  return next();
+  return parsedOf(parseFrame(textOf(value))?.[0] ?? assert.fail('the reply is incomplete'));
+}
+
+function parsedOf({ type, text, items }: Frame): Parsed {
+  if (type === '-') return new Error(text);
+  if (type === ':') return Number(text);
+  if (type.startsWith('null')) return null;
+  return type === '*' ? items.map(parsedOf) : text;
 }
 
 /** Checks that each batch has the same results, records and pages as its operations have one by one. */
