@@ -7,7 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuSeconds } from '../dist/bench/load/cpu-time.js';
 import { connect } from '../dist/client/index.js';
 import { freePorts } from '../dist/test/support/ports.js';
-import { ProcessCluster } from '../dist/test/support/processes.js';
+import { ProcessCluster, useProductionTimeouts } from '../dist/test/support/processes.js';
+
+useProductionTimeouts();
 
 const CONSOLES = 100;
 const TIMES = 20;

@@ -8,7 +8,6 @@ import type { Locator, Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, holdRequests, noBrowser, seen } from '../support/browser.ts';
 import { Program } from '../support/command.ts';
-import { STEADY } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
@@ -24,7 +23,7 @@ describe('administration in the console', { skip: noBrowser }, () => {
 
   before(async () => {
     redisPorts = await freePorts(3);
-    fixture = await ConsoleFixture.open(3, STEADY, (id) => ({ RedisPort: redisPorts[id] }));
+    fixture = await ConsoleFixture.open(3, {}, (id) => ({ RedisPort: redisPorts[id] }));
     page = await fixture.page(0, '#/backups');
   });
   after(() => fixture[Symbol.asyncDispose]());

@@ -4,7 +4,6 @@ import type { Page } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { everyView } from '../support/console-views.ts';
-import { STEADY } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
@@ -33,7 +32,7 @@ test('the console is small and loads nothing from other hosts', options, async (
 });
 
 test('the console shows a failover after the leader is killed', options, async () => {
-  await using fixture = await ConsoleFixture.open(3, STEADY);
+  await using fixture = await ConsoleFixture.open(3);
   const { cluster, client } = fixture;
   await client.put('greeting', 'hello');
   const leader = await cluster.leader();

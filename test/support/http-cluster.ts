@@ -1,12 +1,9 @@
 import { ProcessCluster, until } from './processes.ts';
 
-/** Settings with which a busy machine does not cause an election. */
-export const STEADY = { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 };
-
 /** Starts a server for each HTTP port. Resolves when all of them, not only a majority, are ready for requests. */
 export async function startHttpCluster(
   ports: readonly number[],
-  extra: object = STEADY,
+  extra: object = {},
   extraOf: (id: number) => object = () => ({}),
 ): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.create(ports.length, extra, (id) => ({

@@ -20,6 +20,22 @@ export const STATUS_MS_MAX = 10_000;
 /** How long `leader` waits for a running server that does not respond. It may have other credentials, and never respond. */
 const START_MS_MAX = 15_000;
 
+/** Settings with which a busy machine does not cause an election. */
+const STEADY = { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 };
+let timeouts: object = STEADY;
+
+/**
+ * Gives this test file's clusters production's timeouts instead of `STEADY`, for tests that time a failover or show that
+ * some load causes none. The test runner finds this call, and runs no other file at the same time.
+ */
+export function useProductionTimeouts(): void {
+  timeouts = {};
+}
+
+/** Set by the pass of `npm run test:full` that tests the deployed configuration. */
+const CLIENT_THREADS = process.env['KVRAFT_TEST_CLIENT_THREADS'];
+const threads = CLIENT_THREADS === undefined ? {} : { clientThreads: Number(CLIENT_THREADS) };
+
 export interface ServerAddress {
   readonly Id: number;
   readonly Hostname: string;
@@ -85,7 +101,10 @@ export class ProcessCluster {
     this.folder = folder;
     this.servers = servers;
     this.configFile = join(folder, 'config.json');
-    writeFileSync(this.configFile, JSON.stringify({ path: 'data', servers, ...extra }));
+    writeFileSync(
+      this.configFile,
+      JSON.stringify({ path: 'data', servers, ...timeouts, ...threads, ...extra }),
+    );
   }
 
   /**

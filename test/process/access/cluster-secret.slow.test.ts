@@ -6,9 +6,11 @@ import { connect, type Client } from 'kvraft/client';
 import { secretKey, type ClusterSecret } from '#dist/replication/net/cluster-secret.js';
 import { full } from '../../support/full.ts';
 import { kvraft, kvraftIn } from '../../support/command.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { RELEASE_1, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
+
+useProductionTimeouts();
 
 const OLD = 'the-old-secret-of-the-cluster-of-this-test';
 const NEW = 'the-new-secret-of-the-cluster-of-this-test';

@@ -12,7 +12,9 @@ import { openTls } from '#dist/base/tls/open-tls.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
+
+useProductionTimeouts();
 
 const host = '127.0.0.1';
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

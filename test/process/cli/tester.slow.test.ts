@@ -5,8 +5,10 @@ import { describe, test } from 'node:test';
 import { Command, kvraft, type CommandResult } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
 import { freePorts } from '../../support/ports.ts';
-import { ProcessCluster } from '../../support/processes.ts';
+import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
+
+useProductionTimeouts();
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 const PATIENCE_MS = 180_000;

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, KvraftError, type Client } from '#dist/client/index.js';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
+
+useProductionTimeouts();
 
 /** Longer than any failover. */
 const TTL_MS = 30_000;

@@ -7,8 +7,10 @@ import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
 import { decodeReply } from '#dist/api/rpc/rpc-replies.js';
 import { encodeRequest } from '#dist/api/rpc/rpc-requests.js';
 import { kvraft } from '../../support/command.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { RawSocket } from '../../support/raw-socket.ts';
+
+useProductionTimeouts();
 
 /** All requests at once can keep a slow leader busy for longer than the election timeout. */
 const AT_ONCE = 1_000;

@@ -96,7 +96,7 @@ describe('an embedded server', () => {
 
   test(
     'would lose leadership if it ran on the blocked event loop instead of its own thread',
-    { skip: !full },
+    { skip: !full && 'only in the full tests' },
     async () => {
       const config = { ...(await makeConfig(3)), electionTimeoutMs: ELECTION_TIMEOUT_MS };
       const directory = join(dataDir, 'on-the-loop');

@@ -6,8 +6,10 @@ import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { SmallDisk } from '../../support/small-disk.ts';
+
+useProductionTimeouts();
 
 const MIB = 1024 * 1024;
 /** The first log segment is smaller than the later ones. */

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
-import { ProcessCluster } from '../../support/processes.ts';
+import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
+
+useProductionTimeouts();
 
 process.env['NODE_OPTIONS'] = `--import=${new URL('../../support/slow-values.js', import.meta.url).href}`;
 

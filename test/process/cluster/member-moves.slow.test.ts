@@ -7,7 +7,9 @@ import { Bystander } from '../../support/bystander.ts';
 import { kvraft } from '../../support/command.ts';
 import { done, listMembers, runPrintedCommand } from '../../support/members.ts';
 import { freePorts } from '../../support/ports.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
+
+useProductionTimeouts();
 
 const HOST = '127.0.0.1';
 /** The consecutive syncs that a request waits for in a leadership transfer: the term, a vote, the first entry, and its own. */

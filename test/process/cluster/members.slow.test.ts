@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { full } from '../../support/full.ts';
 import { Command, kvraft, type CommandResult } from '../../support/command.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { TextClient } from '../../support/text-client.ts';
+
+useProductionTimeouts();
 
 /** Writes a copy of the cluster's configuration with only the first `count` servers. */
 function configOfFirst(cluster: ProcessCluster, count: number): string {

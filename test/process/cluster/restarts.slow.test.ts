@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { full } from '../../support/full.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { Workload } from '../../support/workload.ts';
+
+useProductionTimeouts();
 
 /** A shutdown takes a second or two. The rest is headroom for a busy machine. */
 const STOP_MS_MAX = 4_000;

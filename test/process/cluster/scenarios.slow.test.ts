@@ -6,6 +6,9 @@ import { UNRELIABLE } from '../../support/proxy.ts';
 import { ProcessStage, until, type ClientsOf } from '../../support/scenarios/process-stage.ts';
 import { RpcKvClients } from '../../support/scenarios/rpc-kv-clients.ts';
 import { TextKvClients } from '../../support/scenarios/text-kv-clients.ts';
+import { useProductionTimeouts } from '../../support/processes.ts';
+
+useProductionTimeouts();
 
 interface Scenario {
   readonly name: string;
@@ -144,10 +147,14 @@ const scenarios: readonly Scenario[] = [
 
 for (const { name: kind, clients, sample } of kinds) {
   for (const { name, servers = 5, play } of scenarios) {
-    test(`${name} on real processes, with ${kind}`, { skip: !full && !sample.includes(name) }, async () => {
-      await using stage = await ProcessStage.open({ servers, seed: 1, clients });
-      await play(stage);
-      await stage.finish();
-    });
+    test(
+      `${name} on real processes, with ${kind}`,
+      { skip: !full && !sample.includes(name) && 'only in the full tests' },
+      async () => {
+        await using stage = await ProcessStage.open({ servers, seed: 1, clients });
+        await play(stage);
+        await stage.finish();
+      },
+    );
   }
 }

@@ -6,8 +6,10 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Bystander } from '../../support/bystander.ts';
 import { full } from '../../support/full.ts';
-import { ProcessCluster } from '../../support/processes.ts';
+import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
 import type { TextClient } from '../../support/text-client.ts';
+
+useProductionTimeouts();
 
 const MIB = 1024 * 1024;
 const LOAD_MS = full ? 60_000 : 8_000;

@@ -6,9 +6,11 @@ import { engines, MixedCluster, SHORT_LOG } from './mixed-cluster.ts';
 import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 import { Program } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
-import { executableOf } from '../../support/processes.ts';
+import { executableOf, useProductionTimeouts } from '../../support/processes.ts';
 import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
+
+useProductionTimeouts();
 
 const today = root;
 /** The number of calls that each client completes between steps. */

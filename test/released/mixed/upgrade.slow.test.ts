@@ -3,6 +3,9 @@ import { test } from 'node:test';
 import { earlierReleases, whyNotBuildable } from '../../support/released.ts';
 import { engines } from './mixed-cluster.ts';
 import { rollingUpgrade, shortPlan } from './rolling-upgrade.ts';
+import { useProductionTimeouts } from '../../support/processes.ts';
+
+useProductionTimeouts();
 
 /** Enough keys that the migration takes several log entries. */
 const KEYS = 2_500;
