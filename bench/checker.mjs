@@ -27,7 +27,7 @@ const folder = join(
 );
 const load = (file) => import(pathToFileURL(join(folder, file)).href);
 const { checkHistory, formatHistory, parseHistory } = await load('index.js');
-const { generateHistory } = await load('generator.test-support.js');
+const { generateHistory } = await import('../dist/test/support/verification/linearizability/generator.js');
 
 /** Runs `work` and returns its result, with its wall time and CPU time in milliseconds. */
 function measure(work) {
