@@ -1,5 +1,6 @@
-// `npm test`: installs, builds and runs the quick tests. `--long` runs the slow ones (`*.slow.test.ts`) instead. `--full` runs
-// both, with every case of the tests that otherwise take a fixed sample. Other arguments select test files by a part of their path.
+// `npm test [-- --smoke | --long | --full] [part of a path…]`: installs, builds and runs one tier of tests
+// (scripts/test-tiers.mjs). Parts of a path select an area of the tier; without a tier, they select among all test files.
+import { spawnSync } from 'node:child_process';
 import {
   chmodSync,
   existsSync,
@@ -11,31 +12,17 @@ import {
   statfsSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
-import { build, install, run } from './build.mjs';
+import { delimiter, dirname, join, relative } from 'node:path';
+import { parseArgs } from 'node:util';
+import { build, install } from './build.mjs';
+import { setup } from './setup.mjs';
+import { runsAlone, tiers } from './test-tiers.mjs';
 
 const root = join(import.meta.dirname, '..');
 const dist = join(root, 'dist');
-const isFull = process.argv.includes('--full');
-const isLong = process.argv.includes('--long');
-const words = process.argv.slice(2).filter((word) => !word.startsWith('--'));
-
-const fits = (file) => isFull || file.endsWith('.slow.test.js') === isLong;
-
-install();
-build();
-const files = readdirSync(dist, { recursive: true, withFileTypes: true })
-  .filter((entry) => entry.isFile() && entry.name.endsWith('.test.js'))
-  .map((entry) => relative(root, join(entry.parentPath, entry.name)))
-  .filter((file) => (words.length === 0 ? fits(file) : words.some((word) => file.includes(word))))
-  .sort();
-if (files.length === 0) {
-  console.error(`no test file matches ${words.join(' ')}`);
-  process.exit(1);
-}
 
 /** Tests that get their own process, because they measure it or mostly wait for other processes. */
-const isAlone = (file) => /^dist\/(test|bench)\//.test(file);
+const hasOwnProcess = (file) => /^dist\/(test|bench)\//.test(file);
 
 /**
  * Combines each directory's test files into one process, because most tests in `src` take less time than
@@ -83,15 +70,89 @@ function directoryInMemory() {
   return directory;
 }
 
-const options = [
+/** Runs files with Node.js' test runner. Returns whether they passed, and the records of scripts/test-reporter.mjs. */
+function runFiles(files, concurrency, { node = process.execPath, env: more = {}, isOnDisk = false }) {
+  if (files.length === 0) return { hasPassed: true, records: [] };
+  const report = join(dist, `.test-report-${process.pid}`);
+  const env = { ...process.env, ...more, PATH: [dirname(node), process.env['PATH']].join(delimiter) };
+  if (!isOnDisk) env.TMPDIR ??= directoryInMemory();
+  const options = [
+    `--test-concurrency=${concurrency}`,
+    // The timeout applies per file. A failed test can leave handles open that keep its process alive.
+    `--test-timeout=${('KVRAFT_TEST_FULL' in env ? 40 : 15) * 60_000}`,
+    '--enable-source-maps',
+    ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
+    ...['--test-reporter=./scripts/test-reporter.mjs', `--test-reporter-destination=${report}`],
+  ];
+  const runs = [...together(files.filter((file) => !hasOwnProcess(file))), ...files.filter(hasOwnProcess)];
+  const { status, error } = spawnSync(node, ['--test', ...options, ...runs], {
+    cwd: root,
+    stdio: 'inherit',
+    env,
+  });
+  if (error) throw error;
+  const lines = readFileSync(report, 'utf8').split('\n').filter(Boolean);
+  rmSync(report);
+  return { hasPassed: status === 0, records: lines.map((line) => JSON.parse(line)) };
+}
+
+/** The reasons for a skip that no installation can remove. */
+const EXPECTED_SKIP = /^(only in the full tests|this Node\.js has no |this machine has no network)/;
+const SLOWEST_FILES = 10;
+
+/** Runs one pass and prints its summary. Returns whether it passed. */
+function runPass(pass, files, allowsSkips) {
+  console.log(`\n${pass.name}: ${files.length} files`);
+  const alone = files.filter(runsAlone);
   // Many tests wait for processes and disks, so run three at a time on two cores.
-  '--test-concurrency=3',
-  // The timeout applies per file. A failed test can leave handles open that keep its process alive.
-  `--test-timeout=${(isFull ? 40 : 15) * 60_000}`,
-  '--enable-source-maps',
-];
-const runs = [...together(files.filter((file) => !isAlone(file))), ...files.filter(isAlone)];
-const env = { ...process.env };
-if (isFull) env.KVRAFT_TEST_FULL = '1';
-else env.TMPDIR ??= directoryInMemory();
-run(process.execPath, ['--test', ...options, ...runs], { env });
+  const results = [
+    runFiles(
+      files.filter((file) => !alone.includes(file)),
+      3,
+      pass,
+    ),
+    runFiles(alone, 1, pass),
+  ];
+  const records = results.flatMap(({ records }) => records);
+  const finished = records
+    .filter((record) => 'durationMs' in record)
+    .sort((a, b) => b.durationMs - a.durationMs);
+  console.log('\nslowest files:');
+  for (const { file, durationMs } of finished.slice(0, SLOWEST_FILES))
+    console.log(`${(durationMs / 1_000).toFixed(1).padStart(8)} s  ${file}`);
+  for (const { file, hasFailed } of finished) if (hasFailed) console.log(`failed: ${file}`);
+  const skipped = records.filter(({ skip }) => skip !== undefined && !EXPECTED_SKIP.test(skip));
+  for (const { file, name, skip } of skipped)
+    console.log(`${allowsSkips ? 'skipped' : 'unexpected skip'}: ${name} (${file}): ${skip}`);
+  return results.every(({ hasPassed }) => hasPassed) && (allowsSkips || skipped.length === 0);
+}
+
+const flag = { type: 'boolean' };
+const { values, positionals: words } = parseArgs({
+  options: { smoke: flag, long: flag, full: flag, 'allow-skips': flag },
+  allowPositionals: true,
+});
+const named = Object.keys(tiers).find((name) => values[name]);
+const tier =
+  named === undefined && words.length > 0
+    ? { passes: [{ name: 'selected tests', includes: () => true }] }
+    : tiers[named ?? 'quick'];
+// The quick tests install no programs, so they can only be required to be complete in CI, which does that first.
+const allowsSkips = values['allow-skips'] ?? (tier.setup === undefined && process.env['CI'] !== 'true');
+
+if (tier.setup !== undefined && !allowsSkips) await setup(tier.setup);
+install();
+build();
+const selected = readdirSync(dist, { recursive: true, withFileTypes: true })
+  .filter((entry) => entry.isFile() && entry.name.endsWith('.test.js'))
+  .map((entry) => relative(root, join(entry.parentPath, entry.name)))
+  .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
+  .sort();
+const passes = tier.passes.filter(({ includes }) => selected.some(includes));
+if (passes.length === 0) {
+  console.error(`no test file matches ${words.join(' ')}`);
+  process.exit(1);
+}
+const failed = passes.filter((pass) => !runPass(pass, selected.filter(pass.includes), allowsSkips));
+for (const { name } of failed) console.error(`FAILED: ${name}`);
+process.exit(failed.length === 0 ? 0 : 1);

@@ -1,0 +1,59 @@
+// Which test files each tier runs, and under which conditions. CONTRIBUTING.md describes the tiers.
+import { randomInt } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const root = join(import.meta.dirname, '..');
+
+/** The slow tests that are part of the gate, besides `test/smoke/`. */
+const SLOW_IN_GATE = [
+  'dist/replication/wal/node-vfs.test.js',
+  'dist/replication/store/lmdb-kill.slow.test.js',
+  'dist/state/values/value-files.slow.test.js',
+  'dist/test/process/access/policy-matrix.slow.test.js',
+  'dist/test/released/stored.slow.test.js',
+];
+
+const isSlow = (file) => file.endsWith('.slow.test.js');
+const isSmoke = (file) => file.startsWith('dist/test/smoke/');
+const isQuick = (file) => !isSlow(file) && !isSmoke(file);
+const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
+const calls = (file, name) => readFileSync(join(root, file), 'utf8').includes(`${name}(`);
+
+/** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
+export const runsAlone = (file) => calls(file, 'useProductionTimeouts');
+
+function imageNode() {
+  const [, major] = /^FROM node:(\d+)/m.exec(readFileSync(join(root, 'deploy', 'Dockerfile'), 'utf8'));
+  return join(root, 'test', 'third-party', 'platforms', 'node_modules', `node-${major}`, 'bin', 'node');
+}
+
+const firstSeed = process.env['KVRAFT_FIRST_SEED'] ?? String(randomInt(1_000, 2 ** 30));
+
+/**
+ * Each tier is a list of passes over the files that `includes` accepts. `setup` is the scope of scripts/setup.mjs that
+ * the tier needs.
+ */
+export const tiers = {
+  quick: { passes: [{ name: 'quick tests', includes: isQuick }] },
+  smoke: { setup: 'gate', passes: [{ name: 'smoke tests', includes: isInSmokeTier, isOnDisk: true }] },
+  long: { setup: 'all', passes: [{ name: 'long tests', includes: isSlow }] },
+  full: {
+    setup: 'all',
+    passes: [
+      { name: 'all tests', includes: () => true, isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' } },
+      {
+        name: `simulations with fresh seeds (repeat with KVRAFT_FIRST_SEED=${firstSeed})`,
+        includes: (file) => calls(file, 'runSeeds'),
+        env: { KVRAFT_FIRST_SEED: firstSeed },
+      },
+      {
+        name: "the deployed configuration: the image's Node.js, with client threads",
+        includes: (file) => isQuick(file) || isInSmokeTier(file),
+        isOnDisk: true,
+        node: imageNode(),
+        env: { KVRAFT_TEST_CLIENT_THREADS: '2' },
+      },
+    ],
+  },
+};
