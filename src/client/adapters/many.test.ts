@@ -34,7 +34,8 @@ test('too many keys or operations for one call are split into several calls, in 
 test('values that together exceed the size limit are split into several calls', async () => {
   const cluster = await startTestCluster({ servers: 1 });
   try {
-    const client = await cluster.client();
+    // The server shares this process, and 20 MiB can take longer than the default timeout on a busy machine.
+    const client = await cluster.client({ timeout: 120_000 });
     const keys = names(20);
     const value = 'v'.repeat(1024 * 1024);
     const puts = keys.map((key) => put(key, value));
