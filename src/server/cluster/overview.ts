@@ -5,6 +5,7 @@ import type { Directory } from '../directory.ts';
 import { remainingSteps } from '../members/plan.ts';
 import type { ServerStatus, StatusRow } from '../status.ts';
 import { describeCurrentTolerance, newestFirst, isEmptied, majorityOf, votersNow } from './resilience.ts';
+import type { ClusterState, ExpectedServer } from '../../api/http/cluster.ts';
 
 /** The lag, in log entries, that is still normal in a cluster under load. */
 const LAG_USUAL = 10_000;
@@ -33,24 +34,9 @@ export type ShownServer = StatusRow & {
   readonly isEmptied: boolean;
 };
 
-export interface Overview {
-  /** When the overview was taken, as Unix time in milliseconds. */
-  readonly at: number;
-  readonly answeredBy: number;
-  readonly leaderId: number | null;
-  /** The fault tolerance of the cluster, as text. */
-  readonly bears: string;
+export interface Overview extends ClusterState {
   readonly servers: readonly ShownServer[];
-  /** Servers that were added or moved but have not yet started at their new address. */
   readonly expected: readonly ExpectedServer[];
-}
-
-export interface ExpectedServer {
-  readonly id: number;
-  /** True if the server is already a member at another address. */
-  readonly isMove: boolean;
-  /** The remaining steps for the operator, as text. */
-  readonly remains: string;
 }
 
 /** Builds the overview by asking all other servers for their status. This needs neither a leader nor a quorum. */

@@ -36,6 +36,7 @@ import {
   type ShapeOf,
 } from './http-shapes.ts';
 import { deadlineOf, errorOf, read, type HttpStore } from './http-store.ts';
+import type { Access } from '../../../api/http/access.ts';
 
 interface AccessRoutesOptions extends HttpStore {
   readonly cookie: LoginCookie;
@@ -165,7 +166,7 @@ export function accessRoutes(options: AccessRoutesOptions): readonly HttpRoute[]
   ];
 }
 
-function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShape> {
+function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShape> & Access {
   return {
     isOn: page.on,
     user: page.user,

@@ -12,6 +12,7 @@ import type { KvService } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
+import type { Account, Grant } from '../../../api/http/access.ts';
 
 /** The lifetime of a login, in seconds. */
 const LOGIN_S = 12 * 60 * 60;
@@ -97,7 +98,7 @@ export class HttpLogins {
     exchange.answerJson(this.#describe(exchange.principal));
   }
 
-  #describe(principal: Principal): object {
+  #describe(principal: Principal): Account {
     const { access } = this.#options.service.gate;
     const { user, enforcedPermissions: permissions } = principal;
     return {
@@ -158,7 +159,7 @@ const ALL = { start: '', end: null };
 /**
  * Lists key ranges by the highest permission granted on them, as a prefix if possible and as start and end otherwise.
  */
-function grantsOf(permissions: Permissions): object[] {
+function grantsOf(permissions: Permissions): Grant[] {
   const higher: PermissionLevel[] = [];
   return (['manage', 'write', 'read'] as const).flatMap((right) => {
     const ranges = permissions

@@ -1,7 +1,8 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
+import type { Access } from '../../../api/http/access.ts';
 import { Button, Notice, type Column, type IconName } from '../../ui/index.ts';
-import { access, accessFault, isChangeable, needsUpgrade, watchAccess, type Access } from '../api/access.ts';
+import { access, accessFault, isChangeable, needsUpgrade, watchAccess } from '../api/access.ts';
 import { account } from '../api/account.ts';
 import { ownState } from '../api/cluster.ts';
 import { isReached, sentence, textOfError } from '../api/request.ts';

@@ -1,7 +1,8 @@
 import { useState } from 'preact/hooks';
+import type { Access } from '../../../api/http/access.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Field, Notice, Tabs } from '../../ui/index.ts';
-import { changeAccess, isAdministrator, type Access } from '../api/access.ts';
+import { changeAccess, isAdministrator } from '../api/access.ts';
 import { logIn } from '../api/account.ts';
 import { goTo, route } from '../shell/route.ts';
 import { AccessPage, manages, Open } from './access-page.tsx';

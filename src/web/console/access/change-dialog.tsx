@@ -1,8 +1,9 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import type { AccessChange } from '../../../api/http/access.ts';
 import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
-import { access, changeAccess, readAccess, type AccessChange } from '../api/access.ts';
+import { access, changeAccess, readAccess } from '../api/access.ts';
 import { textOfError } from '../api/request.ts';
 import { Checkbox } from './inputs.tsx';
 import { lockoutOf } from './lockout.ts';

@@ -1,4 +1,5 @@
-import { isAdministrator, type Access, type AccessChange, type User } from '../api/access.ts';
+import type { Access, AccessChange, User } from '../../../api/http/access.ts';
+import { isAdministrator } from '../api/access.ts';
 
 /** Describes how a change would lock the current user out, or returns null if it would not. */
 export function lockoutOf(state: Access, change: AccessChange): string | null {

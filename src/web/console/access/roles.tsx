@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks';
+import type { Access, Grants, KeyRange, Permission, Role } from '../../../api/http/access.ts';
 import { trimName } from '../../../base/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
-import { access, type Access, type Grants, type KeyRange, type Role } from '../api/access.ts';
-import type { Permission } from '../api/account.ts';
+import { access } from '../api/access.ts';
 import { actionsColumn, manages, Open, titled } from './access-page.tsx';
 import { ChangeDialog } from './change-dialog.tsx';
 import { Prefix, PrefixInput, prefixOf, typedOf, type TypedPrefix } from './inputs.tsx';

@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks';
+import type { Access, Token, User } from '../../../api/http/access.ts';
 import { parseDuration } from '../../../base/input/parse-duration.ts';
 import { trimWord } from '../../../base/input/words.ts';
 import { spanText } from '../../ui/figures.ts';
 import { Badge, Button, Dialog, Field, Notice, Table, type Column } from '../../ui/index.ts';
-import type { Access, Token, User } from '../api/access.ts';
 import { copyText } from '../value/copy-text.ts';
 import { actionsColumn, manages, Open, titled } from './access-page.tsx';
 import { ChangeDialog, closeDialog } from './change-dialog.tsx';

@@ -1,8 +1,9 @@
 import { useState } from 'preact/hooks';
+import type { Access, Role, User } from '../../../api/http/access.ts';
 import { trimName } from '../../../base/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Field, Table, type Column } from '../../ui/index.ts';
-import { changeAccess, type Access, type Role, type User } from '../api/access.ts';
+import { changeAccess } from '../api/access.ts';
 import { renewLogin } from '../api/account.ts';
 import { actionsColumn, manages, Open, titled } from './access-page.tsx';
 import { ChangeDialog } from './change-dialog.tsx';

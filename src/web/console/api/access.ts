@@ -1,93 +1,9 @@
 import { computed, signal } from '@preact/signals';
+import type { Access, AccessChange, Role, User } from '../../../api/http/access.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { account, readAccount } from './account.ts';
 import { isLeaderless, ownState } from './cluster.ts';
 import { ApiError, callJson, isReached } from './request.ts';
-
-export interface Token {
-  readonly id: string;
-  /** The remaining lifetime in seconds, or null if the token does not expire. */
-  readonly ttl: number | null;
-  /** True if a login to the console or through the etcd API has created the token. */
-  readonly isLogin: boolean;
-}
-
-export interface User {
-  readonly name: string;
-  readonly roles: readonly string[];
-  readonly hasPassword: boolean;
-  readonly tokens: readonly Token[];
-}
-
-/** A permission on the keys from `start` to `end` (exclusive, or null for no bound). Only etcd clients create these. */
-export interface KeyRange {
-  readonly right: 'read' | 'write' | 'both';
-  readonly start: string;
-  readonly end: string | null;
-}
-
-/** The prefixes on which a role has each permission. All keys and prefixes are percent-encoded. */
-export interface Grants {
-  readonly read: readonly string[];
-  readonly write: readonly string[];
-  readonly manage: readonly string[];
-  readonly ranges: readonly KeyRange[];
-}
-
-export interface Role extends Grants {
-  readonly name: string;
-}
-
-export interface Usage {
-  readonly used: number;
-  readonly max: number | null;
-}
-
-export interface Quota {
-  readonly prefix: string;
-  readonly keys: Usage;
-  readonly bytes: Usage;
-  readonly requests: number | null;
-  /** False while the keys that existed before the quota are still being counted. */
-  readonly isCounted: boolean;
-}
-
-/** The users, roles and quotas that the current user is allowed to see. */
-export interface Access {
-  /** True if authentication is enabled. */
-  readonly isOn: boolean;
-  readonly user: string | null;
-  /** The ID of the token with which this browser is logged in. */
-  readonly token: string | null;
-  readonly users: readonly User[];
-  readonly roles: readonly Role[];
-  readonly quotas: readonly Quota[];
-  /** The clients that connected to this server without credentials. */
-  readonly unnamed: readonly { readonly address: string; readonly connections: number }[];
-}
-
-export interface QuotaLimits {
-  readonly keys?: number;
-  readonly bytes?: number;
-  readonly requests?: number;
-}
-
-export type AccessChange =
-  | {
-      readonly op: 'set-user';
-      readonly user: string;
-      readonly when: 'absent' | 'present';
-      readonly roles?: readonly string[];
-      readonly password?: string | null;
-    }
-  | { readonly op: 'remove-user'; readonly user: string }
-  | ({ readonly op: 'set-role'; readonly role: string } & Grants)
-  | { readonly op: 'remove-role'; readonly role: string }
-  | { readonly op: 'create-token'; readonly user: string; readonly ttl?: string }
-  | { readonly op: 'remove-token'; readonly id: string }
-  | ({ readonly op: 'set-quota'; readonly prefix: string } & QuotaLimits)
-  | { readonly op: 'remove-quota'; readonly prefix: string }
-  | { readonly op: 'enable' | 'disable' };
 
 type Page = Access & { readonly next: string | null };
 

@@ -1,27 +1,7 @@
 import { effect, signal, untracked } from '@preact/signals';
+import type { Account } from '../../../api/http/access.ts';
 import { trimName } from '../../../base/input/words.ts';
 import { callApi, callJson, ApiError, unauthorizedCount } from './request.ts';
-
-export type Permission = 'read' | 'write' | 'manage';
-
-/** A permission on a key prefix, or on the key range [`start`, `end`). Keys are percent-encoded. */
-export interface Grant {
-  readonly right: Permission;
-  readonly prefix?: string;
-  readonly start?: string;
-  /** Null if the range has no upper bound. */
-  readonly end?: string | null;
-}
-
-/** The current user, as reported by the server. */
-export interface Account {
-  readonly user: string | null;
-  /** True if the cluster requires authentication. */
-  readonly asksForUsers: boolean;
-  /** True if the user is allowed to manage the cluster and its users. */
-  readonly manages: boolean;
-  readonly rights: readonly Grant[];
-}
 
 /** The current account, or null until the server has responded. */
 export const account = signal<Account | null>(null);

@@ -1,79 +1,11 @@
 import { computed, signal } from '@preact/signals';
+import type { ClusterState, DownServer, ServerEndpoints, ServerState } from '../../../api/http/cluster.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { callJson, isReached, ApiError } from './request.ts';
-
-/** A server's host and ports. Each element of `clients` has the form `http:8100`. */
-export interface ServerEndpoints {
-  readonly host: string;
-  readonly logPort: number;
-  readonly clients: readonly string[];
-}
-
-/** The fields of a `kvraft status --json` row that the console uses, plus some details about the server. */
-export interface ServerState {
-  readonly id: number;
-  readonly up: true;
-  readonly role: string;
-  readonly term: number;
-  readonly leaderId: number | null;
-  readonly lastApplied: number;
-  readonly keys: number;
-  /** The version of the most recent change to any key. */
-  readonly version: number;
-  readonly stateHash: string;
-  readonly voters: readonly number[];
-  readonly connections: number;
-  readonly rssBytes: number;
-  readonly uptimeMs: number;
-  readonly walBytesOnDisk: number;
-  readonly program?: string;
-  /** The cluster version. Absent means 1. */
-  readonly release?: number;
-  /** What the cluster is waiting for before it raises its version, or an empty string. */
-  readonly upgrade?: string;
-  /** When the last backup was taken, in milliseconds since the Unix epoch. */
-  readonly lastBackupAt?: number | null;
-  readonly refusal: string;
-  readonly places?: readonly { readonly id: number; readonly at: ServerEndpoints | null }[];
-  readonly diskFreeBytes?: number | null;
-  /** The number of log entries by which the server is behind. */
-  readonly lag?: number | null;
-  /** A description of what the server is waiting for, or an empty string. */
-  readonly waiting: string;
-  /** True if the server has lost its data and cannot vote. Older releases omit this field. */
-  readonly isEmptied?: boolean;
-}
-
-export interface DownServer {
-  readonly id: number;
-  readonly up: false;
-  readonly waiting?: string;
-}
 
 /** True if the server is up and has its data. */
 export const isHealthy = (server: ServerState | DownServer): server is ServerState =>
   server.up && server.isEmptied !== true;
-
-export interface ClusterState {
-  /** When this state was collected, in milliseconds since the Unix epoch. */
-  readonly at: number;
-  /** Null if the responding server knows of no leader. */
-  readonly leaderId: number | null;
-  readonly answeredBy: number;
-  /** A sentence that says how many more failures the cluster can tolerate. */
-  readonly bears: string;
-  readonly servers: readonly (ServerState | DownServer)[];
-  /** Servers that were added or moved but have not joined yet. Older releases omit this field. */
-  readonly expected?: readonly ExpectedServer[];
-}
-
-export interface ExpectedServer {
-  readonly id: number;
-  /** True if the server is already a member at another address. */
-  readonly isMove: boolean;
-  /** Instructions for the remaining steps. */
-  readonly remains: string;
-}
 
 const POLL_INTERVAL_MS = 2_000;
 /** The polling interval while the cluster is healthy and another view is open. */

@@ -1,5 +1,6 @@
+import type { Grant, Permission } from '../../../api/http/access.ts';
 import { rawOf } from '../keys/key-text.ts';
-import { account, type Grant, type Permission } from './account.ts';
+import { account } from './account.ts';
 
 /** Each permission includes the ones before it. */
 const permissions: readonly Permission[] = ['read', 'write', 'manage'];

@@ -1,9 +1,10 @@
+import type { ClusterState } from '../../../api/http/cluster.ts';
 import { spanText } from '../../ui/figures.ts';
 import { Notice } from '../../ui/index.ts';
 import { UpgradeNotice } from '../access/access-page.tsx';
 import { needsUpgrade } from '../api/access.ts';
 import { account } from '../api/account.ts';
-import { cluster, type ClusterState } from '../api/cluster.ts';
+import { cluster } from '../api/cluster.ts';
 import { Command } from '../shell/command.tsx';
 
 /** The age at which the alert in deploy/alerts.yaml fires. */

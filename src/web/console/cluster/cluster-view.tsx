@@ -1,17 +1,9 @@
 import { useState } from 'preact/hooks';
+import type { ClusterState, DownServer, ExpectedServer, ServerState } from '../../../api/http/cluster.ts';
 import { bytesText, clockText, countText, spanText } from '../../ui/figures.ts';
 import { Badge, Button, Icon, Table, Notice, type Column } from '../../ui/index.ts';
 import { account } from '../api/account.ts';
-import {
-  cluster,
-  isLeaderless,
-  isHealthy,
-  endpointsOf,
-  type ClusterState,
-  type DownServer,
-  type ServerState,
-  type ExpectedServer,
-} from '../api/cluster.ts';
+import { cluster, isLeaderless, isHealthy, endpointsOf } from '../api/cluster.ts';
 import { isReached, sentence } from '../api/request.ts';
 import { ServerText } from '../shell/command.tsx';
 import { linkTo, route } from '../shell/route.ts';

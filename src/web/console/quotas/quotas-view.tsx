@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import type { Quota, QuotaLimits, Usage } from '../../../api/http/access.ts';
 import { parseBytes } from '../../../base/input/parse-bytes.ts';
 import { trimWord } from '../../../base/input/words.ts';
 import { bytesText, countText } from '../../ui/figures.ts';
@@ -6,7 +7,7 @@ import { Badge, Field, Notice, Table, type Column } from '../../ui/index.ts';
 import { AccessPage, actionsColumn, manages, Open, titled } from '../access/access-page.tsx';
 import { ChangeDialog } from '../access/change-dialog.tsx';
 import { Prefix, PrefixInput, prefixOf, type TypedPrefix } from '../access/inputs.tsx';
-import { access, type Quota, type QuotaLimits, type Usage } from '../api/access.ts';
+import { access } from '../api/access.ts';
 import './quotas.css';
 
 /** The share of a limit above which usage is highlighted. */

@@ -1,0 +1,107 @@
+/** The JSON of `/v1/access` and `/v1/me`, which the server writes and the console reads. */
+
+export type Permission = 'read' | 'write' | 'manage';
+
+/** A permission on a key prefix, or on the key range [`start`, `end`). Keys are percent-encoded. */
+export interface Grant {
+  readonly right: Permission;
+  readonly prefix?: string;
+  readonly start?: string;
+  /** Null if the range has no upper bound. */
+  readonly end?: string | null;
+}
+
+/** The current user, as reported by the server. */
+export interface Account {
+  readonly user: string | null;
+  /** True if the cluster requires authentication. */
+  readonly asksForUsers: boolean;
+  /** True if the user is allowed to manage the cluster and its users. */
+  readonly manages: boolean;
+  readonly rights: readonly Grant[];
+}
+
+export interface Token {
+  readonly id: string;
+  /** The remaining lifetime in seconds, or null if the token does not expire. */
+  readonly ttl: number | null;
+  /** True if a login to the console or through the etcd API has created the token. */
+  readonly isLogin: boolean;
+}
+
+export interface User {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly hasPassword: boolean;
+  readonly tokens: readonly Token[];
+}
+
+/** A permission on the keys from `start` to `end` (exclusive, or null for no bound). Only etcd clients create these. */
+export interface KeyRange {
+  readonly right: 'read' | 'write' | 'both';
+  readonly start: string;
+  readonly end: string | null;
+}
+
+/** The prefixes on which a role has each permission. All keys and prefixes are percent-encoded. */
+export interface Grants {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  readonly manage: readonly string[];
+  readonly ranges: readonly KeyRange[];
+}
+
+export interface Role extends Grants {
+  readonly name: string;
+}
+
+export interface Usage {
+  readonly used: number;
+  readonly max: number | null;
+}
+
+export interface Quota {
+  readonly prefix: string;
+  readonly keys: Usage;
+  readonly bytes: Usage;
+  readonly requests: number | null;
+  /** False while the keys that existed before the quota are still being counted. */
+  readonly isCounted: boolean;
+}
+
+/** The users, roles and quotas that the current user is allowed to see. */
+export interface Access {
+  /** True if authentication is enabled. */
+  readonly isOn: boolean;
+  readonly user: string | null;
+  /** The ID of the token with which the caller is logged in. */
+  readonly token: string | null;
+  readonly users: readonly User[];
+  readonly roles: readonly Role[];
+  readonly quotas: readonly Quota[];
+  /** The clients that connected to this server without credentials. */
+  readonly unnamed: readonly { readonly address: string; readonly connections: number }[];
+}
+
+export interface QuotaLimits {
+  readonly keys?: number;
+  readonly bytes?: number;
+  readonly requests?: number;
+}
+
+export type AccessChange =
+  | {
+      readonly op: 'set-user';
+      readonly user: string;
+      readonly when: 'absent' | 'present';
+      readonly roles?: readonly string[];
+      readonly password?: string | null;
+    }
+  | { readonly op: 'remove-user'; readonly user: string }
+  | ({ readonly op: 'set-role'; readonly role: string } & Grants)
+  | { readonly op: 'remove-role'; readonly role: string }
+  | { readonly op: 'create-token'; readonly user: string; readonly ttl?: string }
+  | { readonly op: 'remove-token'; readonly id: string }
+  | ({ readonly op: 'set-quota'; readonly prefix: string } & QuotaLimits)
+  | { readonly op: 'remove-quota'; readonly prefix: string }
+  | { readonly op: 'enable' | 'disable' };
