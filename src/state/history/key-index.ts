@@ -28,7 +28,7 @@ export class SortedRuns {
     if (length % RUN_ENTRIES === 0) this.#settle(length, true);
   }
 
-  /** Sorts any new entries and returns the runs of a list of this length. */
+  /** Sorts any new entries, and returns the runs: the ranges of the list, each sorted by key, that cover its `length` entries. */
   of(length: number): [start: number, end: number][] {
     this.#settle(length, false);
     return this.#ends.map((end, i) => [this.#ends[i - 1] ?? 0, end]);
