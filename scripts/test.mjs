@@ -73,7 +73,7 @@ function directoryInMemory() {
 /** Runs files with Node.js' test runner. Returns whether they passed, and the records of scripts/test-reporter.mjs. */
 function runFiles(files, concurrency, { node = process.execPath, env: more = {}, isOnDisk = false }) {
   if (files.length === 0) return { hasPassed: true, records: [] };
-  const report = join(dist, `.test-report-${process.pid}`);
+  const report = join(dist, 'test-runs', `report-${process.pid}`);
   const env = { ...process.env, ...more, PATH: [dirname(node), process.env['PATH']].join(delimiter) };
   if (!isOnDisk) env.TMPDIR ??= directoryInMemory();
   const options = [
