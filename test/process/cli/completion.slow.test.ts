@@ -87,7 +87,9 @@ describe('kvraft completion', () => {
     const isThere = spawnSync(shell, ['--version']).status === 0;
     test(`the ${shell} script has valid syntax`, { skip: !isThere }, async () => {
       const { stdout } = await kvraftIn({ env }, 'completion', shell);
-      const { status, stderr } = spawnSync(shell, ['-n'], { input: stdout, encoding: 'utf8' });
+      // fish cannot read a script from the socket that Node.js passes as standard input.
+      const check = ['-c', `cat | ${shell} -n`];
+      const { status, stderr } = spawnSync('sh', check, { input: stdout, encoding: 'utf8' });
       assert.deepEqual([status, stderr], [0, '']);
     });
   }
