@@ -41,7 +41,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backup
-          image: 'kvraft:0.3.0'
+          image: 'kvraft:0.4.0'
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

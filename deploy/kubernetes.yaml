@@ -192,7 +192,7 @@ spec:
           labelSelector: { matchLabels: { app: 'kvraft' } }
       containers:
         - name: kvraft
-          image: 'kvraft:0.3.0'
+          image: 'kvraft:0.4.0'
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
