@@ -88,9 +88,6 @@ export const limits = {
    */
   etcdRequestBytesMax: 1.5 * MIB,
   transactionOpsMax: 128,
-  /** The work of one Redis command, MULTI block or script (`state/redis/work.ts`), and its reply. The state machine enforces these. */
-  redisWorkMax: 50_000_000,
-  redisReplyBytesMax: 64 * MIB,
   /** The memory for the etcd responses that one server is collecting, and therefore the limit of each. */
   etcdResponseBytesMax: 512 * MIB,
   /** The size of a Redis channel name or pattern. The state machine enforces this too. */

@@ -56,6 +56,9 @@ const FEATURES = {
   singleWriteTransactions: 3,
   /** Large values are stored in value files. */
   valueFiles: 3,
+
+  /** The work budget of a Redis request grows with its data. Charges and random seeds do not depend on caches. */
+  growingWorkBudget: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

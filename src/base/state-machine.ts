@@ -22,10 +22,10 @@ export interface Outage {
 export interface StateMachine<Result = unknown> {
   /**
    * Executes one command at log time `stampMs` and returns its reply. Never throws: invalid bytes also get a
-   * reply. `beginsEntry` is true for the first command of a log entry. Checkpoints occur only between
-   * entries.
+   * reply. `beginsEntry` is true for the first command of a log entry, and `index` is that entry's index.
+   * Checkpoints occur only between entries.
    */
-  apply(command: Uint8Array, stampMs: number, beginsEntry: boolean): Result;
+  apply(command: Uint8Array, stampMs: number, beginsEntry: boolean, index: number): Result;
   /**
    * Writes in-memory state to the storage, about `bytesMax` bytes per call. Returns false if more remains.
    * The storage is complete only after a call that returns true, with nothing applied since.

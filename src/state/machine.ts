@@ -86,13 +86,13 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.pubsub = parts.redis.pubsub;
   }
 
-  apply(bytes: Uint8Array, stampMs: number, beginsEntry = true): Reply {
+  apply(bytes: Uint8Array, stampMs: number, beginsEntry = true, index = 0): Reply {
     assert(stampMs >= this.#stampMs, 'timestamps never decrease along the log');
     this.#stampMs = stampMs;
     this.#parts.history.stampMs = stampMs;
     if (beginsEntry) {
       this.#parts.txn.renewBudgets();
-      this.#parts.redisExecutor.renewBudget();
+      this.#parts.redisExecutor.beginEntry(index);
     }
     const { version } = this;
     if (this.#parts.removal.flushAtMs <= stampMs) this.#parts.removal.flush(stampMs);

@@ -46,6 +46,11 @@ export interface KvOptions {
   /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
   readonly separatedBytesMin: number;
   readonly valueFileBytesMin: number;
+  /**
+   * Whether Redis requests use caches and fast paths. From release 4 they affect no result, so this may differ between servers, and
+   * tests turn it off to check that.
+   */
+  readonly hasRedisShortcuts: boolean;
 }
 
 export const defaultKvOptions: KvOptions = {
@@ -66,4 +71,5 @@ export const defaultKvOptions: KvOptions = {
   purgedBytesMax: 4 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,
+  hasRedisShortcuts: true,
 };

@@ -64,7 +64,14 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     runRedis: (request) => redisExecutor.run(request),
     finishRedis: () => redisExecutor.finish(),
   });
-  const redisExecutor = new RedisExecutor({ storage, txn, keys, access, state: redis });
+  const redisExecutor = new RedisExecutor({
+    storage,
+    txn,
+    keys,
+    access,
+    state: redis,
+    release: host.release,
+  });
   const raiseIds = (above: number): void => {
     sessions.raise(above);
     leases.raise(above);

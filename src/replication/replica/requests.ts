@@ -166,7 +166,7 @@ export class Requests<Result> {
     if (first !== undefined && this.#sliced.begun.size > 0) this.#sliced.hear(first.origin, first.boot);
     let beginsEntry = true;
     for (const { origin, boot, id, command } of proposals) {
-      const result = machine.apply(command, stampMs, beginsEntry);
+      const result = machine.apply(command, stampMs, beginsEntry, index);
       if (origin === node.id) this.#router.applied(boot, id, result, index);
       // All proposals of an entry come from one server, so trace only the first.
       else if (beginsEntry) this.#hooks.traces.led(origin, command, index);

@@ -14,7 +14,7 @@ import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
 import { hashText, Malformed, Reader, sortable32, Writer } from '../../api/redis/encoding.ts';
 import type { PageStore } from './pages.ts';
-import { copyNode, decodeNode, Tree, type Node, type Pages } from './tree.ts';
+import { bytesOfNode, copyNode, decodeNode, Tree, type Node, type Pages } from './tree.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
@@ -35,6 +35,8 @@ export class Collection implements Pages {
   #nodes: Map<number, Node> | null = null;
   /** A page that is listed here but not in `#nodes` has been freed. */
   #changed: Set<number> | null = null;
+  /** The pages that the current request has created or has been charged for. */
+  #used: Set<number> | null = null;
 
   /** Without a record, the collection is empty. */
   constructor(type: CollectionType, store: PageStore, work: Work, record?: Uint8Array) {
@@ -60,19 +62,37 @@ export class Collection implements Pages {
     return this.trees.reduce((sum, { bytes }) => sum + bytes, this.meta.length);
   }
 
+  /** Prepares the decoded collection for another request, which is charged as if it had decoded the record itself. */
+  reopen(): this {
+    this.#used = null;
+    for (const tree of this.trees) tree.reopen();
+    return this;
+  }
+
   load(page: number): Node {
-    const known = this.#nodes?.get(page);
-    if (known !== undefined) return known;
-    const bytes = this.#store.read(this.id, page);
-    if (bytes === undefined) throw new Malformed();
-    const node = decodeNode(new Reader(textOf(bytes)), page);
-    (this.#nodes ??= new Map()).set(page, node);
-    this.work.charge(COST.page + costOfBytes(bytes.length) + COST.element * node.keys.length);
+    let node = this.#nodes?.get(page);
+    let readBytes = 0;
+    if (node === undefined) {
+      const bytes = this.#store.read(this.id, page);
+      if (bytes === undefined) throw new Malformed();
+      node = decodeNode(new Reader(textOf(bytes)), page);
+      (this.#nodes ??= new Map()).set(page, node);
+      readBytes = bytes.length;
+    }
+    const used = (this.#used ??= new Set());
+    if (used.has(page)) return node;
+    used.add(page);
+    this.work.usePage({
+      isLeaf: node.isLeaf,
+      entries: node.keys.length,
+      bytes: bytesOfNode(node),
+      readBytes,
+    });
     return node;
   }
 
   save(node: Node): boolean {
-    node.page ||= ++this.#lastPage;
+    if (node.page === 0) (this.#used ??= new Set()).add((node.page = ++this.#lastPage));
     (this.#nodes ??= new Map()).set(node.page, node);
     const { size } = (this.#changed ??= new Set());
     return this.#changed.add(node.page).size > size;

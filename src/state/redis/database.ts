@@ -14,7 +14,7 @@ import { Collection } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { RedisState } from './state.ts';
-import { COST, costOfBytes, costOfSorting, type Work } from './work.ts';
+import { COST, costOfBytes, costOfKey, costOfSorting, type Work } from './work.ts';
 
 export type KeyType = CollectionType | 'string';
 
@@ -30,6 +30,8 @@ export interface Slot {
   type: KeyType | null;
   /** Undefined until the record is decoded. */
   value: string | Collection | undefined;
+  /** The collection as an earlier request has decoded it, until this request uses it. */
+  cached: Collection | undefined;
   /** In log time; 0 for never. */
   expiresAtMs: number;
   /** Set through other protocols, and kept until the key is overwritten. */
@@ -45,6 +47,8 @@ export type KnownSlots = (Map<string, Slot> | undefined)[];
 export interface Context {
   readonly state: RedisState;
   readonly work: Work;
+  /** False to compile scripts even if they are cached. */
+  readonly usesScriptCache?: boolean;
   /** The log time of the request. */
   readonly stampMs: number;
   /** The wall-clock time at log time 0. */
@@ -97,6 +101,8 @@ export class Database {
   isInScript = false;
   readonly #known: KnownSlots;
   #prng: Prng | undefined;
+  /** For each prefix that has been scanned, the highest key that has earned work. */
+  #scannedThrough: Map<string, string> | null = null;
 
   constructor(context: Context, index: number, resp: RespVersion, known: KnownSlots = []) {
     this.#known = known;
@@ -217,7 +223,7 @@ export class Database {
     const slot = this.#slot(key);
     if (slot.type === null) return false;
     slot.type = null;
-    slot.value = undefined;
+    slot.value = slot.cached = undefined;
     slot.expiresAtMs = slot.flags = slot.lease = 0;
     slot.isChanged = true;
     if (event !== null) this.notify('g', event, key);
@@ -273,8 +279,14 @@ export class Database {
     if (range.end !== null && range.start >= range.end) return;
     this.work.charge(COST.page);
     this.accesses?.push({ right: 'read', key: own + prefix, isPrefix: true, isAllowed: true });
+    const scanned = own + prefix;
+    const scannedThrough = (this.#scannedThrough ??= new Map<string, string>());
     for (const part of this.context.permissions?.partsOf('read', range) ?? [range]) {
       for (const [key, type] of this.#keysIn(part)) {
+        if (key > (scannedThrough.get(scanned) ?? '') && this.#isStored(key)) {
+          scannedThrough.set(scanned, key);
+          this.work.earnData(1, 0);
+        }
         this.work.charge(COST.key);
         if (!visit(key.slice(own.length), type)) return;
       }
@@ -340,6 +352,12 @@ export class Database {
     return undefined;
   }
 
+  /** Whether a key that a scan has found was there before the request. */
+  #isStored(key: string): boolean {
+    const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));
+    return slot?.usedBy !== this || slot.record !== undefined;
+  }
+
   #typed(slot: Slot, type: KeyType): string | Collection | undefined {
     if (slot.type !== null && slot.type !== type) throw wrongType();
     return this.#decoded(slot);
@@ -349,17 +367,21 @@ export class Database {
     const { type, record } = slot;
     if (type === null) return undefined;
     if (slot.value !== undefined || record === undefined) return slot.value;
+    this.work.earnData(0, record.length);
     this.work.charge(costOfBytes(record.length));
     const { pages } = this.context.state;
     slot.value =
-      type === 'string' ? textOf(rawValue(record)) : new Collection(type, pages, this.work, record);
+      type === 'string'
+        ? textOf(rawValue(record))
+        : (slot.cached?.reopen() ?? new Collection(type, pages, this.work, record));
     return slot.value;
   }
 
   #write(key: string, slot: Slot, type: KeyType): void {
     if (slot.type === null) this.notify('n', 'new', key);
-    if (!slot.isChanged) this.work.charge(4 * COST.key);
+    if (!slot.isChanged) this.work.charge(COST.changedKey);
     slot.type = type;
+    slot.cached = undefined;
     slot.isChanged = true;
   }
 
@@ -375,9 +397,14 @@ export class Database {
         (slot = slotOf(stored, this.isFlushed(stored) ? undefined : this.context.record(stored))),
       );
     }
-    this.work.charge(COST.key + (costOfBytes(slot.record?.length ?? 0) >>> 3));
+    if (slot.record !== undefined) this.work.earnKey();
+    this.work.charge(costOfKey(slot.record));
     // The charge for decoding a string also covers rewriting it, so every request decodes it.
     if (slot.type === 'string') slot.value = undefined;
+    else if (this.work.ignoresCaches && slot.value !== undefined) {
+      slot.cached = slot.value as Collection;
+      slot.value = undefined;
+    }
     slot.usedBy = this;
     slot.isChanged = false;
     this.slots.push(slot);
@@ -391,6 +418,7 @@ const slotOf = (key: string, record: Uint8Array | undefined): Slot => ({
   record,
   type: record === undefined ? null : (collectionType(record) ?? 'string'),
   value: undefined,
+  cached: undefined,
   expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record),
   flags: record === undefined ? 0 : recordFlags(record),
   lease: record === undefined ? 0 : recordLease(record),

@@ -127,7 +127,7 @@ test('an error keeps the other writes of a block, and an exceeded limit discards
   const fill = `rpush b ${numbers(300).join(' ')}`;
   assertError(redis.block(['incr a', fill, 'sadd s x', 'srandmember s -9000000']), /work limit/);
   redis.call('setrange', 'big', 1_000_000, 'x');
-  assertError(redis.block(['incr a', fill, ...new Array<string>(70).fill('get big')]), /reply exceeds/);
+  assertError(redis.block(['incr a', fill, ...new Array<string>(270).fill('get big')]), /reply exceeds/);
   const change = { action: 'set-quota', prefix: 'redis/0/b', bytes: 1_000_200 } as const;
   redis.client.do(redis.nowMs, { op: 'access', change });
   redis.settle();
@@ -256,7 +256,7 @@ test('reading a large element again, and parsing a number that is out of range, 
   const redis = new Redis();
   redis.call('rpush', 'l', 'x'.repeat(1_000_000));
   for (const line of ['lpos l y', 'incrbyfloat n 1e9999'])
-    assertError(redis.block(new Array<string>(2_000).fill(line)), /work limit/);
+    assertError(redis.block(new Array<string>(4_000).fill(line)), /work limit/);
 });
 
 test('commands are charged for work that grows faster than their arguments', () => {

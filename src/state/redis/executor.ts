@@ -1,11 +1,14 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import { bytesOf } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
+import { supports } from '../../base/releases.ts';
+import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { readUint53 } from '../binary.ts';
 import type { KeySpace } from '../keys/key-space.ts';
+import { Release3Work } from '../legacy/redis-work.ts';
 import { namespaces } from '../namespaces.ts';
 import {
   COLLECTION,
@@ -22,7 +25,7 @@ import type { Txn } from '../txn/txn.ts';
 import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
-import { plainSetTtlMs } from './commands/strings.ts';
+import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { scriptCount } from './lua/script-store.ts';
@@ -37,10 +40,7 @@ import {
 } from '../../api/redis/request.ts';
 import type { RedisState } from './state.ts';
 import { findCommand, unknownCommand } from './table.ts';
-import { Aborted, COST, UNITS_PER_MS, Work } from './work.ts';
-
-/** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
-const ENTRY_WORK_MAX = 10_000_000;
+import { Aborted, COST, LimitExceeded, Work } from './work.ts';
 
 const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
 
@@ -56,6 +56,8 @@ interface ExecutorParts {
   readonly state: RedisState;
   readonly access: AccessView;
   readonly storage: StateStorage;
+  /** Returns the cluster version. */
+  readonly release: () => number;
 }
 
 /** The reply to a read-only request. */
@@ -69,14 +71,15 @@ export class RedisExecutor {
   readonly #parts: ExecutorParts;
   /**
    * The keys that consecutive requests of a batch have used, with their decoded collections. Nothing else writes between those
-   * requests, and all replicas have the same batches. So this is never stale, and saves the same work on every replica.
+   * requests, so this is never stale.
    */
   #known: KnownSlots = [];
   /** Each lookup in the storage lets the replica send a heartbeat that is due. */
   readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
   /** Counts the work of each request in the log. The collections in `#known` refer to it. */
-  readonly #work = new Work(this.#pulse);
-  #entryWork = 0;
+  #work: Work;
+  /** The cluster version that `#work` counts for. */
+  #workRelease: number;
   #reads = 0;
   /** The estimated duration of the requests since the machine last reset this. */
   spentMs = 0;
@@ -85,6 +88,8 @@ export class RedisExecutor {
 
   constructor(parts: ExecutorParts) {
     this.#parts = parts;
+    this.#workRelease = parts.release();
+    this.#work = this.#newWork();
   }
 
   /** Makes results list the keys that were used, for the audit log. */
@@ -93,9 +98,11 @@ export class RedisExecutor {
   }
 
   /** Called at the start of each log entry. */
-  renewBudget(): void {
-    this.#entryWork = 0;
-    this.#parts.state.chargedScripts.clear();
+  beginEntry(index: number): void {
+    const release = this.#parts.release();
+    if (release !== this.#workRelease) this.#work = this.#newWork();
+    this.#workRelease = release;
+    this.#work.beginEntry(index);
   }
 
   /**
@@ -107,7 +114,8 @@ export class RedisExecutor {
    */
   run(request: RedisRequest): OpResult {
     const { txn, keys, state, access } = this.#parts;
-    if (this.#entryWork > ENTRY_WORK_MAX) return failed('deferred');
+    const work = this.#work;
+    if (work.isEntryFull) return failed('deferred');
     keys.turnOnRedis();
     const { origin = NO_ORIGIN, watched, commands } = request;
     if (isServerCommand(commands[0]))
@@ -116,18 +124,21 @@ export class RedisExecutor {
         : failed('not-applied');
     const epochMs = state.adoptEpoch(origin);
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
-    const direct = this.#runAsPut(request, permissions);
+    const hasShortcuts = txn.options.hasRedisShortcuts || !work.ignoresCaches;
+    work.begin(DEFAULT_SETTINGS, commands);
+    const direct = hasShortcuts ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
-    this.#work.reset();
+    if (!hasShortcuts) this.finish();
     const context: Context = {
       state,
-      work: this.#work,
+      work,
+      usesScriptCache: hasShortcuts,
       stampMs: txn.stampMs,
       epochMs,
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
       user: origin.user,
-      seed: (txn.stampMs % 2 ** 21) * 2 ** 32 + ((keys.version * 65_599 + this.#entryWork) % 2 ** 32),
+      seed: work.seed(txn.stampMs, keys.version),
       record: this.#current,
       scan: this.#scanCurrent,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
@@ -135,14 +146,12 @@ export class RedisExecutor {
     const db = new Database(context, request.database, request.resp, this.#known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
     const reply = isChanged ? NULL_ARRAY : execute(db, request, this.#abortLogged);
-    this.#entryWork += db.work.used + COST.command;
-    // Work above the limit was refused before it was done.
-    this.spentMs += (Math.min(db.work.used, limits.redisWorkMax) - db.work.saved) / UNITS_PER_MS;
+    this.spentMs += work.end();
     const isAborted = reply instanceof Aborted;
     const value =
       reply === OK
         ? OK_BYTES
-        : bytesOf(encodeReply(isAborted ? new RedisError(reply.message) : reply, request.resp));
+        : bytesOf(encodeReply(isAborted ? new RedisError(work.describe(reply)) : reply, request.resp));
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
     let result = txn.fitsReply(value.length)
       ? this.#commit(isAborted ? null : db, success)
@@ -168,9 +177,11 @@ export class RedisExecutor {
     permissions: Permissions | null,
   ): RedisAnswer {
     const { state, txn } = this.#parts;
+    const work = this.#newWork();
+    work.begin(DEFAULT_SETTINGS, request.commands);
     const context: Context = {
       state,
-      work: new Work(this.#pulse),
+      work,
       stampMs,
       epochMs: state.epochFor(origin),
       valueBytesMax: txn.options.valueBytesMax,
@@ -184,7 +195,8 @@ export class RedisExecutor {
     const db = new Database(context, request.database, request.resp);
     const reply = execute(db, request, this.#abortRead);
     const { accesses } = db;
-    if (reply instanceof Aborted) return { reply: new RedisError(reply.message), blocked: null, accesses };
+    if (reply instanceof Aborted)
+      return { reply: new RedisError(work.describe(reply)), blocked: null, accesses };
     return { reply, blocked: blockedOf(db, request), accesses };
   }
 
@@ -200,6 +212,11 @@ export class RedisExecutor {
     const type = record && collectionType(record);
     if (record === undefined || type === undefined) return null;
     return { type, length: readUint53(rawValue(record), COLLECTION.length), version: recordVersion(record) };
+  }
+
+  #newWork(): Work {
+    const isGrowing = supports(this.#parts.release(), 'growingWorkBudget');
+    return isGrowing ? new Work(this.#pulse) : new Release3Work(this.#pulse);
   }
 
   /** The reply is stored in the session, so it must be the one that release 3 gives, even if a bug is the cause. */
@@ -238,7 +255,16 @@ export class RedisExecutor {
       key.length <= limits.keyBytesCeiling && Math.max(name.length, text.length) <= txn.options.valueBytesMax;
     if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key))))
       return null;
-    if (!txn.fitsReply(OK_BYTES.length) || !txn.beginSingle(key, true)) return failed('deferred');
+    const work = this.#work;
+    if (!txn.fitsReply(OK_BYTES.length)) return failed('deferred');
+    if (work.ignoresCaches) {
+      txn.beginUnbudgetedPut(key);
+      const old = txn.get(key);
+      if (old !== undefined) work.earnKey();
+      // Every budget covers this charge.
+      work.charge(costOfPlainSet(args, old));
+      work.end();
+    } else if (!txn.beginSingle(key, true)) return failed('deferred');
     this.#known[database]?.delete(name);
     put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });
     return txn.commit(DONE);
@@ -311,11 +337,8 @@ function execute(
   try {
     const reply =
       watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
-    const bytesMax = limits.redisReplyBytesMax;
-    if (replyBytes(reply, bytesMax) <= bytesMax) return reply;
-    return new Aborted(
-      `ERR the reply exceeds the limit of ${bytesMax} bytes, so the request was not executed`,
-    );
+    const bytesMax = db.work.settings.redisReplyBytesMax;
+    return replyBytes(reply, bytesMax) <= bytesMax ? reply : new LimitExceeded('redisReplyBytesMax');
   } catch (error) {
     if (error instanceof Aborted) return error;
     // A backup can hold any bytes in a collection. They are the same on all replicas, and must not stop them all.

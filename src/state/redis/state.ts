@@ -13,7 +13,6 @@ import { encodeNumber, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore } from './pages.ts';
 import { PubSub } from './pubsub.ts';
 import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from '../../api/redis/request.ts';
-import { ChargedScripts } from './work.ts';
 
 /** The counters in the order of `counters`, and then the versions of `#created`. */
 const HEADER_KEY: StateKey = `${namespaces.machine}redis`;
@@ -29,7 +28,6 @@ const REMOVAL_INTERVAL_MS = 20;
 const EPOCH_TOLERANCE_MS = { leader: 20, follower: 1_000 } as const;
 
 export class RedisState {
-  readonly chargedScripts = new ChargedScripts();
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly pages: PageStore;

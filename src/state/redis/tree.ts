@@ -63,7 +63,18 @@ export class Tree {
     if (reader === undefined || this.count === 0) return;
     this.bytes = reader.number();
     this.#storedRoot = reader.number() || decodeNode(reader, 0);
-    if (typeof this.#storedRoot !== 'number') pages.work.charge(COST.element * this.count);
+    this.reopen();
+  }
+
+  /** Starts a request: charges for an inline root, and makes the next access load any other root. */
+  reopen(): void {
+    const root = this.#storedRoot;
+    if (typeof root === 'number' || this.count === 0) return;
+    if (root.page !== 0) this.#storedRoot = root.page;
+    else {
+      this.#pages.work.earnData(this.count, 0);
+      this.#pages.work.charge(COST.element * this.count);
+    }
   }
 
   /** Moves the root into or out of a page. It charges no work, because the request can no longer be aborted. */
@@ -345,13 +356,19 @@ function removeEntries({ keys, values }: Node, at: number, count: number): void 
 }
 
 /** However large its keys, a branch may have three children, which keeps the depth logarithmic. */
-function isOverfull({ isLeaf, keys, values }: Node, entriesMax: number): boolean {
+function isOverfull(node: Node, entriesMax: number): boolean {
+  const { isLeaf, keys } = node;
   if (keys.length > entriesMax) return true;
   if (keys.length <= (isLeaf ? 1 : 3)) return false;
+  return bytesOfNode(node) > NODE_BYTES_MAX;
+}
+
+/** The size of a node's keys, and of the values in a leaf. */
+export function bytesOfNode({ isLeaf, keys, values }: Node): number {
   let bytes = 0;
   for (let at = 0; at < keys.length; at++)
     bytes += (keys[at] as string).length + (isLeaf ? (values[at] as string).length : 0);
-  return bytes > NODE_BYTES_MAX;
+  return bytes;
 }
 
 /** The shortest prefix of `above` that is greater than `below`. */

@@ -1,14 +1,18 @@
 /**
- * The work limit of one Redis request. A unit is about 10 ns of processor time. Costs are replicated behaviour, because they decide
- * which requests fail: changing one needs a new release.
+ * The work budget of Redis requests. A unit is about 10 ns of processor time.
+ *
+ * A request starts with a base budget, and earns more for its own size and for each stored key and page that it uses for the first time.
+ * Work on large data therefore fits, while a loop that repeats itself or only creates data does not. Every request is charged as if no
+ * cache existed. Costs and credits are replicated behavior, because they decide which requests fail: changing one needs a new release.
  */
-import { limits } from '../../base/limits.ts';
+import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
 
 export const UNITS_PER_MS = 100_000;
 
 export const COST = {
   command: 100,
   key: 100,
+  changedKey: 400,
   page: 400,
   lookup: 40,
   element: 15,
@@ -16,8 +20,15 @@ export const COST = {
   error: 1_000,
 } as const;
 
+/** What a request earns. Each is enough for a script that runs a few commands on the item. */
+const CREDIT = { command: 5_000, argument: 1_000, key: 4_000, element: 1_000, byte: 4 } as const;
+
 /** The cost of copying or hashing this many bytes. */
 export const costOfBytes = (bytes: number): number => Math.floor(bytes / 4);
+
+/** The cost of looking up a key that has this record. */
+export const costOfKey = (record: Uint8Array | undefined): number =>
+  COST.key + (costOfBytes(record?.length ?? 0) >>> 3);
 
 /** The cost of comparing this many bytes. */
 export const costOfComparing = (bytes: number): number => bytes >>> 5;
@@ -29,45 +40,159 @@ export const costOfSorting = (count: number, bytes = 0): number =>
 /** Ends a whole request, including a MULTI block or a script, and discards its writes. The message is the error reply. */
 export class Aborted extends Error {}
 
+const REFUSALS = {
+  redisWorkMsBase: 'the request exceeds the work limit for the data that it uses',
+  redisWorkMsMax: 'the request exceeds the work limit',
+  redisScriptBytesMax: 'the script exceeds the memory limit',
+  redisReplyBytesMax: 'the reply exceeds the size limit',
+} as const;
+
+/** Aborts a request that exceeds a cluster setting. `Work.describe` has the whole reply. */
+export class LimitExceeded extends Aborted {
+  readonly setting: keyof typeof REFUSALS;
+
+  constructor(setting: keyof typeof REFUSALS) {
+    super(REFUSALS[setting]);
+    this.setting = setting;
+  }
+}
+
 const PULSE_UNITS = 20_000;
 
+/** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
+const ENTRY_WORK_MAX = 10_000_000;
+
+/** Counts the work of one request at a time, and of the log entry that contains it. */
 export class Work {
+  /** Whether every request is charged for the keys and pages that it uses, even if an earlier one has decoded them. */
+  readonly ignoresCaches: boolean = true;
+  /** The limits of the current request. */
+  settings = DEFAULT_SETTINGS;
   used = 0;
   /** The part of `used` that a cache has saved this server. It must not affect any result. */
   saved = 0;
-  #pulseAt = PULSE_UNITS;
+  readonly scripts = new ChargedScripts();
   /** Lets the server send a heartbeat that is due. `charge` calls it regularly; long work that is not charged must do so itself. */
   readonly pulse: () => void;
+  protected entryUsed = 0;
+  #earned = 0;
+  #checkAt = PULSE_UNITS;
+  #entryIndex = 0;
+  #entryRequests = 0;
+  /** The digests of the scripts that the entry has run. */
+  readonly #entryScripts = new Set<string>();
 
   constructor(pulse: () => void) {
     this.pulse = pulse;
   }
 
-  /** Starts counting for the next request. */
-  reset(): void {
-    this.used = this.saved = 0;
-    this.#pulseAt = PULSE_UNITS;
+  /** Starts counting for the log entry with this index. */
+  beginEntry(index: number): void {
+    this.#entryIndex = index;
+    this.entryUsed = this.#entryRequests = 0;
+    if (this.#entryScripts.size > 0) this.#entryScripts.clear();
   }
 
-  get left(): number {
-    return limits.redisWorkMax - this.used;
+  get isEntryFull(): boolean {
+    return this.entryUsed > ENTRY_WORK_MAX;
   }
 
-  /** Throws `Aborted` above the limit. */
+  /** Starts counting for a request with these commands. */
+  begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
+    this.settings = settings;
+    this.used = this.saved = this.#earned = 0;
+    this.#checkAt = PULSE_UNITS;
+    this.#entryRequests++;
+    if (this.ignoresCaches) this.scripts.clear();
+    for (const args of commands) {
+      this.earn(CREDIT.command + CREDIT.argument * args.length);
+      for (const { length } of args) this.earn(CREDIT.byte * length);
+    }
+  }
+
+  /** Adds the request to its entry. Returns the estimated time that this server has spent on it, in milliseconds. */
+  end(): number {
+    // Work above the budget was refused before it was done.
+    const done = Math.min(this.used, this.budget);
+    this.entryUsed += done + COST.command;
+    return (done - this.saved) / UNITS_PER_MS;
+  }
+
+  /** The seed of the current request's random numbers, from its position in the log. */
+  seed(stampMs: number, version: number): number {
+    const mixed = Math.imul(stampMs, 0x9e37_79b1) + Math.imul(version, 65_599) + this.#entryIndex;
+    return (this.#entryRequests % 2 ** 21) * 2 ** 32 + (mixed >>> 0);
+  }
+
+  /** The work that the request is allowed, given the data that it has used so far. */
+  get budget(): number {
+    const { redisWorkMsBase, redisWorkMsMax } = this.settings;
+    return Math.min(redisWorkMsBase * UNITS_PER_MS + this.#earned, redisWorkMsMax * UNITS_PER_MS);
+  }
+
+  /** Throws `LimitExceeded` above the budget. */
   charge(units: number): void {
     this.used += units;
-    if (this.used < this.#pulseAt) return;
-    if (this.left < 0)
-      throw new Aborted(
-        `ERR the request exceeds the work limit of ${limits.redisWorkMax} units and was not executed: split it into smaller ones`,
-      );
-    this.#pulseAt = Math.min(this.used + PULSE_UNITS, limits.redisWorkMax + 1);
+    if (this.used < this.#checkAt) return;
+    const { budget } = this;
+    if (this.used > budget) {
+      const isAtCeiling = budget === this.settings.redisWorkMsMax * UNITS_PER_MS;
+      throw new LimitExceeded(isAtCeiling ? 'redisWorkMsMax' : 'redisWorkMsBase');
+    }
+    this.#checkAt = Math.min(this.used + PULSE_UNITS, budget + 1);
     this.pulse();
+  }
+
+  /** Call this once per request for each key that was stored before the request. */
+  earnKey(): void {
+    this.earn(CREDIT.key);
+  }
+
+  /** Call this once per request for stored elements or bytes that it reads. */
+  earnData(elements: number, bytes: number): void {
+    this.earn(CREDIT.element * elements + CREDIT.byte * bytes);
+  }
+
+  /** Call this once per request for each stored page that it uses, whether or not the page is cached. */
+  usePage(page: UsedPage): void {
+    this.earnData(page.isLeaf ? page.entries : 0, page.bytes);
+    const cost = costOfPage(page.entries, page.bytes);
+    this.charge(cost);
+    if (page.readBytes === 0) this.saved += cost;
+  }
+
+  /** Notes the charge for compiling a script. The entry pays it only once, so that it has space for many runs of a large script. */
+  compiled(digest: string, units: number): void {
+    if (this.#entryScripts.has(digest)) this.entryUsed -= units;
+    else this.#entryScripts.add(digest);
+  }
+
+  /** The error reply for an aborted request. */
+  describe(reason: Aborted): string {
+    if (!(reason instanceof LimitExceeded)) return reason.message;
+    const { message, setting } = reason;
+    return `ERR ${message}, so nothing was executed; the cluster setting ${setting} is ${this.settings[setting]}`;
+  }
+
+  protected earn(units: number): void {
+    this.#earned += units;
   }
 }
 
+export interface UsedPage {
+  readonly isLeaf: boolean;
+  readonly entries: number;
+  /** The size of its keys and values. */
+  readonly bytes: number;
+  /** What this server has read from the storage for it: 0 if it was cached. */
+  readonly readBytes: number;
+}
+
+export const costOfPage = (entries: number, bytes: number): number =>
+  COST.page + costOfBytes(bytes) + COST.element * entries;
+
 /**
- * The scripts whose compilation the current log entry has been charged for. Every server has them in its cache
+ * The scripts whose compilation the current request has been charged for. Every server has them in its cache
  * (`lua/engine.ts`), so further runs compile nothing.
  */
 export class ChargedScripts {

@@ -208,7 +208,9 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       directory: DIRECTORY,
       makeMachine(storage) {
         checkValueFiles(storage);
-        return new KvStateMachine(storage, machineOptions(world), world.historyLimits ?? HISTORY_LIMITS);
+        // The state hashes show whether a cache or a fast path changes any result.
+        const options = { ...machineOptions(world), hasRedisShortcuts: serverId !== 1 };
+        return new KvStateMachine(storage, options, world.historyLimits ?? HISTORY_LIMITS);
       },
       options: world.replica,
       segmentBytes: world.segmentBytes,

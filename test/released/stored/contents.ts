@@ -126,10 +126,10 @@ function execute(entry: Entry, machine: StateMachine, membership: Membership, sl
   const content = decodeEntry(entry.data);
   if (content.kind === 'proposals') {
     for (const [at, { command }] of content.proposals.entries())
-      machine.apply(command, entry.stampMs, at === 0);
+      machine.apply(command, entry.stampMs, at === 0, entry.index);
   }
   const completed = content.kind === 'slice' ? sliced.take(content.slice) : null;
-  if (completed !== null) machine.apply(completed.command, entry.stampMs, true);
+  if (completed !== null) machine.apply(completed.command, entry.stampMs, true, entry.index);
   if (content.kind !== 'record') return;
   const { record } = content;
   if (record.record === 'release') machine.upgrade?.(record.release, entry.stampMs);

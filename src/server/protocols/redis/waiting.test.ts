@@ -74,7 +74,7 @@ test('a read after a push sees that the blocked clients of its server were serve
 test('a write through the server of a blocked client serves it in the same batch', async (t) => {
   const stage = await redisStage(t);
   const pusher = await stage.open();
-  const apply = t.mock.method(RedisExecutor.prototype, 'renewBudget');
+  const apply = t.mock.method(RedisExecutor.prototype, 'beginEntry');
   const run = RedisExecutor.prototype.run; // oxlint-disable-line typescript/unbound-method -- called with its object
   /** The log entry of each executed request. */
   let entries: number[] = [];

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../../base/limits.ts';
+import { DEFAULT_SETTINGS } from '../../../api/settings.ts';
 import { checkSaved } from '#test/support/state/kv.js';
 import { namespaces, prefixRange } from '../../namespaces.ts';
 import { sha1Of } from '../lua/script-store.ts';
 import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
-import { UNITS_PER_MS } from '../work.ts';
 
 const exists = (redis: Redis, ...sources: string[]): Parsed =>
   redis.call('script', 'exists', ...sources.map(sha1Of));
@@ -17,7 +16,7 @@ test('an error keeps the writes of a script, and an exceeded limit discards them
     [`while true do pcall(redis.pcall, 'get', 'n') end`, /work limit/],
     [`pcall(string.find, ('a'):rep(1e4), ('a?'):rep(1e4))`, /stack limit/],
     [
-      `pcall(function() local s = 'x' for i = 1, 1e5 do s = {s, s, s, s, s, s, s, s, {unpack(ARGV, 1, 999)}} end end)`,
+      `local s = ('x'):rep(1e6) s = s${' .. s'.repeat(9)} pcall(function() return s${' .. s'.repeat(30)} end)`,
       /memory limit/,
     ],
   ] as const) {
@@ -33,7 +32,7 @@ test('a block pays for compiling each of its scripts once, whether or not it is 
   const shas = [redis.call('script', 'load', source(0)) as string];
   const compileMs = redis.opened.machine.replayMs - before;
   // Together, these take twice the limit to compile.
-  while (shas.length * compileMs < (2 * limits.redisWorkMax) / UNITS_PER_MS)
+  while (shas.length * compileMs < 2 * DEFAULT_SETTINGS.redisWorkMsBase)
     shas.push(redis.call('script', 'load', source(shas.length)) as string);
   assertError(redis.block(shas.map((sha) => `evalsha ${sha} 0`)), /work limit/);
   const alternating = shas.flatMap(() => [0, 1]);

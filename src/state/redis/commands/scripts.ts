@@ -2,6 +2,7 @@
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
 import type { Database } from '../database.ts';
+import type { LuaEngine } from '../lua/engine.ts';
 import { luaEngine } from '../lua/load.ts';
 import type { ScriptHost } from '../lua/redis-library.ts';
 import * as store from '../lua/script-store.ts';
@@ -48,15 +49,17 @@ function shaOf(db: Database, text: string): string {
   return store.sha1Of(text);
 }
 
+const engineOf = ({ work }: Database): LuaEngine => luaEngine(work.pulse, work.settings.redisScriptBytesMax);
+
 /** Compiles a script that is not stored yet, and stores it. */
 function add(db: Database, sha: string, text: string, pool: store.Pool): store.StoredScript {
   db.work.charge(COST.hash + text.length);
   const { mode, source } = parseShebang(text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
-  luaEngine(db.work.pulse).check(
+  engineOf(db).check(
     { sha, digest: script.digest, source: () => source },
     (work) => db.work.charge(work),
-    db.context.state.chargedScripts,
+    db.work.scripts,
   );
   store.addScript(db, sha, source, script);
   return script;
@@ -103,7 +106,9 @@ function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHos
       db.work.charge(work);
       db.work.saved += work;
     },
-    charged: db.context.state.chargedScripts,
+    compiled: (digest, work) => db.work.compiled(digest, work),
+    charged: db.work.scripts,
+    usesCache: db.context.usesScriptCache !== false,
     seed: () => db.random.uint32(),
   };
 }
@@ -124,7 +129,7 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
-  const reply = luaEngine(db.work.pulse).run(
+  const reply = engineOf(db).run(
     { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
     args.slice(3, 3 + keyCount),
     args.slice(3 + keyCount),

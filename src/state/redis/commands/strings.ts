@@ -21,6 +21,7 @@ import {
 } from '../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
+import { COST, costOfBytes, costOfKey } from '../work.ts';
 
 export const stringCommands: readonly Command[] = [
   read('get', 2, KEY, (db, [, key]) => db.string(key) ?? null),
@@ -122,6 +123,13 @@ export function plainSetTtlMs(args: readonly string[]): number | null {
   if (args.length !== 5 || !SECONDS_OR_MS.test(args[4] as string)) return null;
   const unit = option(args[3]);
   return unit === 'ex' ? 1_000 * Number(args[4]) : unit === 'px' ? Number(args[4]) : null;
+}
+
+/** What running a plain SET as a command is charged, if it replaces this record. */
+export function costOfPlainSet(args: readonly string[], old: Uint8Array | undefined): number {
+  let cost = COST.command + args.length + costOfKey(old) + COST.changedKey;
+  for (const { length } of args) cost += costOfBytes(length);
+  return cost + costOfBytes((args[2] as string).length);
 }
 
 function getdel(db: Database, [, key]: Args): Reply {

@@ -19,7 +19,7 @@ import {
 } from '#test/support/state/redis/lua/scripts.js';
 import { baseLibrary } from './standard-library.ts';
 
-const wasm = readLuaModule(() => undefined);
+const wasm = readLuaModule(() => undefined, 64 * 1024 * 1024);
 const engine = new LuaEngine(wasm);
 const replyOf = (source: string, ...args: string[]): string => outcomeOf(engine, { source, args }).reply;
 

@@ -17,6 +17,8 @@ import { baseLibrary, mathLibrary, type RandomState, stringLibrary } from './sta
 import { structLibrary } from './struct.ts';
 
 const CACHE_BYTES_MAX = 64 * 1024 * 1024;
+/** WebAssembly memory cannot shrink, so an instance that has used more than this is replaced. */
+const RETAINED_BYTES_MAX = 32 * 1024 * 1024;
 const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy'];
 const GC_COLLECT = 2;
 
@@ -46,7 +48,8 @@ interface Run extends RedisState, RandomState {
 const sizeOf = ({ image }: Compiled): number => image.statics.length + image.heap.length;
 
 export class LuaEngine {
-  readonly #lua: Lua;
+  readonly #wasm: Uint8Array;
+  #instance: Lua | null;
   /** Least recently charged first. */
   readonly #cache = new Map<string, Compiled>();
   readonly #cacheBytesMax: number;
@@ -56,7 +59,17 @@ export class LuaEngine {
   /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. */
   constructor(wasm: Uint8Array, cacheBytesMax = CACHE_BYTES_MAX) {
     this.#cacheBytesMax = cacheBytesMax;
-    this.#lua = new Lua(wasm, (lua) => this.#setUp(lua));
+    this.#wasm = wasm;
+    this.#instance = this.#instantiate();
+  }
+
+  /** All instances behave the same, and can run each other's images. */
+  get #lua(): Lua {
+    return (this.#instance ??= this.#instantiate());
+  }
+
+  #instantiate(): Lua {
+    return new Lua(this.#wasm, (lua) => this.#setUp(lua));
   }
 
   /** Compiles a new script, and charges all of the work. Throws a `RedisError` if the script is invalid. */
@@ -87,18 +100,21 @@ export class LuaEngine {
       });
     } finally {
       this.#run = null;
+      if (lua.touchedBytes > RETAINED_BYTES_MAX) this.#instance = null;
     }
   }
 
-  /** Charges the compilation once per log entry, even if it is cached, so that cache misses stay within the work limit. */
+  /** Charges the compilation once per request, even if it is cached, so that cache misses stay within the work limit. */
   #load(script: Script, host: ScriptHost): Compiled {
     const cached = this.#cache.get(script.digest);
     if (host.charged.digests.has(script.digest)) {
       assert(cached !== undefined, 'a charged script is cached');
       return cached;
     }
-    if (cached !== undefined) host.chargeSaved(cached.work);
-    const compiled = cached ?? this.#compile(script, host.charge);
+    const isReused = cached !== undefined && host.usesCache;
+    if (isReused) host.chargeSaved(cached.work);
+    const compiled = isReused ? cached : this.#compile(script, host.charge);
+    host.compiled(script.digest, compiled.work);
     this.#keep(script, compiled, host.charged);
     return compiled;
   }

@@ -12,7 +12,6 @@
 import { assert } from '../../../base/assert.ts';
 
 const KIB = 1024;
-const MIB = 1024 * KIB;
 const PAGE_BYTES = 64 * KIB;
 const INSTRUCTIONS_PER_PULSE = 256;
 
@@ -26,10 +25,10 @@ export const layout = {
   /** The C stack grows down from `heap` to here. */
   stack: 32 * KIB,
   heap: 128 * KIB,
-  /** The host builds strings here. The module can only read them. */
-  output: 64 * MIB,
-  end: 96 * MIB,
 } as const;
+
+/** The last third of the memory is the output area, in which the host builds strings. The module can only read them. */
+export const outputStartOf = (memoryBytes: number): number => (memoryBytes / 3) * 2;
 
 /** A store changes memory at most this far beyond the address that was compared with `limit`. */
 export const STORE_REACH_BYTES = 9 * KIB;
@@ -289,8 +288,11 @@ function extend(reader: Reader, entries: readonly Code[]): Code {
   return [...leb(reader.leb() + entries.length), ...reader.bytes.subarray(reader.at), ...entries.flat()];
 }
 
-/** Takes about 150 ms of processor time, and calls `pulse` regularly so that the server can send heartbeats. */
-export function instrument(original: Uint8Array, pulse: () => void): Uint8Array {
+/**
+ * `scriptBytesMax` is the memory that the module can write to. This takes about 150 ms of processor time, and calls `pulse` regularly
+ * so that the server can send heartbeats.
+ */
+export function instrument(original: Uint8Array, pulse: () => void, scriptBytesMax: number): Uint8Array {
   const file = new Reader(original);
   const parts = [file.take(8)];
   let types: Signature[] = [];
@@ -310,7 +312,7 @@ export function instrument(original: Uint8Array, pulse: () => void): Uint8Array 
       content = Uint8Array.from(extend(new Reader(content), [[CALL_INDIRECT_TYPE]]));
     } else if (id === section.memory) {
       // The size is fixed, because growth would detach the buffer. Untouched pages cost nothing.
-      const pages = leb(layout.end / PAGE_BYTES);
+      const pages = leb(3 * Math.ceil(scriptBytesMax / (2 * PAGE_BYTES)));
       content = Uint8Array.from([1, 1, ...pages, ...pages]);
     } else if (id === section.global) {
       const mutable = [type.i32, 1, op.i32, 0, op.end];

@@ -220,7 +220,7 @@ export class Lua extends Sandbox {
 
   /** Pushes the bytes that were appended since `clearOutput`. */
   pushOutput(): void {
-    this.do(api.lua_pushlstring, layout.output, this.outputLength);
+    this.do(api.lua_pushlstring, this.outputStart, this.outputLength);
   }
 
   pushCopy(index: number): void {
@@ -312,7 +312,9 @@ export class Lua extends Sandbox {
     this.clearOutput();
     this.append(source);
     this.append(`${name}\0`);
-    return this.do(api.luaL_loadbuffer, layout.output, source.length, layout.output + source.length) === 0;
+    return (
+      this.do(api.luaL_loadbuffer, this.outputStart, source.length, this.outputStart + source.length) === 0
+    );
   }
 
   /** Describes the function that is `level` calls below the running one. */
@@ -346,7 +348,7 @@ export class Lua extends Sandbox {
   argumentError(index: number, message: string): never {
     this.clearOutput();
     this.append(`${message}\0`);
-    this.do(api.luaL_argerror, index, layout.output);
+    this.do(api.luaL_argerror, index, this.outputStart);
     throw memoryFault();
   }
 }

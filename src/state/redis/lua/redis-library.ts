@@ -15,7 +15,11 @@ export interface ScriptHost {
   readonly charge: (work: number) => void;
   /** Like `charge`, for work that only servers without a cached result have to do. */
   chargeSaved(work: number): void;
+  /** Follows the charge for compiling a script. */
+  compiled(digest: string, work: number): void;
   readonly charged: ChargedScripts;
+  /** False to compile the script even if it is cached, unless it is `charged`. */
+  readonly usesCache: boolean;
   /** Returns the seed of `math.random`, which must be the same on every server. */
   seed(): number;
 }

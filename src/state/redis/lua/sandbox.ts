@@ -4,8 +4,15 @@
  * nothing of earlier runs. The host trusts no address that it reads from this memory.
  */
 import { assert } from '../../../base/assert.ts';
-import { Aborted } from '../work.ts';
-import { DEPTH_MAX, EXIT_TOO_DEEP, layout, NAN_BYTES, STORE_REACH_BYTES } from './instrument.ts';
+import { Aborted, LimitExceeded } from '../work.ts';
+import {
+  DEPTH_MAX,
+  EXIT_TOO_DEEP,
+  layout,
+  NAN_BYTES,
+  outputStartOf,
+  STORE_REACH_BYTES,
+} from './instrument.ts';
 
 type WasmFunction = (a?: number, b?: number, c?: number, d?: number) => number;
 
@@ -67,7 +74,7 @@ const LONG_JUMP = /* @__PURE__ */ new Error('longjmp');
 const aborted = (reason: string): Aborted =>
   new Aborted(`ERR the script ${reason}, so the request was not executed`);
 export const memoryFault = (): Aborted => aborted('caused a fault in the Lua interpreter');
-const outOfMemory = (): Aborted => aborted('exceeds the memory limit');
+const outOfMemory = (): Aborted => new LimitExceeded('redisScriptBytesMax');
 
 /** The contents of the memory between two calls. */
 export interface Image {
@@ -81,14 +88,16 @@ export abstract class Sandbox {
   thread = 0;
   /** The index of `callHostFunction` in the function table. */
   protected readonly hostFunction: number;
+  /** The address of the output area, which is also the limit of the heap. */
+  protected readonly outputStart: number;
   readonly #exports: Exports;
   readonly #functions: (WasmFunction | undefined)[];
   /** Scripts pass the same command names, keys and fields again and again. */
   readonly #recentStrings = new Array<string>(RECENT_STRING_COUNT).fill('');
   #limit = 0;
-  #outputAt: number = layout.output;
+  #outputAt: number;
   /** The output area is zero from here on. */
-  #outputDirtyEnd: number = layout.output;
+  #outputDirtyEnd: number;
   /** The levels of recursion in host functions. A Lua error unwinds them. */
   #nesting = 0;
   #hostWork = 0;
@@ -135,6 +144,7 @@ export abstract class Sandbox {
     this.#exports = exports;
     this.#functions = EXPORTED.map((name) => exports[name]);
     this.bytes = Buffer.from(exports.memory.buffer);
+    this.outputStart = this.#outputAt = this.#outputDirtyEnd = outputStartOf(this.bytes.length);
     this.hostFunction = exports['__indirect_function_table'].grow(1, exports.hostFunction);
     this.bytes.write('Attempt to modify a readonly table', layout.readOnlyMessage);
     this.bytes.writeUInt32LE(layout.heap, layout.heapEnd);
@@ -159,6 +169,11 @@ export abstract class Sandbox {
     const spent = this.#hostWork;
     this.#hostWork = 0;
     this.#charge(spent);
+  }
+
+  /** The memory that the last run has written to. */
+  get touchedBytes(): number {
+    return this.#limit + Math.max(this.#outputAt, this.#outputDirtyEnd) - this.outputStart;
   }
 
   /** The state of the module before its first call. It is only valid before the first run. */
@@ -196,8 +211,8 @@ export abstract class Sandbox {
     bytes.set(heap, layout.heap);
     if (dirtyEnd > heapEnd) bytes.fill(0, heapEnd, dirtyEnd);
     this.clearOutput();
-    bytes.fill(0, layout.output, this.#outputDirtyEnd);
-    this.#outputDirtyEnd = layout.output;
+    bytes.fill(0, this.outputStart, this.#outputDirtyEnd);
+    this.#outputDirtyEnd = this.outputStart;
     this.#exports.limit.value = this.#limit = heapEnd + HEAP_STEP_BYTES;
     this.#exports.stackPointer.value = layout.heap;
     this.#exports.fuel.value = SLICE_WORK;
@@ -239,7 +254,7 @@ export abstract class Sandbox {
 
   #growHeap(end: number): number {
     const limit = end + HEAP_STEP_BYTES;
-    if (limit + STORE_REACH_BYTES > layout.output) throw outOfMemory();
+    if (limit + STORE_REACH_BYTES > this.outputStart) throw outOfMemory();
     if (limit <= this.#limit) return 1;
     this.spend(Math.floor((limit - this.#limit) / BYTES_COPIED_PER_WORK));
     this.#exports.limit.value = this.#limit = limit;
@@ -252,7 +267,7 @@ export abstract class Sandbox {
 
   #copy(to: number, from: number, length: number): void {
     this.#checkRange(to, length);
-    if (from < 0 || from + length > layout.end) throw memoryFault();
+    if (from < 0 || from + length > this.bytes.length) throw memoryFault();
     this.spend(Math.floor(length / BYTES_COPIED_PER_WORK));
     this.bytes.copyWithin(to, from, from + length);
   }
@@ -325,20 +340,20 @@ export abstract class Sandbox {
     this.bytes[to + digits.length] = 0;
   }
 
-  /** The number of bytes that were appended at `layout.output` since `clearOutput`. */
+  /** The number of bytes that were appended at `outputStart` since `clearOutput`. */
   get outputLength(): number {
-    return this.#outputAt - layout.output;
+    return this.#outputAt - this.outputStart;
   }
 
   clearOutput(): void {
     if (this.#outputAt > this.#outputDirtyEnd) this.#outputDirtyEnd = this.#outputAt;
-    this.#outputAt = layout.output;
+    this.#outputAt = this.outputStart;
   }
 
   /** Appends `length` bytes to the output, and returns their address for the caller to fill. */
   reserve(length: number): number {
     const at = this.#outputAt;
-    if (at + length > layout.end) throw outOfMemory();
+    if (at + length > this.bytes.length) throw outOfMemory();
     this.spend(1 + (length >> 2));
     this.#outputAt += length;
     return at;

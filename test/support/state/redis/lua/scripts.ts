@@ -26,7 +26,9 @@ export function outcomeOf(
       if ((work += units) > workMax) throw new Aborted('work');
     },
     chargeSaved: (units) => host.charge(units),
+    compiled: () => undefined,
     charged,
+    usesCache: true,
     seed: () => 1,
   };
   const script = { sha: sha1Of(source), digest: digestOf(source), source: () => source };

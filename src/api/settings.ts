@@ -1,0 +1,53 @@
+/**
+ * The cluster settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
+ * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
+ */
+
+const MIB = 1024 * 1024;
+
+export interface SettingDefinition {
+  readonly unit: 'ms' | 'bytes';
+  readonly default: number;
+  readonly min: number;
+  readonly max: number;
+  readonly description: string;
+}
+
+export const SETTINGS = {
+  redisWorkMsBase: {
+    unit: 'ms',
+    default: 500,
+    min: 10,
+    max: 3_600_000,
+    description: 'the work that a Redis request can do beyond what its size and its data allow',
+  },
+  redisWorkMsMax: {
+    unit: 'ms',
+    default: 30_000,
+    min: 500,
+    max: 3_600_000,
+    description: 'the work of one Redis request, however much data it uses',
+  },
+  redisScriptBytesMax: {
+    unit: 'bytes',
+    default: 256 * MIB,
+    min: MIB,
+    max: 1_024 * MIB,
+    description: 'the memory of a Lua script',
+  },
+  redisReplyBytesMax: {
+    unit: 'bytes',
+    default: 256 * MIB,
+    min: MIB,
+    // A reply is built as one string, and V8 limits those to just under 512 MiB.
+    max: 384 * MIB,
+    description: 'the reply to one Redis request',
+  },
+} as const satisfies Readonly<Record<string, SettingDefinition>>;
+
+export type SettingName = keyof typeof SETTINGS;
+
+export type SettingValues = Readonly<Record<SettingName, number>>;
+
+export const DEFAULT_SETTINGS = /* @__PURE__ */ (() =>
+  Object.fromEntries(Object.entries(SETTINGS).map(([name, row]) => [name, row.default])))() as SettingValues;

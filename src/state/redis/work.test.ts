@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DEFAULT_SETTINGS } from '../../api/settings.ts';
+import { Release3Work } from '../legacy/redis-work.ts';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import { LimitExceeded, UNITS_PER_MS, Work } from './work.ts';
+
+const BASE = DEFAULT_SETTINGS.redisWorkMsBase * UNITS_PER_MS;
+
+const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
+
+/** A database with a list, a hash, a large string and 1,000 small ones. */
+function filled(): Redis {
+  const redis = new Redis();
+  redis.call('rpush', 'list', ...numbers(2_000));
+  redis.call('hset', 'hash', ...numbers(2_000));
+  redis.call('set', 'string', 'x'.repeat(100_000));
+  redis.call('mset', ...numbers(2_000).map((i) => `key:${i}`));
+  return redis;
+}
+
+test('stored data earns work when a request first uses it, and repetitions and new data earn nothing', (t) => {
+  const redis = filled();
+  const end = t.mock.method(Work.prototype, 'end');
+  const earnedBy = (body: string, times: number): number => {
+    redis.call('eval', `for i = 1, ARGV[1] do ${body} end`, 0, times);
+    return (end.mock.calls.at(-1)!.this as Work).budget;
+  };
+  for (const [body, earns] of [
+    [`redis.call('lrange', 'list', 0, -1)`, true],
+    [`redis.call('hgetall', 'hash')`, true],
+    [`redis.call('get', 'string')`, true],
+    [`redis.call('keys', 'key:*')`, true],
+    [`redis.call('exists', 'key:0')`, true],
+    [
+      `redis.call('copy', 'list', 'c' .. i) redis.call('lrange', 'c' .. i, 0, -1) redis.call('del', 'c' .. i)`,
+      true,
+    ],
+    [`redis.call('get', 'absent:' .. i)`, false],
+    [`redis.call('set', 'n' .. i, i) redis.call('keys', 'n*') redis.call('del', 'n' .. i)`, false],
+    [
+      `for _ = 1, 200 do redis.call('rpush', 'n', i) end redis.call('lrange', 'n', 0, -1) redis.call('del', 'n')`,
+      false,
+    ],
+  ] as const) {
+    const [never, once, often] = [0, 1, 5].map((times) => earnedBy(body, times)) as [number, number, number];
+    assert.equal(once > never, earns, body);
+    assert.equal(often, once, body);
+  }
+});
+
+test('a loop that only creates keys ends at the base budget', () => {
+  const redis = filled();
+  const before = redis.opened.machine.replayMs;
+  const endless = `local v = ('x'):rep(1000) for i = 1, 1e9 do redis.call('set', 'new:' .. i, v) end`;
+  assertError(redis.call('eval', endless, 0), /work limit.*redisWorkMsBase is 500$/);
+  assert(redis.opened.machine.replayMs - before < 1.01 * DEFAULT_SETTINGS.redisWorkMsBase);
+});
+
+test('the budget grows with the request and its data up to the ceiling, and the refusal names the setting', () => {
+  const settings = { ...DEFAULT_SETTINGS, redisWorkMsMax: 2 * DEFAULT_SETTINGS.redisWorkMsBase };
+  const refusalOf = (work: Work): string => {
+    work.charge(work.budget - work.used);
+    try {
+      work.charge(1);
+    } catch (error) {
+      if (error instanceof LimitExceeded) return error.setting;
+    }
+    return assert.fail('the charge was not refused');
+  };
+  const work = new Work(() => undefined);
+  work.begin(settings, []);
+  assert.deepEqual([work.budget, refusalOf(work)], [BASE, 'redisWorkMsBase']);
+  work.begin(settings, [numbers(1_000)]);
+  assert(work.budget > BASE);
+  work.earnData(1e9, 0);
+  assert.deepEqual([work.budget, refusalOf(work)], [2 * BASE, 'redisWorkMsMax']);
+  const old = new Release3Work(() => undefined);
+  old.begin();
+  old.earnData(1e9, 0);
+  assert.equal(old.budget, BASE);
+});
+
+test('requests at different positions in the log have different seeds', () => {
+  const work = new Work(() => undefined);
+  const seeds = new Set<number>();
+  for (let index = 0; index < 20; index++) {
+    work.beginEntry(index);
+    for (let request = 0; request < 20; request++) {
+      work.begin(DEFAULT_SETTINGS, []);
+      seeds.add(work.seed(1_000, 7));
+    }
+  }
+  assert.equal(seeds.size, 400);
+});
