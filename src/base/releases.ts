@@ -59,6 +59,8 @@ const FEATURES = {
 
   /** The work budget of a Redis request grows with its data. Charges and random seeds do not depend on caches. */
   growingWorkBudget: 4,
+  /** The branches of collections store sizes, so a trim can detach subtrees. Large requests spill pages and build results in bulk. */
+  sizedBranches: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -19,7 +19,7 @@ import {
   recordLease,
   recordVersion,
 } from './keys/records.ts';
-import { checkPages } from './redis/pages.ts';
+import { checkPages, rootPagesOf } from './redis/saved-pages.ts';
 import { redisRows, RedisState } from './redis/state.ts';
 import { loadSessions } from './sessions/session-storage.ts';
 import { StateHash } from './state-hash.ts';
@@ -85,12 +85,12 @@ function addRecords(
   let flushedCount = 0;
   let expiring = 0;
   let leased = 0;
-  const collections = new Set<number>();
+  const collections = new Map<number, readonly number[] | null>();
   for (const [storageKey, record] of storage.range(prefixRange(namespaces.record))) {
     const key = storageKey.slice(1);
     checkRecord(key, record);
     hash.replaceRecord(key, undefined, record);
-    collections.add(collectionId(record));
+    if (collectionId(record) !== 0) collections.set(collectionId(record), rootPagesOf(record));
     if (supports(release, 'history') && migration.dueMs === 0 && !hasHistory(record))
       throw damaged(`record of key ${show(key)} was missed by a migration`);
     if (recordVersion(record) < flushedThrough) flushedCount++;

@@ -43,6 +43,8 @@ export interface KvOptions {
   /** The maximum number of records and bytes that one expire command examines when purging flushed or deleted records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
+  /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`). From release 4. */
+  readonly workingSetBytes: number;
   /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
   readonly separatedBytesMin: number;
   readonly valueFileBytesMin: number;
@@ -69,6 +71,7 @@ export const defaultKvOptions: KvOptions = {
   eagerBytesMax: 8 * 1024 * 1024,
   purgedRecordsMax: 1_000,
   purgedBytesMax: 4 * 1024 * 1024,
+  workingSetBytes: 96 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,
   hasRedisShortcuts: true,

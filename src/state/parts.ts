@@ -38,7 +38,10 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const access = new Access(storage, hash);
   const sessions = new Sessions(storage, hash, options);
   const migration = new Migration(storage, hash);
-  const redis = new RedisState(storage, hash);
+  const redis = new RedisState(storage, hash, {
+    release: host.release,
+    workingSetBytes: options.workingSetBytes,
+  });
   const base = {
     ...host,
     storage,

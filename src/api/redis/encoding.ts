@@ -98,6 +98,13 @@ export class Reader {
     return this.#text.slice(start, this.#at);
   }
 
+  /** Reads text without a length, up to the end. */
+  rest(): string {
+    const start = this.#at;
+    this.#at = this.#text.length;
+    return this.#text.slice(start);
+  }
+
   /** Reads a count and that many items. */
   list<T>(item: () => T): T[] {
     const items: T[] = [];

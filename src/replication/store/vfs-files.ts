@@ -18,6 +18,12 @@ import type { RangeOptions, StateKey } from './store.ts';
 /** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
 const SYNC_BYTES = 1024 * 1024;
 
+/**
+ * While this much is waiting to be written, appends block. The queue only advances between turns of the event loop, and one log entry
+ * can append gigabytes.
+ */
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+
 const DIRECTORY = 'files';
 
 /** Returns the files of the state whose environment is in this directory. */
@@ -285,7 +291,7 @@ class WrittenFile implements StateFile {
   bytes: number;
   /** See `StateFiles.open`. */
   checksum: (() => number) | undefined;
-  /** Pending writes in order. The first one is in progress. */
+  /** Pending writes in order. The first one is in progress. The bytes between them have been written. */
   readonly #writes: Write[] = [];
   #isWriting = false;
   #isClosed = false;
@@ -308,9 +314,13 @@ class WrittenFile implements StateFile {
   }
 
   append(bytes: Uint8Array, written = (): void => undefined): void {
-    this.#writes.push({ bytes, offset: this.bytes, written });
+    const offset = this.bytes;
     this.bytes += bytes.length;
-    if (!this.#isClosed) this.#all.waitingBytes += bytes.length;
+    if (this.#all.waitingBytes >= WAITING_BYTES_MAX && this.#writeNow(bytes, offset)) written();
+    else {
+      this.#writes.push({ bytes, offset, written });
+      if (!this.#isClosed) this.#all.waitingBytes += bytes.length;
+    }
     this.#write();
   }
 
@@ -318,14 +328,21 @@ class WrittenFile implements StateFile {
     const end = Math.min(offset + length, this.bytes);
     const [first] = this.#writes;
     if (first === undefined || end <= first.offset) return this.#readWritten(offset, end - offset);
-    const waiting = this.#writes.flatMap(({ bytes, offset: start }) =>
-      start + bytes.length <= offset || start >= end
-        ? []
-        : [bytes.subarray(Math.max(0, offset - start), end - start)],
+    const waiting = this.#writes.filter(
+      ({ bytes, offset: start }) => start < end && start + bytes.length > offset,
     );
+    if (waiting.length === 0) return this.#readWritten(offset, Math.max(0, end - offset));
     // Always copy, because the writer reuses its buffer once it is written.
-    if (offset >= first.offset) return Buffer.concat(waiting);
-    return Buffer.concat([this.#readWritten(offset, first.offset - offset), ...waiting]);
+    const target = Buffer.allocUnsafe(end - offset);
+    let at = offset;
+    for (const { bytes, offset: start } of waiting) {
+      if (at < start) target.set(this.#readWritten(at, start - at), at - offset);
+      at = Math.max(at, start);
+      target.set(bytes.subarray(at - start, end - start), at - offset);
+      at = start + bytes.length;
+    }
+    if (at < end) target.set(this.#readWritten(at, end - at), at - offset);
+    return target;
   }
 
   settle(done: Done): void {
@@ -349,6 +366,18 @@ class WrittenFile implements StateFile {
     return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(offset, length);
   }
 
+  /** Returns false if the write fails. It then has to wait in the queue, which reports the error and retries. */
+  #writeNow(bytes: Uint8Array, offset: number): boolean {
+    if (typeof this.#file === 'function' || this.#isClosed || bytes.length === 0) return false;
+    try {
+      this.#file.writeSync([bytes], offset);
+    } catch {
+      return false;
+    }
+    this.#unsyncedBytes += bytes.length;
+    return true;
+  }
+
   #write(): void {
     if (this.#isWriting || this.#isClosed) return;
     try {
@@ -359,7 +388,8 @@ class WrittenFile implements StateFile {
     const file = this.#file;
     const [next] = this.#writes;
     const isDue = this.#unsyncedBytes >= SYNC_BYTES || (next === undefined && this.#settling.length > 0);
-    if (isDue && this.#unsyncedBytes > 0) return file.sync(this.#begin((error) => this.#synced(error)));
+    const syncedBytes = this.#unsyncedBytes;
+    if (isDue && syncedBytes > 0) return file.sync(this.#begin((error) => this.#synced(syncedBytes, error)));
     if (next === undefined) return this.#settled(null);
     const done = this.#begin((error) => this.#written(next, error));
     if (next.bytes.length === 0) file.sync(done);
@@ -387,12 +417,13 @@ class WrittenFile implements StateFile {
     this.#write();
   }
 
-  #synced(error: Error | null): void {
+  /** A sync does not cover the blocking writes since it began. */
+  #synced(bytes: number, error: Error | null): void {
     if (error !== null) {
       this.#syncError = new Error(`cannot sync a state file: ${error.message}`);
       return this.#settled(this.#syncError);
     }
-    this.#unsyncedBytes = 0;
+    this.#unsyncedBytes -= bytes;
     this.#write();
   }
 

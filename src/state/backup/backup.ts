@@ -5,14 +5,8 @@ import { decodeLease, leaseKey } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
-import {
-  changeRecord,
-  collectionId,
-  recordExpiresAtMs,
-  recordLease,
-  recordVersion,
-} from '../keys/records.ts';
-import { pagesOf } from '../redis/pages.ts';
+import { changeRecord, recordExpiresAtMs, recordLease, recordVersion } from '../keys/records.ts';
+import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from '../state-header.ts';
 import { withValues } from '../values/saved-values.ts';
@@ -88,8 +82,7 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
       yield entry[1].length;
       continue;
     }
-    const id = collectionId(live[1]);
-    if (id !== 0) yield* state.range(pagesOf(id));
+    yield* livePages(state, live[1]);
     yield live;
   }
   yield* accessEntries(state);

@@ -225,7 +225,12 @@ export class Restore {
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
     const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
-      return hasRedis && key.length === PAGE_KEY_BYTES && isId(collectionOfPage(key)) && isWholePage(record);
+      return (
+        hasRedis &&
+        key.length === PAGE_KEY_BYTES &&
+        isId(collectionOfPage(key)) &&
+        isWholePage(record, this.#parts.redis.pages.hasSizes)
+      );
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);
     if (collectionType(record) !== undefined && !(hasRedis && isId(collectionId(record)))) return false;
     return (

@@ -46,6 +46,9 @@ export class Release3Work extends Work {
 
   override compiled(): void {}
 
+  /** Only the finished reply is checked. */
+  override collect(): void {}
+
   override describe(reason: Aborted): string {
     if (!(reason instanceof LimitExceeded)) return reason.message;
     if (reason.setting === 'redisScriptBytesMax')

@@ -7,19 +7,22 @@
  *     24  the last page number, `meta`, and the trees (`tree.ts`)
  *
  * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
+ * Only a request that outgrows its working set (`working-set.ts`) writes pages earlier, under numbers that nothing stored refers to.
  */
 import { bufferOf } from '../../base/buffer-of.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
-import { hashText, Malformed, Reader, sortable32, Writer } from '../../api/redis/encoding.ts';
+import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
 import type { PageStore } from './pages.ts';
-import { bytesOfNode, copyNode, decodeNode, Tree, type Node, type Pages } from './tree.ts';
-import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
+import { copyNode, decodeNode, ENTRY_OVERHEAD_BYTES, memoryOf, ownBytesOf, type Node } from './node.ts';
+import { Tree, type Pages } from './tree.ts';
+import { Aborted, costOfPage, type Work } from './work.ts';
+import type { PageHolder } from './working-set.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
 
-export class Collection implements Pages {
+export class Collection implements Pages, PageHolder {
   readonly type: CollectionType;
   readonly work: Work;
   /** What the type stores apart from its trees. */
@@ -30,13 +33,19 @@ export class Collection implements Pages {
   /** The decoded `meta` of a stream, which is kept so that it is decoded once. */
   view: object | undefined = undefined;
   #lastPage = 0;
+  /** Pages with higher numbers have been created by the current request. */
+  #lastCommittedPage = 0;
   readonly #store: PageStore;
   /** Null until there is a page. Most collections never have one. */
   #nodes: Map<number, Node> | null = null;
   /** A page that is listed here but not in `#nodes` has been freed. */
   #changed: Set<number> | null = null;
-  /** The pages that the current request has created or has been charged for. */
-  #used: Set<number> | null = null;
+  /** The pages that the current request has created or has been charged for, with the value of `#drops` at that time. */
+  #used: Map<number, number> | null = null;
+  /** How often the unchanged pages have been dropped. */
+  #drops = 0;
+  /** The branches that have been cut off with everything below them. */
+  #detached: (readonly [page: number, height: number])[] | null = null;
 
   /** Without a record, the collection is empty. */
   constructor(type: CollectionType, store: PageStore, work: Work, record?: Uint8Array) {
@@ -47,7 +56,7 @@ export class Collection implements Pages {
       record && new Reader(bufferOf(rawValue(record)).toString('latin1', COLLECTION.headerBytes));
     if (record !== undefined && reader !== undefined) {
       this.id = collectionId(record);
-      this.#lastPage = reader.number();
+      this.#lastPage = this.#lastCommittedPage = reader.number();
       this.meta = reader.text();
     }
     this.trees = [new Tree(this, reader)];
@@ -62,6 +71,14 @@ export class Collection implements Pages {
     return this.trees.reduce((sum, { bytes }) => sum + bytes, this.meta.length);
   }
 
+  get hasSizes(): boolean {
+    return this.#store.hasSizes;
+  }
+
+  get workingSetBytes(): number {
+    return this.#store.workingSetBytes;
+  }
+
   /** Prepares the decoded collection for another request, which is charged as if it had decoded the record itself. */
   reopen(): this {
     this.#used = null;
@@ -73,36 +90,90 @@ export class Collection implements Pages {
     let node = this.#nodes?.get(page);
     let readBytes = 0;
     if (node === undefined) {
-      const bytes = this.#store.read(this.id, page);
-      if (bytes === undefined) throw new Malformed();
-      node = decodeNode(new Reader(textOf(bytes)), page);
+      const bytes = this.#read(page);
+      node = this.#decode(bytes, page);
       (this.#nodes ??= new Map()).set(page, node);
       readBytes = bytes.length;
     }
-    const used = (this.#used ??= new Set());
-    if (used.has(page)) return node;
-    used.add(page);
-    this.work.usePage({
-      isLeaf: node.isLeaf,
-      entries: node.keys.length,
-      bytes: bytesOfNode(node),
-      readBytes,
-    });
+    const used = (this.#used ??= new Map());
+    const usedAt = used.get(page);
+    if (usedAt === this.#drops || this.#changed?.has(page) === true) return node;
+    used.set(page, this.#drops);
+    const [entries, bytes] = [node.keys.length, ownBytesOf(node)];
+    this.work.workingSet.loaded(this, bytes + ENTRY_OVERHEAD_BYTES * entries);
+    // A page that the request has dropped costs work again, but earns none.
+    if (usedAt === undefined) this.work.usePage({ isLeaf: node.isLeaf, entries, bytes, readBytes });
+    else this.work.charge(costOfPage(entries, bytes));
     return node;
   }
 
+  peek(page: number): Node {
+    return this.#nodes?.get(page) ?? this.#decode(this.#read(page), page);
+  }
+
   save(node: Node): boolean {
-    if (node.page === 0) (this.#used ??= new Set()).add((node.page = ++this.#lastPage));
+    const { workingSet } = this.work;
+    const changed = (this.#changed ??= new Set());
+    const isScheduled = changed.has(node.page);
+    if (!isScheduled) {
+      workingSet.changed(this, node.page === 0 ? 0 : memoryOf(node));
+      // A committed page must not be overwritten before the request commits, so it can only be spilled under a new number.
+      if (workingSet.hasSpilled && node.page <= this.#lastCommittedPage) this.free(node);
+      if (node.page === 0) (this.#used ??= new Map()).set((node.page = ++this.#lastPage), this.#drops);
+      changed.add(node.page);
+    }
     (this.#nodes ??= new Map()).set(node.page, node);
-    const { size } = (this.#changed ??= new Set());
-    return this.#changed.add(node.page).size > size;
+    return !isScheduled;
   }
 
   free(node: Node): void {
-    if (node.page === 0) return;
-    this.#nodes?.delete(node.page);
-    (this.#changed ??= new Set()).add(node.page);
+    if (node.page !== 0) this.detach(node.page, 0);
     node.page = 0;
+  }
+
+  detach(page: number, height: number): void {
+    if (height > 0) (this.#detached ??= []).push([page, height]);
+    else {
+      this.#nodes?.delete(page);
+      (this.#changed ??= new Set()).add(page);
+    }
+  }
+
+  shrink(): void {
+    if (this.hasSizes && !this.work.workingSet.shrink(this.workingSetBytes))
+      throw new Aborted(
+        'ERR the data is too large to be sorted by a read-only command: store the result in a key instead',
+      );
+  }
+
+  dropUnchanged(): void {
+    this.#drops++;
+    for (const page of this.#nodes?.keys() ?? [])
+      if (this.#changed?.has(page) !== true) this.#nodes?.delete(page);
+  }
+
+  spill(): void {
+    for (const page of this.#changed ?? []) {
+      if (page <= this.#lastCommittedPage) continue;
+      this.#store.spill((this.id ||= ++this.#store.lastId), page, this.#nodes?.get(page) ?? null);
+      this.#changed?.delete(page);
+    }
+  }
+
+  removeUncommitted(): void {
+    if (this.id === 0) return;
+    for (let page = this.#lastCommittedPage + 1; page <= this.#lastPage; page++)
+      this.#store.spill(this.id, page, null);
+  }
+
+  #read(page: number): Uint8Array {
+    const bytes = this.#store.read(this.id, page);
+    if (bytes === undefined) throw new Malformed();
+    return bytes;
+  }
+
+  #decode(bytes: Uint8Array, page: number): Node {
+    return decodeNode(new Reader(textOf(bytes)), page, this.hasSizes);
   }
 
   /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
@@ -122,111 +193,49 @@ export class Collection implements Pages {
 
   /** Call this after `encode`, once the record is committed. */
   writePages(): void {
+    this.#lastCommittedPage = this.#lastPage;
     if (this.#changed === null) return;
     for (const page of this.id === 0 ? [] : this.#changed) {
       const node = this.#nodes?.get(page);
       // A later request may change the node and then fail.
       this.#store.write(this.id, page, node === undefined ? null : copyNode(node));
     }
-    this.#changed = null;
+    for (const [page, height] of this.#detached ?? []) this.#store.detach(this.id, page, height);
+    this.#changed = this.#detached = null;
   }
 
   copy(): Collection {
     const copy = new Collection(this.type, this.#store, this.work);
     copy.meta = this.meta;
-    for (const [index, tree] of this.trees.entries()) {
-      // Appending keeps the order of the keys, and the splits derive correct bounds from them.
-      const target = copy.trees[index] as Tree;
-      tree.scan(0, tree.count, false, (key, value) => target.insertAt(target.count, key, value));
-    }
+    for (const [index, tree] of this.trees.entries())
+      appendAll(copy.trees[index] as Tree, (add) => tree.scan(0, tree.count, false, add));
     return copy;
+  }
+
+  /** An empty list for the request's temporary data. */
+  scratch(): Collection {
+    return new Collection('list', this.#store, this.work);
   }
 }
 
-const HASHED = 'h';
-const HASH_BYTES = 4;
+/** A function that passes each of its entries to `add`. */
+export type Source<T> = (add: (key: string, value: T) => void) => void;
 
-/**
- * The first tree of a hash, set or sorted set, as a map. While it fits into one node it keeps the order of insertion, as Redis does.
- * From then on, each key starts with its hash: that makes a SCAN cursor a plain number, and keeps the keys in branches short however
- * long the members are.
- */
-export class Dictionary {
-  readonly collection: Collection;
-  readonly #tree: Tree;
+const APPENDED_AT_ONCE_BYTES = 64 * 1024;
 
-  constructor(collection: Collection) {
-    this.collection = collection;
-    this.#tree = collection.trees[0];
-  }
-
-  get size(): number {
-    return this.#tree.count;
-  }
-
-  get isHashed(): boolean {
-    return this.collection.meta === HASHED;
-  }
-
-  get(key: string): string | undefined {
-    if (this.isHashed) return this.#tree.get(this.#hashed(key));
-    const index = this.#indexOf(key);
-    return index < 0 ? undefined : this.#tree.valueAt(index);
-  }
-
-  /** Returns the previous value. */
-  set(key: string, value: string): string | undefined {
-    const tree = this.#tree;
-    if (this.isHashed) return tree.set(this.#hashed(key), value);
-    const index = this.#indexOf(key);
-    const old = index < 0 ? undefined : tree.valueAt(index);
-    if (index < 0) tree.insertAt(tree.count, key, value);
-    else tree.replaceAt(index, value);
-    if (tree.leafKeys === null) {
-      const entries = this.entries();
-      tree.remove(0, tree.count);
-      this.collection.meta = HASHED;
-      for (const entry of entries) this.set(...entry);
-    }
-    return old;
-  }
-
-  /** Returns the previous value. */
-  delete(key: string): string | undefined {
-    if (this.isHashed) return this.#tree.delete(this.#hashed(key));
-    const index = this.#indexOf(key);
-    if (index < 0) return undefined;
-    const old = this.#tree.valueAt(index);
-    this.#tree.remove(index, index + 1);
-    return old;
-  }
-
-  entries(from = 0, to = this.size): [key: string, value: string][] {
-    const entries: [string, string][] = [];
-    const skipped = this.isHashed ? HASH_BYTES : 0;
-    this.#tree.scan(from, to, false, (key, value) => entries.push([key.slice(skipped), value]));
-    return entries;
-  }
-
-  /** Returns about `count` entries whose hashes are at least `cursor`, and the cursor of the rest: 0 if there is none. */
-  page(cursor: number, count: number): { entries: [key: string, value: string][]; cursor: number } {
-    const tree = this.#tree;
-    if (!this.isHashed) return { entries: this.entries(), cursor: 0 };
-    const from = cursor > 0xffff_ffff ? this.size : tree.rank(sortable32(cursor));
-    if (from + count >= this.size) return { entries: this.entries(from), cursor: 0 };
-    // Entries with the same hash belong to one page.
-    const next = hashText(tree.keyAt(from + count - 1).slice(HASH_BYTES)) + 1;
-    const to = next > 0xffff_ffff ? this.size : tree.rank(sortable32(next));
-    return { entries: this.entries(from, to), cursor: to === this.size ? 0 : next };
-  }
-
-  #hashed(key: string): string {
-    this.collection.work.charge(costOfBytes(key.length));
-    return sortable32(hashText(key)) + key;
-  }
-
-  #indexOf(key: string): number {
-    this.collection.work.charge(COST.element + this.size + costOfComparing(key.length));
-    return (this.#tree.leafKeys as readonly string[]).indexOf(key);
-  }
+/** Adds entries at the end of a tree. Appending keeps the order of the keys, and the splits derive correct bounds from them. */
+export function appendAll(tree: Tree, source: Source<string>): void {
+  if (!tree.hasSizes) return source((key, value) => tree.insertAt(tree.count, key, value));
+  let keys: string[] = [];
+  let values: string[] = [];
+  let bytes = 0;
+  source((key, value) => {
+    keys.push(key);
+    values.push(value);
+    bytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;
+    if (bytes < APPENDED_AT_ONCE_BYTES) return;
+    tree.append(keys, values);
+    [keys, values, bytes] = [[], [], 0];
+  });
+  tree.append(keys, values);
 }

@@ -92,6 +92,8 @@ export function runCommand(db: Database, command: Command, args: readonly string
   for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
   // Checked up front, so that a command never fails after it has stored some of its arguments.
   if (command.access === 'write') for (const { length } of args) db.checkSize(length);
+  // A script drops each reply before its next command, while a block keeps them all.
+  if (db.isInScript) db.work.collected = 0;
   const reply = command.run(db, args as Args);
   // A block or a script can read one large value many times.
   if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);

@@ -268,7 +268,7 @@ test('commands are charged for work that grows faster than their arguments', () 
   const cases: Record<string, [setup: string[][], commands: string[][], msMin: number]> = {
     'claiming a wide entry repeatedly': [
       [group, ['xadd', 's', '1-1', ...times(10_000, 'a')]],
-      [['xclaim', 's', 'g', 'c', '0', ...times(20, '1-1'), 'force', 'justid']], 20],
+      [['xclaim', 's', 'g', 'c', '0', ...times(20, '1-1'), 'force']], 20],
     'looking up a long consumer name': [
       [group], [['xreadgroup', 'group', 'g', large, 'streams', ...times(20, 's'), ...times(20, '>')]], 15],
     'subtracting empty sets': [[['sadd', 's', ...numbers(300)]], [['sdiff', 's', ...times(300, 'none')]], 10],

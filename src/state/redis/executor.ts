@@ -129,6 +129,7 @@ export class RedisExecutor {
     const direct = hasShortcuts ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
     if (!hasShortcuts) this.finish();
+    work.workingSet.canSpill = true;
     const context: Context = {
       state,
       work,
@@ -156,6 +157,7 @@ export class RedisExecutor {
     let result = txn.fitsReply(value.length)
       ? this.#commit(isAborted ? null : db, success)
       : failed('deferred');
+    work.workingSet.end();
     // The slots must match the store.
     if (isAborted || result !== success || db.flushed.length > 0) this.finish();
     const blocked = isAborted ? null : blockedOf(db, request);
@@ -294,8 +296,10 @@ export class RedisExecutor {
     const result = txn.commit(success);
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
+    const { discardedCount } = state.pages;
     for (const { type, value } of changed)
       if (type !== null && value instanceof Collection) value.writePages();
+    if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
     for (const action of db.afterCommit) action();
     return result;

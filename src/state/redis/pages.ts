@@ -1,22 +1,28 @@
 /**
  * The stored pages of large collections. A page's key is the collection's id and the page number, so renaming a collection touches no
- * page. Its value is a CRC-32 and a node (`tree.ts`); the state hash covers the key and the checksum.
+ * page. Its value is a CRC-32 and a node (`node.ts`); the state hash covers the key and the checksum.
  *
  * When a record goes, for whatever reason and through whatever protocol, its id is discarded: the pages of a small collection are
- * removed at once, and those of a large one by later expire commands.
+ * removed at once, and those of a large one by later expire commands. They also remove the subtrees that a trim has detached.
+ *
+ *     discarded collection     id          → the key of the first page that may remain
+ *     detached subtree         id, page    → the height of that branch, in one byte
  */
 import { crc32 } from 'node:zlib';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { RangeOptions, SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import { RELEASE, supports } from '../../base/releases.ts';
+import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes } from '../keys/records.ts';
+import { defaultKvOptions } from '../options.ts';
 import type { StateHash } from '../state-hash.ts';
-import { Writer } from '../../api/redis/encoding.ts';
-import { encodeNode, type Node } from './tree.ts';
+import { headOf } from '../values/stand-in.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
+import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
+import { childPagesOf, decodeNode, encodeNode, KIND, type Node } from './node.ts';
 
-const CRC_BYTES = 4;
+export const CRC_BYTES = 4;
 /** Removing this much takes about as long as the write that caused it. */
 const REMOVED_AT_ONCE_BYTES = 64 * 1024;
 const REMOVED_PER_BATCH = { pages: 1_000, bytes: 4 * 1024 * 1024 } as const;
@@ -36,33 +42,85 @@ export const collectionOfPage = (key: StateKey): number => parseSortableNumber(k
 
 export const pagesOf = (id: number): RangeOptions => ({ start: pageKey(id, 0), end: pageKey(id + 1, 0) });
 
-export const isWholePage = (bytes: Uint8Array): boolean =>
-  bytes.length > CRC_BYTES && crc32(bytes.subarray(CRC_BYTES)) === readUint32(bytes, 0);
+export const numberOfPage = (key: StateKey): number => parseSortableNumber(key, 9);
 
-function encodePage(node: Node): Uint8Array {
+/**
+ * The checksum of a branch with sizes starts from 1. Release 3 would misread such a branch, and this makes it refuse a backup that
+ * contains one.
+ */
+const checksumOf = (page: Uint8Array, hasSizes: boolean): number =>
+  crc32(page.subarray(CRC_BYTES), hasSizes && page[CRC_BYTES] === KIND.branch ? 1 : 0);
+
+export const isWholePage = (bytes: Uint8Array, hasSizes: boolean): boolean =>
+  bytes.length > CRC_BYTES && checksumOf(bytes, hasSizes) === readUint32(bytes, 0);
+
+function encodePage(node: Node, hasSizes: boolean): Uint8Array {
   const writer = new Writer(CRC_BYTES);
-  encodeNode(writer, node);
+  encodeNode(writer, node, hasSizes);
   const bytes = writer.written();
-  writeUint32(bytes, 0, crc32(bytes.subarray(CRC_BYTES)));
+  writeUint32(bytes, 0, checksumOf(bytes, hasSizes));
   return bytes;
 }
 
-/** Lists a discarded collection. Its value is the key of the first page that may remain. */
-const discardedKey = (id: number): StateKey => namespaces.discarded + sortableNumber(id);
+/** The pages that a stored page refers to: none for a leaf, or for a page that is missing or malformed. */
+export function childrenOfPage(bytes: Uint8Array | undefined): number[] {
+  if (bytes === undefined || bytes[CRC_BYTES] === KIND.leaf) return [];
+  try {
+    return childPagesOf(decodeNode(new Reader(textOf(bytes.subarray(CRC_BYTES))), 0, true));
+  } catch (error) {
+    if (error instanceof Malformed) return [];
+    throw error;
+  }
+}
+
+export const discardedKey = (id: number): StateKey => namespaces.discarded + sortableNumber(id);
+
+const detachedKey = (id: number, page: number): StateKey => discardedKey(id) + sortableNumber(page);
+
+/** The range of the keys that list the detached subtrees of a collection. */
+export const detachedOf = (id: number): RangeOptions => ({
+  start: detachedKey(id, 0),
+  end: discardedKey(id + 1),
+});
+
+/** A storage without value files lacks the additional methods. */
+export type PageStorage = StateStorage & Partial<Pick<ValueStorage, 'getHead' | 'putCold'>>;
+
+export interface PageOptions {
+  /** Returns the cluster version. */
+  readonly release: () => number;
+  readonly workingSetBytes: number;
+}
+
+const LATEST: PageOptions = { release: () => RELEASE, workingSetBytes: defaultKvOptions.workingSetBytes };
+
+/** What is left of one batch of removals. */
+interface Budget {
+  pages: number;
+  bytes: number;
+}
 
 export class PageStore {
-  readonly #storage: StateStorage;
+  readonly #storage: PageStorage;
   readonly #hash: StateHash;
+  readonly #release: () => number;
+  readonly workingSetBytes: number;
   /** The highest id that a collection has had. */
   lastId = 0;
-  /** The number of discarded collections that still have pages. */
+  /** The number of discarded collections and detached subtrees that still have pages. */
   discardedCount = 0;
   /** The committed nodes that `flush` has yet to store, by collection and page. Null removes the page. */
   readonly #unwritten = new Map<number, Map<number, Node | null>>();
 
-  constructor(storage: StateStorage, hash: StateHash) {
+  constructor(storage: PageStorage, hash: StateHash, { release, workingSetBytes } = LATEST) {
     this.#storage = storage;
     this.#hash = hash;
+    this.#release = release;
+    this.workingSetBytes = workingSetBytes;
+  }
+
+  get hasSizes(): boolean {
+    return supports(this.#release(), 'sizedBranches');
   }
 
   /** Returns the encoded node, or undefined if the page does not exist. */
@@ -78,6 +136,16 @@ export class PageStore {
     else pages.set(page, node);
   }
 
+  /** Stores or removes a page of an uncommitted request at once, and keeps it out of memory if possible. */
+  spill(id: number, page: number, node: Node | null): void {
+    this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes), true);
+  }
+
+  /** Lists a branch that nothing refers to any more, so that expire commands remove it with everything below it. */
+  detach(id: number, page: number, height: number): void {
+    this.#list(detachedKey(id, page), Uint8Array.of(height));
+  }
+
   /** Stores each page once, however often it was written. */
   flush(): void {
     for (const id of this.#unwritten.keys()) this.#flush(id);
@@ -85,77 +153,81 @@ export class PageStore {
 
   #flush(id: number): void {
     for (const [page, node] of this.#unwritten.get(id) ?? [])
-      this.replace(pageKey(id, page), node && encodePage(node));
+      this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes));
     this.#unwritten.delete(id);
   }
 
-  replace(key: StateKey, bytes: Uint8Array | null): void {
-    const old = this.#storage.get(key, true);
+  replace(key: StateKey, bytes: Uint8Array | null, isCold = false): void {
+    const storage = this.#storage;
+    // The checksum is enough, which spares reading a value file.
+    const old = storage.getHead ? headOf(storage.getHead(key, true)) : storage.get(key, true);
     if (old !== undefined) this.#hash.removeEntry(key, old.subarray(0, CRC_BYTES));
     if (bytes !== null) {
       this.#hash.addEntry(key, bytes.subarray(0, CRC_BYTES));
-      this.#storage.put(key, bytes);
-    } else if (old !== undefined) this.#storage.delete(key);
+      if (isCold && storage.putCold) storage.putCold(key, bytes);
+      else storage.put(key, bytes);
+    } else if (old !== undefined) storage.delete(key);
   }
 
   /** `bytes` is the size of the collection's contents. */
   discard(id: number, bytes: number): void {
     // Only this collection: the others have been charged for one rewrite of their pages.
     this.#flush(id);
-    const next =
-      bytes > REMOVED_AT_ONCE_BYTES
-        ? pageKey(id, 0)
-        : this.#remove(id, pageKey(id, 0), { ...REMOVED_PER_BATCH });
-    if (next !== null) this.#list(id, next);
+    if (bytes > REMOVED_AT_ONCE_BYTES || this.#hasDetached(id))
+      this.#list(discardedKey(id), bytesOf(pageKey(id, 0)));
+    else this.#removeCollection(id, pageKey(id, 0), { ...REMOVED_PER_BATCH });
   }
 
-  /** Removes one batch of the pages of discarded collections. */
+  /** Removes one batch of the pages of discarded collections and detached subtrees. */
   removeDiscarded(): void {
     const budget = { ...REMOVED_PER_BATCH };
     const limit = Math.min(this.discardedCount, budget.pages);
-    for (const [key, cursor] of [...this.#storage.range({ ...prefixRange(namespaces.discarded), limit })]) {
-      const id = parseSortableNumber(key, 1);
-      const next = this.#remove(id, textOf(cursor), budget);
-      this.#list(id, next);
-      if (next !== null) return;
+    for (const [key, value] of [...this.#storage.range({ ...prefixRange(namespaces.discarded), limit })]) {
+      const id = collectionOfPage(key);
+      if (key.length === PAGE_KEY_BYTES) {
+        this.#removeSubtree(id, numberOfPage(key), value[0] ?? 0, budget);
+        this.#list(key, undefined);
+        if (budget.pages <= 0) return;
+      } else if (!this.#removeCollection(id, textOf(value), budget)) return;
     }
   }
 
-  /** Removes pages from `start` on. Returns the key of the first page that the budget did not cover, or null. */
-  #remove(id: number, start: StateKey, budget: { pages: number; bytes: number }): StateKey | null {
+  #hasDetached(id: number): boolean {
+    return this.discardedCount > 0 && [...this.#storage.range({ ...detachedOf(id), limit: 1 })].length > 0;
+  }
+
+  /** Removes pages from `start` on. If the budget does not cover them all, it lists the rest and returns false. */
+  #removeCollection(id: number, start: StateKey, budget: Budget): boolean {
     const keys: StateKey[] = [];
-    let next: StateKey | null = null;
+    let next: Uint8Array | undefined;
     for (const [key, bytes] of this.#storage.range({ ...pagesOf(id), start })) {
       if (budget.pages-- <= 0 || budget.bytes <= 0) {
-        next = key;
+        next = bytesOf(key);
         break;
       }
       budget.bytes -= bytes.length;
       keys.push(key);
     }
     for (const key of keys) this.replace(key, null);
-    return next;
+    if (next !== undefined || this.discardedCount > 0) this.#list(discardedKey(id), next);
+    return next === undefined;
   }
 
-  #list(id: number, next: StateKey | null): void {
-    const key = discardedKey(id);
-    const bytes = next === null ? undefined : bytesOf(next);
-    const existed = this.#hash.replaceEntry(this.#storage, key, bytes);
-    this.discardedCount += Number(next !== null) - Number(existed);
-  }
-}
-
-/** Adds all pages to a hash. Throws `STORE_DAMAGED` for a corrupt page, or one that neither a record (`owners`) nor the list of discarded collections accounts for. */
-export function checkPages(state: SavedState, hash: StateHash, owners: ReadonlySet<number>): void {
-  for (const [key, bytes] of state.range(prefixRange(namespaces.discarded))) hash.addEntry(key, bytes);
-  for (const [key, bytes] of state.range(prefixRange(namespaces.page))) {
-    const id = collectionOfPage(key);
-    const isOwned = owners.has(id) || state.get(discardedKey(id)) !== undefined;
-    if (!isOwned || !isWholePage(bytes)) {
-      const fault = isOwned ? 'is damaged' : 'belongs to no key';
-      const message = `a stored page of collection ${id} ${fault}: rebuild this server from the others`;
-      throw new KvraftError('STORE_DAMAGED', message);
+  /** Reads only branches, and lists those that the budget does not cover. The pages are gone if their collection was discarded. */
+  #removeSubtree(id: number, page: number, height: number, budget: Budget): void {
+    const key = pageKey(id, page);
+    const children = height === 0 ? [] : childrenOfPage(this.#storage.get(key, true));
+    this.replace(key, null);
+    budget.pages--;
+    for (const child of children) {
+      if (height > 1 && budget.pages <= 0) this.detach(id, child, height - 1);
+      else this.#removeSubtree(id, child, height - 1, budget);
     }
-    hash.addEntry(key, bytes.subarray(0, CRC_BYTES));
+  }
+
+  /** Writes an entry of the list of what remains to be removed, or deletes it if `value` is undefined. */
+  #list(key: StateKey, value: Uint8Array | undefined): void {
+    const existed = this.#hash.replaceEntry(this.#storage, key, value);
+    this.discardedCount += Number(value !== undefined) - Number(existed);
   }
 }

@@ -1,15 +1,16 @@
 /** A sorted set: a dictionary from members to scores, and a tree whose keys are a score followed by a member. */
-import { Dictionary, type Collection } from './collection.ts';
+import type { Collection } from './collection.ts';
+import { Dictionary } from './dictionary.ts';
 import { parseSortable32, sortable32 } from '../../api/redis/encoding.ts';
 import type { Tree } from './tree.ts';
 
 export type Scored = readonly [member: string, score: number];
 
-const SCORE_BYTES = 8;
+export const SCORE_BYTES = 8;
 const bits = new DataView(new ArrayBuffer(SCORE_BYTES));
 
 /** Eight bytes that sort like the score: its IEEE 754 bits with the sign flipped, and for a negative score all others too. */
-function encodeScore(score: number, step = 0): string {
+export function encodeScore(score: number, step = 0): string {
   bits.setFloat64(0, score === 0 ? 0 : score);
   const mask = score < 0 ? -1 : 0;
   const low = ((bits.getInt32(4) ^ mask) >>> 0) + step;
@@ -69,23 +70,55 @@ export class SortedSet {
     let low = 0;
     for (let high = this.size; low < high;) {
       const middle = (low + high) >>> 1;
-      if ((this.range(middle, middle + 1)[0] as Scored)[0] < text) low = middle + 1;
-      else high = middle;
+      this.scan(middle, middle + 1, false, (member) => {
+        if (member < text) low = middle + 1;
+        else high = middle;
+      });
     }
     return low;
   }
 
+  /** Visits the members with these ranks. */
+  scan(from: number, to: number, isReverse: boolean, visit: (member: string, score: number) => void): void {
+    this.#order.scan(from, to, isReverse, (key) => {
+      visit(key.slice(SCORE_BYTES), decodeScore(key));
+    });
+  }
+
+  /** The members with these ranks, for a reply. */
   range(from: number, to: number, isReverse = false): Scored[] {
     const found: Scored[] = [];
-    this.#order.scan(from, to, isReverse, (key) => found.push([key.slice(SCORE_BYTES), decodeScore(key)]));
+    this.scan(from, to, isReverse, (member, score) => {
+      this.#order.work.collect(member.length);
+      found.push([member, score]);
+    });
     return found;
   }
 
+  /** Removes the members with these ranks. */
+  remove(from: number, to: number): void {
+    if (this.members.isFasterToScan(to - from)) this.#deleteMembers(from, to);
+    else this.scan(from, to, false, (member) => this.members.delete(member));
+    this.#order.remove(from, to);
+  }
+
   /** Removes and returns the members with these ranks. */
-  remove(from: number, to: number, isReverse = false): Scored[] {
+  pop(from: number, to: number, isReverse: boolean): Scored[] {
     const removed = this.range(from, to, isReverse);
-    for (const [member] of removed) this.members.delete(member);
+    if (this.members.isFasterToScan(to - from)) this.#deleteMembers(from, to);
+    else for (const [member] of removed) this.members.delete(member);
     this.#order.remove(from, to);
     return removed;
+  }
+
+  /** Deletes the members with these ranks from the dictionary, in one pass over it. */
+  #deleteMembers(from: number, to: number): void {
+    const [first, last] = [this.#order.keyAt(from), this.#order.keyAt(to - 1)];
+    const [low, high] = [first.slice(0, SCORE_BYTES), last.slice(0, SCORE_BYTES)];
+    this.members.deleteWhere(
+      (member, score) =>
+        (score === low ? score + member >= first : score > low) &&
+        (score === high ? score + member <= last : score < high),
+    );
   }
 }

@@ -10,7 +10,7 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
 import type { StateHash } from '../state-hash.ts';
 import { encodeNumber, hashText, Reader } from '../../api/redis/encoding.ts';
-import { PageStore } from './pages.ts';
+import { PageStore, type PageOptions, type PageStorage } from './pages.ts';
 import { PubSub } from './pubsub.ts';
 import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from '../../api/redis/request.ts';
 
@@ -47,10 +47,10 @@ export class RedisState {
   /** True if this server has an audit log, and needs to know the keys that each request used. */
   isAudited = false;
 
-  constructor(storage: StateStorage, hash: StateHash) {
+  constructor(storage: PageStorage, hash: StateHash, options?: PageOptions) {
     this.#storage = storage;
     this.#hash = hash;
-    this.pages = new PageStore(storage, hash);
+    this.pages = new PageStore(storage, hash, options);
     this.pubsub = new PubSub(storage, hash);
   }
 

@@ -48,6 +48,9 @@ export function boundId(text: string | undefined, end: 'start' | 'end'): StreamI
 
 export const formatId = (id: StreamId): string => `${id >> 64n}-${id & PART_MAX}`;
 
+/** Examining this many entries in order takes about as long as looking up one. */
+const FILTERED_PER_LOOKUP = 16;
+
 const ID_BYTES = 16;
 const idBytes = Buffer.alloc(ID_BYTES);
 const bits = new DataView(idBytes.buffer);
@@ -169,9 +172,11 @@ export class Stream {
     this.save();
   }
 
-  entry(id: StreamId): Entry {
+  /** With `isIdOnly`, the caller only needs to know whether the fields are null. */
+  entry(id: StreamId, isIdOnly = false): Entry {
     const value = this.#entries.get(encodeId(id));
-    return { id, fields: value === undefined ? null : this.#fieldsOf(value) };
+    if (value === undefined) return { id, fields: null };
+    return { id, fields: isIdOnly && this.#collection.hasSizes ? [] : this.#fieldsOf(value) };
   }
 
   range(first: StreamId, last: StreamId, count: number, isReverse = false): Entry[] {
@@ -286,7 +291,9 @@ export class Stream {
   }
 
   deleteConsumer(group: Group, consumer: Consumer): void {
-    for (const { id } of this.pending(group, consumer, 0n, ID_MAX, Infinity)) this.acknowledge(group, id);
+    if (this.#collection.hasSizes) this.#removeOwned(group, consumer);
+    else
+      for (const { id } of this.pending(group, consumer, 0n, ID_MAX, Infinity)) this.acknowledge(group, id);
     this.#consumers.delete(prefixOf(group) + consumer.name);
   }
 
@@ -312,9 +319,15 @@ export class Stream {
   ): Delivery[] {
     const tree = consumer ? this.#owned : this.#pending;
     const found: Delivery[] = [];
-    tree.scan(...span(tree, prefixOf(consumer ?? group), first, last), false, (key) => {
-      const delivery = this.delivery(group, decodeId(key)) as Delivery;
-      return found.length < count && (delivery.atMs > untilMs || found.push(delivery) < count);
+    tree.scan(...span(tree, prefixOf(consumer ?? group), first, last), false, (key, value) => {
+      const isAtHand = tree === this.#pending && this.#collection.hasSizes;
+      const reader = new Reader(
+        isAtHand ? value : (this.#pending.get(prefixOf(group) + key.slice(-ID_BYTES)) as string),
+      );
+      const [consumer, atMs] = [reader.text(), reader.number()];
+      if (found.length < count && atMs <= untilMs)
+        found.push({ id: decodeId(key), consumer, atMs, count: reader.number() });
+      return found.length < count;
     });
     return found;
   }
@@ -344,7 +357,22 @@ export class Stream {
     return true;
   }
 
+  /** Removes the pending entries of a consumer. Those of its group are in the order of their ids, so they cannot be cut off at once. */
+  #removeOwned(group: Group, consumer: Consumer): void {
+    const prefix = prefixOf(group);
+    const [from, to] = span(this.#owned, prefixOf(consumer), 0n, ID_MAX);
+    const [first, end] = span(this.#pending, prefix, 0n, ID_MAX);
+    const name = encodeText(consumer.name);
+    if (to - from === end - first) this.#pending.remove(first, end);
+    else if ((to - from) * FILTERED_PER_LOOKUP > end - first)
+      this.#pending.removeWhere(first, end, (_key, value) => value.startsWith(name));
+    else this.#owned.scan(from, to, false, (key) => this.#pending.delete(prefix + key.slice(-ID_BYTES)));
+    this.#owned.remove(from, to);
+  }
+
+  /** Decodes the fields of an entry for a reply. */
   #fieldsOf(value: string): string[] {
+    this.#collection.work.collect(value.length);
     const reader = new Reader(value);
     const fields = reader.list(() => reader.text());
     this.#collection.work.charge(50 + 10 * fields.length);

@@ -24,6 +24,7 @@ class Stored {
     this.#record = encodeRecord({ ...view, type: 'list' });
     collection.writePages();
     this.#pages.flush();
+    while (this.#pages.discardedCount > 0) this.#pages.removeDiscarded();
     assert.equal(collection.work.used, used, 'work that is charged while committing can abort nothing');
     return used;
   }

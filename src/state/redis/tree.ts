@@ -2,14 +2,11 @@
  * A counted B+ tree: the one structure behind every Redis collection. Entries are found by key or by index in O(log n), so the same
  * tree is a sorted map or, with empty keys, a list. A small root is stored inline, in the key's record; any other node is a page.
  *
- *     node     kind (0 leaf, 1 branch), number of entries, and for each entry its key and then
- *              in a leaf: the value
- *              in a branch: the child's page number and entry count
- *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node
- *
- * Numbers and text are as in `encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
+ *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`node.ts`)
  */
 import { Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
+import { childFor, countOf, decodeNode, emptyLeaf, encodeNode, ownBytesOf, removeEntries } from './node.ts';
+import { ENTRY_OVERHEAD_BYTES, type Child, type Node } from './node.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
@@ -20,27 +17,21 @@ const ENTRIES_MIN = 16;
 const NODE_BYTES_MAX = 4 * 1024;
 const DEPTH_MAX = 64;
 
-interface Child {
-  readonly page: number;
-  readonly count: number;
-}
-
-export interface Node {
-  /** 0 for an inline root. */
-  page: number;
-  readonly isLeaf: boolean;
-  readonly keys: string[];
-  /** Strings in a leaf, and children in a branch. */
-  readonly values: (string | Child)[];
-}
-
 /** The pages of one collection, with its uncommitted changes. */
 export interface Pages {
   readonly work: Work;
+  /** True if branches store the sizes of their children, and subtrees can be detached. */
+  readonly hasSizes: boolean;
   load(page: number): Node;
-  /** Schedules the node for writing, and gives it a page number if it has none. Returns false if it was already scheduled. */
+  /** Like `load`, but neither keeps the node nor charges for it. */
+  peek(page: number): Node;
+  /** Schedules the node for writing, which can give it a new page number. Returns false if it was already scheduled. */
   save(node: Node): boolean;
   free(node: Node): void;
+  /** Frees a subtree without loading it. The height of a leaf is 0. */
+  detach(page: number, height: number): void;
+  /** Limits the memory that the request's pages take. Afterwards, `load` can return a new object for a page. */
+  shrink(): void;
 }
 
 /** A position in one node on the way from the root to an entry. */
@@ -62,7 +53,7 @@ export class Tree {
     this.count = reader?.number() ?? 0;
     if (reader === undefined || this.count === 0) return;
     this.bytes = reader.number();
-    this.#storedRoot = reader.number() || decodeNode(reader, 0);
+    this.#storedRoot = reader.number() || decodeNode(reader, 0, false);
     this.reopen();
   }
 
@@ -91,8 +82,28 @@ export class Tree {
     writer.number(this.count);
     if (this.count === 0) return;
     writer.number(this.bytes);
-    writer.number(typeof root === 'number' ? root : root.page);
-    if (typeof root !== 'number' && root.page === 0) encodeNode(writer, root);
+    writer.number(this.rootPage);
+    if (typeof root !== 'number' && root.page === 0) encodeNode(writer, root, false);
+  }
+
+  /** The page number of a stored root; 0 if it is inline. */
+  get rootPage(): number {
+    const root = this.#storedRoot;
+    return typeof root === 'number' ? root : root.page;
+  }
+
+  get work(): Work {
+    return this.#pages.work;
+  }
+
+  /** See `Pages.hasSizes`. */
+  get hasSizes(): boolean {
+    return this.#pages.hasSizes;
+  }
+
+  /** An estimate of the number of leaves, which assumes that they are full. */
+  get leafCount(): number {
+    return Math.min(this.count, Math.ceil(Math.max(this.count / ENTRIES_MAX, this.bytes / NODE_BYTES_MAX)));
   }
 
   /** The keys in order, if all entries are in one node; otherwise null. */
@@ -144,20 +155,66 @@ export class Tree {
     this.#splice(this.#seekIndex(index), 0, key, value);
   }
 
+  /** Adds entries at the end, with one descent for each leaf that they fill. In a tree that is searched by key, they must be the highest. */
+  append(keys: readonly string[], values: readonly string[]): void {
+    for (let next = 0; next < keys.length;) {
+      const path = this.#seekIndex(this.count);
+      const { node: leaf } = last(path);
+      const edge = this.#edgeOf(path);
+      const entriesMax = path.length === 1 ? ROOT_ENTRIES_MAX : ENTRIES_MAX;
+      const [first, bytesBefore] = [next, ownBytesOf(leaf)];
+      let bytes = bytesBefore;
+      // The last entry makes the leaf overfull, so the split moves it to a new leaf.
+      do {
+        const [key, value] = [keys[next] as string, values[next++] as string];
+        leaf.keys.push(key);
+        leaf.values.push(value);
+        bytes += key.length + value.length;
+      } while (next < keys.length && leaf.keys.length <= entriesMax && bytes <= NODE_BYTES_MAX);
+      this.#pages.work.charge(COST.element * (next - first));
+      this.#countAdded(next - first, bytes - bytesBefore);
+      this.#propagate(path, next - first, bytes - bytesBefore, edge === null ? null : 'last');
+    }
+  }
+
   replaceAt(index: number, value: string): void {
     const path = this.#seekIndex(index);
     const { node, at } = last(path);
     this.#splice(path, 1, node.keys[at], value);
   }
 
-  /** Removes the entries from index `from` up to, but not including, `to`. */
+  /** Removes the entries from index `from` up to, but not including, `to`. It loads only the pages at both ends of the range. */
   remove(from: number, to: number): void {
     for (let left = to - from; left > 0;) {
       const path = this.#seekIndex(from);
       const removed = Math.min(left, available(last(path), false));
+      if (removed < left && this.#pages.hasSizes) return this.#removeSubtrees(from, to, path.length - 1);
       this.#splice(path, removed);
       left -= removed;
     }
+  }
+
+  /** Removes the entries from index `from` up to `to` that `isRemoved` selects, and returns their number. It must not use the tree. */
+  removeWhere(from: number, to: number, isRemoved: (key: string, value: string) => boolean): number {
+    const countBefore = this.count;
+    for (let left = to - from; left > 0;) {
+      const path = this.#seekIndex(to - left - (countBefore - this.count));
+      const step = last(path);
+      const { keys, values } = step.node;
+      const end = step.at + Math.min(left, available(step, false));
+      let [keptEnd, removedBytes] = [step.at, 0];
+      for (let at = step.at; at < end; at++) {
+        const [key, value] = [keys[at] as string, values[at] as string];
+        this.#pages.work.charge(COST.element + costOfComparing(key.length + value.length));
+        if (isRemoved(key, value)) removedBytes += key.length + value.length;
+        else [keys[keptEnd], values[keptEnd++]] = [key, value];
+      }
+      left -= end - step.at;
+      if (keptEnd === end) continue;
+      removeEntries(step.node, keptEnd, end - keptEnd);
+      this.#propagate(path, keptEnd - end, -removedBytes, null);
+    }
+    return countBefore - this.count;
   }
 
   /** Visits the entries from index `from` up to `to`, until `visit` returns false. It must not change the tree. */
@@ -217,6 +274,7 @@ export class Tree {
   }
 
   #descend(choose: (node: Node) => number): Step[] {
+    this.#pages.shrink();
     const path: Step[] = [];
     for (let node = this.#root; path.length < DEPTH_MAX;) {
       const at = choose(node);
@@ -233,24 +291,40 @@ export class Tree {
     const { node: leaf, at } = last(path);
     const growth = (key === undefined ? 0 : 1) - removed;
     const edge = growth <= 0 ? null : this.#edgeOf(path);
+    let bytes = 0;
     for (let i = at; i < at + removed; i++)
-      this.bytes -= (leaf.keys[i] as string).length + (leaf.values[i] as string).length;
-    this.count += growth;
-    let lengthBefore = leaf.keys.length;
+      bytes -= (leaf.keys[i] as string).length + (leaf.values[i] as string).length;
     if (key === undefined) removeEntries(leaf, at, removed);
     else {
       leaf.keys.splice(at, removed, key);
       leaf.values.splice(at, removed, value);
-      this.bytes += key.length + value.length;
-      // A request can store many copies of an element that it has loaded once.
-      this.#pages.work.charge(costOfBytes(key.length + value.length));
+      bytes += key.length + value.length;
+      this.#countAdded(1, key.length + value.length);
     }
+    this.#propagate(path, growth, bytes, edge);
+  }
+
+  #countAdded(count: number, bytes: number): void {
+    const { work } = this.#pages;
+    work.workingSet.changedBytes += bytes + ENTRY_OVERHEAD_BYTES * count;
+    // A request can store many copies of an element that it has loaded once.
+    work.charge(costOfBytes(bytes));
+  }
+
+  /** Updates and rebalances the nodes on a path, after its leaf has grown by this many entries and bytes. */
+  #propagate(path: readonly Step[], growth: number, bytes: number, edge: Edge): void {
+    this.count += growth;
+    this.bytes += bytes;
+    let lengthBefore = last(path).node.keys.length - growth;
     for (let depth = path.length - 1; depth > 0; depth--) {
       const { node } = path[depth] as Step;
       const parent = path[depth - 1] as Step;
       const parentLength = parent.node.keys.length;
-      addToCount(parent.node, parent.at, growth);
+      const old = parent.node.values[parent.at] as Child;
       this.#save(node);
+      // An entry of release 3 gets its size as soon as the sizes below it are known.
+      const size = Number.isNaN(old.bytes) ? childFor(node).bytes : old.bytes + bytes;
+      parent.node.values[parent.at] = { page: node.page, count: old.count + growth, bytes: size };
       if (node.keys.length === 0) {
         this.#pages.free(node);
         removeEntries(parent.node, parent.at, 1);
@@ -259,6 +333,61 @@ export class Tree {
       lengthBefore = parentLength;
     }
     this.#rebalanceRoot(edge);
+  }
+
+  #removeSubtrees(from: number, to: number, height: number): void {
+    const root = this.#root;
+    const cut: Cut = { bytes: 0, subtrees: [] };
+    this.#cut(root, height, from, to, cut);
+    this.count -= to - from;
+    // Subtrees of release 3 have to be read to learn their sizes. The total is known, so reading the smaller side is enough.
+    const unsized = cut.subtrees.reduce((sum, [{ count, bytes }]) => sum + (bytes >= 0 ? 0 : count), 0);
+    if (unsized > this.count) this.bytes = this.#measure(root, height);
+    else this.bytes -= cut.subtrees.reduce((sum, subtree) => sum + this.#sizeOf(...subtree), cut.bytes);
+    for (const [{ page }, below] of cut.subtrees) this.#pages.detach(page, below);
+    this.#rebalanceRoot(null);
+  }
+
+  /** Removes a range of the entries below a node. The caller saves the node. */
+  #cut(node: Node, height: number, from: number, to: number, cut: Cut): void {
+    if (node.isLeaf !== (height === 0)) throw new Malformed();
+    if (node.isLeaf) {
+      cut.bytes += ownBytesOf(node);
+      removeEntries(node, from, to - from);
+      cut.bytes -= ownBytesOf(node);
+      return;
+    }
+    const shortened: number[] = [];
+    for (let at = 0, start = 0; at < node.keys.length && start < to;) {
+      const entry = node.values[at] as Child;
+      const [first, end] = [Math.max(0, from - start), Math.min(entry.count, to - start)];
+      start += entry.count;
+      this.#pages.work.charge(COST.lookup);
+      if (first >= end) at++;
+      else if (end - first === entry.count) {
+        cut.subtrees.push([entry, height - 1]);
+        removeEntries(node, at, 1);
+      } else {
+        const child = this.#child(node, at);
+        this.#cut(child, height - 1, first, end, cut);
+        this.#save(child);
+        node.values[at] = childFor(child);
+        if (child.keys.length < ENTRIES_MIN) shortened.unshift(at);
+        at++;
+      }
+    }
+    for (const at of shortened) this.#merge({ node, at });
+  }
+
+  #sizeOf({ page, bytes }: Child, height: number): number {
+    return bytes >= 0 ? bytes : this.#measure(this.#pages.peek(page), height);
+  }
+
+  /** The size of the entries below a node. This is not charged, so that a collection of release 3 can be trimmed at any size. */
+  #measure(node: Node, height: number): number {
+    if (node.isLeaf !== (height === 0)) throw new Malformed();
+    if (node.isLeaf) return ownBytesOf(node);
+    return node.values.reduce((sum: number, child) => sum + this.#sizeOf(child as Child, height - 1), 0);
   }
 
   #edgeOf(path: readonly Step[]): Edge {
@@ -273,7 +402,8 @@ export class Tree {
     if (isSmall) return;
     while (isOverfull(root, root.isLeaf ? ROOT_ENTRIES_MAX : ENTRIES_MAX)) {
       this.#save(root);
-      root = { page: 0, isLeaf: false, keys: [''], values: [{ page: root.page, count: this.count }] };
+      const child = { page: root.page, count: this.count, bytes: this.bytes };
+      root = { page: 0, isLeaf: false, keys: [''], values: [child] };
       this.#split({ node: root, at: 0 }, edge);
     }
     while (!root.isLeaf && root.keys.length <= 1) {
@@ -291,10 +421,10 @@ export class Tree {
     const bound = isLeaf ? separator(keys[cut - 1] as string, keys[cut] as string) : (keys[cut] as string);
     const right: Node = { page: 0, isLeaf, keys: keys.splice(cut), values: left.values.splice(cut) };
     this.#save(right);
-    const count = countOf(right);
-    addToCount(parent, at, -count);
+    const [whole, moved] = [parent.values[at] as Child, childFor(right)];
+    const rest = { page: whole.page, count: whole.count - moved.count, bytes: childFor(left).bytes };
     parent.keys.splice(at + 1, 0, bound);
-    parent.values.splice(at + 1, 0, { page: right.page, count });
+    parent.values.splice(at, 1, rest, moved);
     if (isOverfull(right, ENTRIES_MAX)) this.#split({ node: parent, at: at + 1 }, null);
     if (isOverfull(left, ENTRIES_MAX)) this.#split({ node: parent, at }, null);
   }
@@ -311,7 +441,8 @@ export class Tree {
       if (isOverfull(merged, ENTRIES_MAX)) continue;
       this.#save(merged);
       this.#pages.free(right);
-      addToCount(parent, at, countOf(right));
+      const count = (parent.values[at] as Child).count + countOf(right);
+      parent.values[at] = { ...childFor(merged), count };
       return removeEntries(parent, at + 1, 1);
     }
   }
@@ -320,7 +451,12 @@ export class Tree {
 /** Whether an insertion was at either end of the tree. */
 type Edge = 'first' | 'last' | null;
 
-const emptyLeaf = (): Node => ({ page: 0, isLeaf: true, keys: [], values: [] });
+/** What the removal of a range has taken out of a tree. */
+interface Cut {
+  /** The size of the entries that were removed from the leaves at both ends. */
+  bytes: number;
+  readonly subtrees: (readonly [child: Child, height: number])[];
+}
 
 const last = (path: readonly Step[]): Step => path[path.length - 1] as Step;
 
@@ -336,39 +472,10 @@ function rankOf(path: readonly Step[]): number {
   return rank;
 }
 
-/** The number of entries in or below the node's first `length` entries. */
-function countOf({ isLeaf, values }: Node, length = values.length): number {
-  if (isLeaf) return length;
-  let count = 0;
-  for (let at = 0; at < length; at++) count += (values[at] as Child).count;
-  return count;
-}
-
-/** Replaces the child, because copies of the node share it. */
-function addToCount({ values }: Node, at: number, growth: number): void {
-  const { page, count } = values[at] as Child;
-  values[at] = { page, count: count + growth };
-}
-
-function removeEntries({ keys, values }: Node, at: number, count: number): void {
-  keys.splice(at, count);
-  values.splice(at, count);
-}
-
 /** However large its keys, a branch may have three children, which keeps the depth logarithmic. */
 function isOverfull(node: Node, entriesMax: number): boolean {
-  const { isLeaf, keys } = node;
-  if (keys.length > entriesMax) return true;
-  if (keys.length <= (isLeaf ? 1 : 3)) return false;
-  return bytesOfNode(node) > NODE_BYTES_MAX;
-}
-
-/** The size of a node's keys, and of the values in a leaf. */
-export function bytesOfNode({ isLeaf, keys, values }: Node): number {
-  let bytes = 0;
-  for (let at = 0; at < keys.length; at++)
-    bytes += (keys[at] as string).length + (isLeaf ? (values[at] as string).length : 0);
-  return bytes;
+  const { length } = node.keys;
+  return length > entriesMax || (length > (node.isLeaf ? 1 : 3) && ownBytesOf(node) > NODE_BYTES_MAX);
 }
 
 /** The shortest prefix of `above` that is greater than `below`. */
@@ -376,34 +483,4 @@ function separator(below: string, above: string): string {
   let length = 0;
   while (length < below.length && below.charCodeAt(length) === above.charCodeAt(length)) length++;
   return above.slice(0, length + 1);
-}
-
-export const copyNode = ({ page, isLeaf, keys, values }: Node): Node => ({
-  page,
-  isLeaf,
-  keys: keys.slice(),
-  values: values.slice(),
-});
-
-export function encodeNode(writer: Writer, { isLeaf, keys, values }: Node): void {
-  writer.number(isLeaf ? 0 : 1);
-  writer.number(keys.length);
-  for (let at = 0; at < keys.length; at++) {
-    const value = values[at] as string | Child;
-    writer.text(keys[at] as string);
-    if (typeof value === 'string') writer.text(value);
-    else {
-      writer.number(value.page);
-      writer.number(value.count);
-    }
-  }
-}
-
-export function decodeNode(reader: Reader, page: number): Node {
-  const node: Node = { page, isLeaf: reader.number() === 0, keys: [], values: [] };
-  for (let left = reader.number(); left > 0; left--) {
-    node.keys.push(reader.text());
-    node.values.push(node.isLeaf ? reader.text() : { page: reader.number(), count: reader.number() });
-  }
-  return node;
 }

@@ -6,6 +6,7 @@
  * cache existed. Costs and credits are replicated behavior, because they decide which requests fail: changing one needs a new release.
  */
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
+import { WorkingSet } from './working-set.ts';
 
 export const UNITS_PER_MS = 100_000;
 
@@ -71,6 +72,9 @@ export class Work {
   used = 0;
   /** The part of `used` that a cache has saved this server. It must not affect any result. */
   saved = 0;
+  /** The bytes that `collect` has counted. */
+  collected = 0;
+  readonly workingSet = new WorkingSet();
   readonly scripts = new ChargedScripts();
   /** Lets the server send a heartbeat that is due. `charge` calls it regularly; long work that is not charged must do so itself. */
   readonly pulse: () => void;
@@ -100,7 +104,7 @@ export class Work {
   /** Starts counting for a request with these commands. */
   begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
     this.settings = settings;
-    this.used = this.saved = this.#earned = 0;
+    this.used = this.saved = this.collected = this.#earned = 0;
     this.#checkAt = PULSE_UNITS;
     this.#entryRequests++;
     if (this.ignoresCaches) this.scripts.clear();
@@ -141,6 +145,12 @@ export class Work {
     }
     this.#checkAt = Math.min(this.used + PULSE_UNITS, budget + 1);
     this.pulse();
+  }
+
+  /** Counts stored bytes that go into the reply, so that one above the limit is refused before it fills the memory. */
+  collect(bytes: number): void {
+    if ((this.collected += bytes) > this.settings.redisReplyBytesMax)
+      throw new LimitExceeded('redisReplyBytesMax');
   }
 
   /** Call this once per request for each key that was stored before the request. */

@@ -124,6 +124,13 @@ export class ValueStorage implements StateStorage {
     this.#storage.put(key, value);
   }
 
+  /** Like `put`, but a large value goes to a file at once instead of staying in memory until the next checkpoint. */
+  putCold(key: StateKey, value: Uint8Array): void {
+    if (!this.isOn || value.length < this.#options.separatedBytesMin) return this.put(key, value);
+    this.#separatedBytes += value.length;
+    this.#putInFile(key, value);
+  }
+
   delete(key: StateKey): void {
     if (this.#mayRefer(key)) this.#replaceReference(key, null);
     this.#storage.delete(key);

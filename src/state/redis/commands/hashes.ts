@@ -1,8 +1,8 @@
 /** Commands for hashes: dictionaries from fields to values. */
 import { arityError, fail, int64, option, type Args } from '../arguments.ts';
-import { Dictionary } from '../collection.ts';
 import { KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { Dictionary } from '../dictionary.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { randomEntries, scanDictionary } from './scanning.ts';
 import { floatSum, longDouble, sum } from './strings.ts';
@@ -15,15 +15,15 @@ export const hashCommands: readonly Command[] = [
   ),
   read('hget', 3, KEY, (db, [, key, field]) => hashAt(db, key).get(field) ?? null),
   read('hmget', -3, KEY, hmget),
-  read('hgetall', 2, KEY, (db, [, key]) => map(hashAt(db, key).entries().flat())),
+  read('hgetall', 2, KEY, (db, [, key]) => map(hashAt(db, key).collect('both').flat())),
   read('hkeys', 2, KEY, (db, [, key]) =>
     hashAt(db, key)
-      .entries()
+      .collect('keys')
       .map(([field]) => field),
   ),
   read('hvals', 2, KEY, (db, [, key]) =>
     hashAt(db, key)
-      .entries()
+      .collect('values')
       .map(([, value]) => value),
   ),
   read('hlen', 2, KEY, (db, [, key]) => hashAt(db, key).size),

@@ -1,4 +1,5 @@
 /** Commands for lists: trees whose keys are empty. */
+import { removeEach } from '../../legacy/redis-collections.ts';
 import { arityError, atLeast, choice, count, fail, indexRange, integer, option } from '../arguments.ts';
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
 import { blockingWrite, KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
@@ -40,9 +41,12 @@ export const listAt = (db: Database, key: string): Tree => db.collection(key, 'l
 
 const endOf = (text: string): End => (choice(text, 'left', 'right') === 0 ? 'l' : 'r');
 
-export function valuesOf(list: Tree, from: number, to: number, isReverse = false): string[] {
+function valuesOf(list: Tree, from: number, to: number, isReverse = false): string[] {
   const values: string[] = [];
-  list.scan(from, to, isReverse, (_key, value) => values.push(value));
+  list.scan(from, to, isReverse, (_key, value) => {
+    list.work.collect(value.length);
+    values.push(value);
+  });
   return values;
 }
 
@@ -169,10 +173,19 @@ function linsert(db: Database, [, key, where, pivot, value]: Args): Reply {
 function lrem(db: Database, [, key, amount, value]: Args): Reply {
   const wanted = integer(amount);
   const list = listAt(db, key);
-  const found = find(list, value, wanted < 0, Math.abs(wanted) || Infinity);
-  for (const index of wanted < 0 ? found : found.reverse()) list.remove(index, index + 1);
-  if (found.length > 0) db.changed(key, 'lrem');
-  return found.length;
+  const removed = list.hasSizes
+    ? removeOccurrences(list, value, wanted)
+    : removeEach(list, find(list, value, wanted < 0, Math.abs(wanted) || Infinity), wanted < 0);
+  if (removed > 0) db.changed(key, 'lrem');
+  return removed;
+}
+
+/** Removes the first `wanted` occurrences of a value: the last ones if that is negative, and all if it is 0. */
+function removeOccurrences(list: Tree, value: string, wanted: number): number {
+  const found = wanted === 0 ? [0, list.count - 1] : find(list, value, wanted < 0, Math.abs(wanted));
+  if (found.length === 0 || list.count === 0) return 0;
+  const ends = [found[0], found.at(-1)] as number[];
+  return list.removeWhere(Math.min(...ends), Math.max(...ends) + 1, (_key, other) => other === value);
 }
 
 function lpos(db: Database, args: Args): Reply {

@@ -1,7 +1,7 @@
 /** What several types have in common: cursors and random samples. */
 import { fail, integer, option, signedCount, syntaxError, type Args } from '../arguments.ts';
-import { Dictionary } from '../collection.ts';
 import type { Database } from '../database.ts';
+import { Dictionary } from '../dictionary.ts';
 import { matchesGlob } from '../glob.ts';
 import { double, type Reply } from '../../../api/redis/reply.ts';
 import { decodeScore } from '../sorted-set.ts';
@@ -62,9 +62,15 @@ export function scanDictionary(
 }
 
 /** Returns random entries: up to `count` distinct ones or, for a negative count, exactly that many with repetition. */
-export function sample(db: Database, dictionary: Dictionary, count: number): [string, string][] {
+export function sample(
+  db: Database,
+  dictionary: Dictionary,
+  count: number,
+  withValues = false,
+): [string, string][] {
+  const parts = withValues ? 'both' : 'keys';
   const { size } = dictionary;
-  if (size === 0 || count >= size) return dictionary.entries();
+  if (size === 0 || count >= size) return dictionary.collect(parts);
   const wanted = Math.abs(count);
   db.work.charge(COST.element * wanted);
   // A partial Fisher–Yates shuffle of the indexes, in which only the moved ones are stored.
@@ -73,7 +79,7 @@ export function sample(db: Database, dictionary: Dictionary, count: number): [st
     const drawn = count < 0 ? db.random.below(size) : taken + db.random.below(size - taken);
     const index = moved.get(drawn) ?? drawn;
     if (count > 0) moved.set(drawn, moved.get(taken) ?? taken);
-    return dictionary.entries(index, index + 1)[0] as [string, string];
+    return dictionary.collect(parts, index, index + 1)[0] as [string, string];
   });
 }
 
@@ -86,7 +92,7 @@ export function randomEntries(db: Database, args: Args, type: 'hash' | 'zset'): 
   const withValues = args.length > 3;
   if (args.length > 4 || (withValues && option(args[3]) !== keyword)) syntaxError();
   if (withValues && Math.abs(count) >= 2 ** 62) fail('value is out of range');
-  const entries = sample(db, open(), count);
+  const entries = sample(db, open(), count, withValues);
   if (!withValues) return entries.map(([key]) => key);
   return pairs(
     db,

@@ -1,13 +1,28 @@
 /** Commands for sets: dictionaries whose values are empty. */
 import { createHash } from 'node:crypto';
 import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } from '../arguments.ts';
-import { Dictionary } from '../collection.ts';
+import { fillDictionary } from '../bulk.ts';
 import { ALL_KEYS, countedKeys, KEY, read, STORE_KEYS, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { Dictionary, hashRanges, type Entry, type HashRange } from '../dictionary.ts';
 import { parseInt64 } from '../../../api/redis/numbers.ts';
 import { set, type Reply } from '../../../api/redis/reply.ts';
 import { costOfBytes, costOfSorting } from '../work.ts';
 import { sample, scanDictionary } from './scanning.ts';
+
+/** A union, intersection or difference. */
+export interface Operation<Query, Member> {
+  /** The members of the result whose hashes are in the range. */
+  readonly combine: (query: Query, range: HashRange) => Member[];
+  /** The inputs whose members `combine` lists. It only looks members up in the others. */
+  readonly listed: (query: Query) => readonly Dictionary[];
+}
+
+const operations: Readonly<Record<string, Operation<readonly Dictionary[], string>>> = {
+  sinter: { combine: intersection, listed: (sets) => bySize(sets).slice(0, 1) },
+  sunion: { combine: union, listed: (sets) => sets },
+  sdiff: { combine: difference, listed: (sets) => sets.slice(0, 1) },
+};
 
 export const setCommands: readonly Command[] = [
   write('sadd', -3, KEY, (db, [, key, ...members]) => add(db, key, members)),
@@ -17,7 +32,10 @@ export const setCommands: readonly Command[] = [
   read('smismember', -3, KEY, (db, [, key, ...members]) =>
     members.map((member) => Number(has(setAt(db, key), member))),
   ),
-  read('smembers', 2, KEY, (db, [, key]) => set(membersOf(setAt(db, key)))),
+  read('smembers', 2, KEY, (db, [, key]) => {
+    const members = setAt(db, key);
+    return set(membersOf(members, members.collect('keys')));
+  }),
   write('smove', 4, TWO_KEYS, smove),
   write('spop', -2, KEY, spop),
   read('srandmember', -2, KEY, srandmember),
@@ -25,12 +43,24 @@ export const setCommands: readonly Command[] = [
     scanDictionary(db, args, 'set', (entries, members) => membersOf(members, entries)),
   ),
   read('sintercard', -3, countedKeys(1), sintercard),
-  ...Object.entries({ sinter: intersection, sunion: union, sdiff: difference }).flatMap(([name, combine]) => [
-    read(name, -2, ALL_KEYS, (db, [, ...keys]) => set(combine(setsAt(db, keys)))),
+  ...Object.entries(operations).flatMap(([name, { combine, listed }]) => [
+    read(name, -2, ALL_KEYS, (db, [, ...keys]) => {
+      const sets = setsAt(db, keys);
+      const found = hashRanges(listed(sets)).flatMap((range) => {
+        const members = combine(sets, range);
+        for (const { length } of members) db.work.collect(length);
+        return members;
+      });
+      return set(found);
+    }),
     write(`${name}store`, -3, STORE_KEYS, (db, [, destination, ...keys]) => {
-      const result = new Dictionary(db.newCollection('set'));
-      for (const member of combine(setsAt(db, keys))) result.set(member, '');
-      return db.store(destination, result.collection, `${name}store`);
+      const sets = setsAt(db, keys);
+      const result = db.newCollection('set');
+      fillDictionary(result, (add) => {
+        for (const range of hashRanges(listed(sets)))
+          for (const member of combine(sets, range)) add(member, '');
+      });
+      return db.store(destination, result, `${name}store`);
     }),
   ]),
 ];
@@ -42,7 +72,7 @@ const setsAt = (db: Database, keys: readonly string[]): Dictionary[] => keys.map
 const has = (members: Dictionary, member: string): boolean => members.get(member) !== undefined;
 
 /** Redis keeps a small set of integers in numeric order, and programs have come to rely on that. */
-export function membersOf(dictionary: Dictionary, entries = dictionary.entries()): string[] {
+export function membersOf(dictionary: Dictionary, entries: readonly Entry[]): string[] {
   const members = entries.map(([member]) => member);
   if (dictionary.isHashed || members.some((member) => parseInt64(member) === null)) return members;
   dictionary.collection.work.charge(costOfSorting(members.length));
@@ -91,9 +121,16 @@ function srandmember(db: Database, args: Args): Reply {
   return args.length === 2 ? (members[0] ?? null) : members;
 }
 
-function intersection(sets: readonly Dictionary[]): string[] {
-  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size) as [Dictionary, ...Dictionary[]];
-  return membersOf(smallest).filter((member) => others.every((other) => has(other, member)));
+const membersIn = (members: Dictionary, range: HashRange): string[] =>
+  membersOf(members, members.entriesIn(range));
+
+const bySize = (sets: readonly Dictionary[]): Dictionary[] => sets.toSorted((a, b) => a.size - b.size);
+
+function intersection(sets: readonly Dictionary[], range: HashRange): string[] {
+  const [smallest, ...others] = bySize(sets);
+  return membersIn(smallest as Dictionary, range).filter((member) =>
+    others.every((other) => has(other, member)),
+  );
 }
 
 /** V8 hashes a longer string by its length alone, so a Map of such strings takes quadratic time. */
@@ -106,15 +143,17 @@ export function mapKeyOf({ collection }: Dictionary, member: string): string {
   return `\u0100${createHash('sha256').update(Buffer.from(member, 'latin1')).digest('base64')}`;
 }
 
-function union(sets: readonly Dictionary[]): string[] {
+function union(sets: readonly Dictionary[], range: HashRange): string[] {
   const found = new Map<string, string>();
   for (const members of sets)
-    for (const member of membersOf(members)) found.set(mapKeyOf(members, member), member);
+    for (const member of membersIn(members, range)) found.set(mapKeyOf(members, member), member);
   return [...found.values()];
 }
 
-function difference([first, ...others]: readonly Dictionary[]): string[] {
-  return membersOf(first as Dictionary).filter((member) => !others.some((other) => has(other, member)));
+function difference([first, ...others]: readonly Dictionary[], range: HashRange): string[] {
+  return membersIn(first as Dictionary, range).filter(
+    (member) => !others.some((other) => has(other, member)),
+  );
 }
 
 /** Counts the entries of `smallest` that `isShared` accepts, up to a limit unless that is 0. */
@@ -139,6 +178,6 @@ function sintercard(db: Database, args: Args): Reply {
     choice(args[at], 'limit');
     limit = atLeast(0, args[at + 1], "LIMIT can't be negative");
   }
-  const [smallest, ...others] = setsAt(db, args.slice(2, end)).sort((a, b) => a.size - b.size);
+  const [smallest, ...others] = bySize(setsAt(db, args.slice(2, end)));
   return countShared(smallest as Dictionary, limit, (member) => others.every((other) => has(other, member)));
 }

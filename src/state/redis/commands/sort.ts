@@ -1,14 +1,18 @@
 /** SORT, which orders a list, set or sorted set by its elements or by other keys. */
 import { limits } from '../../../base/limits.ts';
+import { sortInMemory } from '../../legacy/redis-collections.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { appendAll } from '../collection.ts';
 import { KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { parseDouble } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
-import { COST, costOfBytes, costOfSorting } from '../work.ts';
+import { Sorter } from '../sorter.ts';
+import { COST, costOfBytes } from '../work.ts';
 import { hashAt } from './hashes.ts';
-import { listAt, valuesOf } from './lists.ts';
+import { listAt } from './lists.ts';
 import { membersOf, setAt } from './sets.ts';
+import type { Elements, SortPlan } from './sort-plan.ts';
 import { sortedSetAt } from './sorted-sets.ts';
 import { stringOrNull } from './strings.ts';
 
@@ -58,53 +62,102 @@ function lookUp(db: Database, pattern: string, element: string): string | null {
   return db.typeOf(key) === 'hash' ? (hashAt(db, key).get(field) ?? null) : null;
 }
 
-function elementsOf(db: Database, key: string): string[] {
+function elementsOf(db: Database, key: string): Elements {
   const type = db.typeOf(key);
-  if (type === 'set') return membersOf(setAt(db, key));
-  if (type !== 'zset') return valuesOf(listAt(db, key), 0, listAt(db, key).count);
-  const sorted = sortedSetAt(db, key);
-  return sorted.range(0, sorted.size).map(([member]) => member);
+  if (type === 'zset') {
+    const sorted = sortedSetAt(db, key);
+    return { size: sorted.size, scan: (...range) => sorted.scan(...range) };
+  }
+  if (type !== 'set') {
+    const list = listAt(db, key);
+    return {
+      size: list.count,
+      scan: (from, to, isReverse, visit) => list.scan(from, to, isReverse, (_key, value) => visit(value)),
+    };
+  }
+  const members = setAt(db, key);
+  return {
+    size: members.size,
+    scan(from, to, _isReverse, visit) {
+      if (members.isHashed) members.scan(from, to, visit);
+      else for (const member of membersOf(members, members.entries()).slice(from, to)) visit(member);
+    },
+  };
 }
 
-const compare = <T extends number | string>(a: T, b: T): number => (a < b ? -1 : Number(a > b));
-
-function ordered(db: Database, elements: string[], by: string | null, isAlpha: boolean): string[] {
-  const weighted = elements.map((element) => {
+const weighing =
+  (db: Database, by: string | null, isAlpha: boolean): SortPlan['weigh'] =>
+  (element) => {
     const text = by === null ? element : lookUp(db, by, element);
-    if (isAlpha) return { element, score: text === null ? 0 : 1, text: text ?? '' };
+    if (isAlpha) return { score: text === null ? 0 : 1, text: text ?? '' };
     db.work.charge(costOfBytes(text?.length ?? 0));
     const score = text === null || text === '' ? 0 : parseDouble(text.replace(/^[ \t-\r]+/, ''));
-    return {
-      element,
-      score: score ?? fail("One or more scores can't be converted into double"),
-      text: element,
-    };
-  });
-  const bytes = weighted.reduce((sum, { text }) => sum + text.length, 0);
-  db.work.charge(costOfSorting(weighted.length, bytes));
-  weighted.sort((a, b) => compare(a.score, b.score) || compare(a.text, b.text));
-  return weighted.map(({ element }) => element);
-}
+    return { score: score ?? fail("One or more scores can't be converted into double"), text: element };
+  };
 
-function sort(db: Database, args: Args, mayStore: boolean): Reply {
+function planOf(db: Database, args: Args, mayStore: boolean): SortPlan {
   const { isDescending, isAlpha, isUnsorted, offset, limit, by, store, get } = optionsOf(args, mayStore);
   const isSet = db.typeOf(args[1]) === 'set';
   // A set has no order of its own, so Redis sorts it for a result that is stored or that a script sees.
-  const needsOrder = store !== null || db.isInScript;
-  let elements = elementsOf(db, args[1]);
-  if (!isUnsorted) elements = ordered(db, elements, by, isAlpha);
-  else if (isSet && needsOrder) elements = ordered(db, elements, null, true);
-  if (isDescending && (!isUnsorted || !isSet || needsOrder)) elements.reverse();
+  const needsOrder = isSet && (store !== null || db.isInScript);
+  const weigh = isUnsorted ? (needsOrder ? weighing(db, null, true) : null) : weighing(db, by, isAlpha);
+  const { size, scan } = elementsOf(db, args[1]);
   const from = Math.max(offset, 0);
-  const page = elements.slice(from, limit < 0 ? undefined : from + limit);
-  db.work.charge(COST.element * page.length * get.length);
-  const values =
-    get.length === 0 ? page : page.flatMap((element) => get.map((pattern) => lookUp(db, pattern, element)));
-  if (store === null) return values;
-  const collection = db.newCollection('list');
-  for (const value of values) {
-    db.checkSize(value?.length ?? 0);
-    collection.trees[0].insertAt(collection.length, '', value ?? '');
+  return {
+    size,
+    scan,
+    weigh,
+    isDescending: isDescending && (weigh !== null || !isSet),
+    from,
+    to: limit < 0 ? Infinity : from + limit,
+    get,
+    lookUp: (pattern, element) => lookUp(db, pattern, element),
+    store,
+  };
+}
+
+/** Visits the elements that the result covers, in order. */
+function visitSorted(db: Database, plan: SortPlan, visit: (element: string) => void): void {
+  const { size, scan, weigh, isDescending } = plan;
+  const [from, to] = [Math.min(plan.from, size), Math.min(plan.to, size)];
+  if (weigh === null)
+    return isDescending ? scan(size - to, size - from, true, visit) : scan(from, to, false, visit);
+  const sorter = new Sorter(db.newCollection('list'), isDescending, to);
+  scan(0, size, false, (element) => {
+    const { score, text } = weigh(element);
+    // Most elements are sorted by their own text, which need not be kept twice.
+    sorter.add({ score, text, value: text === element ? '' : `=${element}` });
+  });
+  let position = 0;
+  sorter.drain(({ text, value }) => {
+    if (position++ >= from) visit(value === '' ? text : value.slice(1));
+  });
+}
+
+function sort(db: Database, args: Args, mayStore: boolean): Reply {
+  const plan = planOf(db, args, mayStore);
+  if (!db.context.state.pages.hasSizes) return sortInMemory(db, plan);
+  const { get, store } = plan;
+  const visitValues = (visit: (value: string | null) => void): void =>
+    visitSorted(db, plan, (element) => {
+      db.work.charge(COST.element * get.length);
+      if (get.length === 0) visit(element);
+      for (const pattern of get) visit(lookUp(db, pattern, element));
+    });
+  if (store === null) {
+    const values: (string | null)[] = [];
+    visitValues((value) => {
+      db.work.collect(value?.length ?? 0);
+      values.push(value);
+    });
+    return values;
   }
+  const collection = db.newCollection('list');
+  appendAll(collection.trees[0], (add) =>
+    visitValues((value) => {
+      db.checkSize(value?.length ?? 0);
+      add('', value ?? '');
+    }),
+  );
   return db.store(store, collection, 'sortstore');
 }

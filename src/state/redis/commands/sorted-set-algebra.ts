@@ -1,11 +1,12 @@
 /** Unions, intersections and differences of sorted sets. A plain set takes part with the score 1. */
 import { atLeast, choice, fail, float, integer, option, syntaxError, type Args } from '../arguments.ts';
-import { Dictionary } from '../collection.ts';
+import type { Source } from '../collection.ts';
 import { countedKeys, KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { Dictionary, hashRanges, type HashRange } from '../dictionary.ts';
 import { decodeScore, type Scored } from '../sorted-set.ts';
 import { costOfSorting } from '../work.ts';
-import { countShared, mapKeyOf } from './sets.ts';
+import { countShared, mapKeyOf, type Operation } from './sets.ts';
 import { byScore, scoredReply, storeSorted } from './sorted-sets.ts';
 
 interface Input {
@@ -20,19 +21,37 @@ interface Query {
   limit: number;
 }
 
-const operations = { zunion: union, zinter: intersection, zdiff: difference };
+const operations: Readonly<Record<string, Operation<Query, Scored>>> = {
+  zunion: { combine: union, listed: ({ inputs }) => inputs.map(({ members }) => members) },
+  zinter: { combine: intersection, listed: ({ inputs }) => [bySize(inputs)[0].members] },
+  zdiff: { combine: difference, listed: ({ inputs }) => [inputs[0].members] },
+};
 
 export const sortedSetAlgebraCommands: readonly Command[] = [
-  ...Object.entries(operations).flatMap(([name, combine]) => {
+  ...Object.entries(operations).flatMap(([name, { combine, listed }]) => {
     const options = name === 'zdiff' ? [] : ['weights', 'aggregate'];
     return [
       read(name, -3, countedKeys(1), (db, args) => {
         const query = queryOf(db, args, 1, [...options, 'withscores']);
-        return scoredReply(db, sorted(db, combine(query)), query.withScores);
+        const found = hashRanges(listed(query)).flatMap((range) => {
+          const members = combine(query, range);
+          for (const [member] of members) db.work.collect(member.length);
+          return members;
+        });
+        return scoredReply(db, sorted(db, found), query.withScores);
       }),
-      write(`${name}store`, -4, countedKeys(2, { ...KEY, destination: 0 }), (db, args) =>
-        storeSorted(db, args[1], sorted(db, combine(queryOf(db, args, 2, options))), `${name}store`),
-      ),
+      write(`${name}store`, -4, countedKeys(2, { ...KEY, destination: 0 }), (db, args) => {
+        const query = queryOf(db, args, 2, options);
+        const ranges = hashRanges(listed(query));
+        const source: Source<number> = (add) => {
+          for (const range of ranges) {
+            const members = combine(query, range);
+            // The dictionary of a small sorted set keeps the order in which it is filled.
+            for (const member of ranges.length === 1 ? sorted(db, members) : members) add(...member);
+          }
+        };
+        return storeSorted(db, args[1], source, `${name}store`);
+      }),
     ];
   }),
   read('zintercard', -3, countedKeys(1), (db, args) => {
@@ -76,8 +95,8 @@ function queryOf(db: Database, args: Args, countAt: number, options: readonly st
 const weighted = ({ weight }: Input, stored: string): number =>
   weight * (stored === '' ? 1 : decodeScore(stored));
 
-const scoresOf = (input: Input): Scored[] =>
-  input.members.entries().map(([member, stored]) => [member, orZero(weighted(input, stored))]);
+const scoresOf = (input: Input, range: HashRange): Scored[] =>
+  input.members.entriesIn(range).map(([member, stored]) => [member, orZero(weighted(input, stored))]);
 
 const has = ({ members }: Input, member: string): boolean => members.get(member) !== undefined;
 
@@ -90,10 +109,10 @@ function sorted(db: Database, members: Scored[]): Scored[] {
   return members.sort(byScore);
 }
 
-function union({ inputs, aggregate }: Query): Scored[] {
+function union({ inputs, aggregate }: Query, range: HashRange): Scored[] {
   const scores = new Map<string, Scored>();
   for (const input of bySize(inputs)) {
-    for (const [member, score] of scoresOf(input)) {
+    for (const [member, score] of scoresOf(input, range)) {
       const key = mapKeyOf(input.members, member);
       const before = scores.get(key)?.[1];
       scores.set(key, [member, before === undefined ? score : aggregate(before, score)]);
@@ -102,9 +121,9 @@ function union({ inputs, aggregate }: Query): Scored[] {
   return [...scores.values()];
 }
 
-function intersection({ inputs, aggregate }: Query): Scored[] {
+function intersection({ inputs, aggregate }: Query, range: HashRange): Scored[] {
   const [smallest, ...others] = bySize(inputs);
-  return scoresOf(smallest).flatMap(([member, first]): Scored[] => {
+  return scoresOf(smallest, range).flatMap(([member, first]): Scored[] => {
     let score = first;
     for (const other of others) {
       const stored = other.members.get(member);
@@ -115,6 +134,6 @@ function intersection({ inputs, aggregate }: Query): Scored[] {
   });
 }
 
-function difference({ inputs: [first, ...others] }: Query): Scored[] {
-  return scoresOf(first).filter(([member]) => !others.some((other) => has(other, member)));
+function difference({ inputs: [first, ...others] }: Query, range: HashRange): Scored[] {
+  return scoresOf(first, range).filter(([member]) => !others.some((other) => has(other, member)));
 }

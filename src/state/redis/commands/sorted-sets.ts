@@ -1,6 +1,8 @@
 /** Commands for one sorted set. Every kind of range is first converted to ranks, without visiting the members in it. */
 import { count, fail, float, indexRange, integer, option, syntaxError } from '../arguments.ts';
 import { arityError, type Args } from '../arguments.ts';
+import { fillSortedSet } from '../bulk.ts';
+import type { Source } from '../collection.ts';
 import { KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { formatDouble, parseDouble } from '../../../api/redis/numbers.ts';
@@ -28,14 +30,10 @@ export const sortedSetCommands: readonly Command[] = [
     read(`zrangeby${by}`, -4, KEY, (db, args) => zrange(db, args, by, false)),
     read(`zrevrangeby${by}`, -4, KEY, (db, args) => zrange(db, args, by, true)),
   ]),
-  write('zrangestore', -5, { ...TWO_KEYS, destination: 0 }, (db, args) =>
-    storeSorted(
-      db,
-      args[1],
-      select(db, args.slice(1) as unknown as Args, null, null, false).found,
-      'zrangestore',
-    ),
-  ),
+  write('zrangestore', -5, { ...TWO_KEYS, destination: 0 }, (db, args) => {
+    const { sorted, from, to, isReverse } = select(db, args.slice(1) as unknown as Args, null, null, false);
+    return storeSorted(db, args[1], (add) => sorted.scan(from, to, isReverse, add), 'zrangestore');
+  }),
   ...(['rank', 'score', 'lex'] as const).map((by) =>
     write(`zremrangeby${by}`, 4, KEY, (db, args) => removeRange(db, args, by)),
   ),
@@ -59,10 +57,9 @@ const withScore = ([member, score]: Scored): [Reply, Reply] => [member, double(s
 export const scoredReply = (db: Database, found: readonly Scored[], withScores: boolean): Reply =>
   withScores ? pairs(db, found.map(withScore)) : found.map(([member]) => member);
 
-export function storeSorted(db: Database, key: string, members: readonly Scored[], event: string): number {
+export function storeSorted(db: Database, key: string, members: Source<number>, event: string): number {
   const collection = db.newCollection('zset');
-  const sorted = new SortedSet(collection);
-  for (const [member, score] of members) sorted.set(member, score);
+  fillSortedSet(collection, members);
   return db.store(key, collection, event);
 }
 
@@ -177,8 +174,17 @@ function removeRange(db: Database, [, key, min, max]: Args, by: By): Reply {
 }
 
 function zrange(db: Database, args: Args, by: By | null, isReverse: boolean | null): Reply {
-  const { found, withScores } = select(db, args, by, isReverse, true);
-  return scoredReply(db, found, withScores);
+  const found = select(db, args, by, isReverse, true);
+  return scoredReply(db, found.sorted.range(found.from, found.to, found.isReverse), found.withScores);
+}
+
+/** The ranks that a query selects, from the lowest up to but not including `to`. */
+interface Selection {
+  readonly sorted: SortedSet;
+  readonly from: number;
+  readonly to: number;
+  readonly isReverse: boolean;
+  readonly withScores: boolean;
 }
 
 /** Runs the query of ZRANGE. `fixedBy` and `fixedReverse` are null where options may choose them. */
@@ -188,7 +194,7 @@ function select(
   fixedBy: By | null,
   fixedReverse: boolean | null,
   mayHaveScores: boolean,
-): { found: Scored[]; withScores: boolean } {
+): Selection {
   let [by, isReverse, withScores, offset, limit] = [fixedBy, fixedReverse, false, 0, -1];
   for (let at = 4; at < args.length; at++) {
     const name = option(args[at]);
@@ -205,15 +211,12 @@ function select(
   if (withScores && by === 'lex') fail('syntax error, WITHSCORES not supported in combination with BYLEX');
   const [min, max] = isReverse && by !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
   const [sorted, from, to] = ranks(db, args[1], by, min, max);
-  const { size } = sorted;
-  if (by === 'rank')
-    return {
-      found: isReverse ? sorted.range(size - to, size - from, true) : sorted.range(from, to),
-      withScores,
-    };
-  const length = offset < 0 ? 0 : Math.min(to - from - offset, limit < 0 ? Infinity : limit);
-  const first = isReverse ? to - offset - length : from + offset;
-  return { found: length > 0 ? sorted.range(first, first + length, isReverse === true) : [], withScores };
+  let [first, length] = [isReverse ? sorted.size - to : from, to - from];
+  if (by !== 'rank') {
+    length = offset < 0 ? 0 : Math.min(length - offset, limit < 0 ? Infinity : limit);
+    first = isReverse ? to - offset - length : from + offset;
+  }
+  return { sorted, from: first, to: first + Math.max(0, length), isReverse: isReverse === true, withScores };
 }
 
 /** `end` is 0 for the lowest scores, and 1 for the highest. */
@@ -221,7 +224,7 @@ function pop(db: Database, key: string, end: number, wanted: number): Scored[] {
   const sorted = sortedSetAt(db, key);
   const taken = Math.min(wanted, sorted.size);
   const from = end === 0 ? 0 : sorted.size - taken;
-  const removed = sorted.remove(from, from + taken, end === 1);
+  const removed = sorted.pop(from, from + taken, end === 1);
   if (taken > 0) db.changed(key, end === 0 ? 'zpopmin' : 'zpopmax');
   return removed;
 }

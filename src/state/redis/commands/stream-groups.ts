@@ -234,7 +234,7 @@ function xclaim(db: Database, args: Args): Reply {
   if (lastId > group.lastId) group.lastId = lastId;
   const consumer = consumerOf(db, key, stream, group, consumerName);
   const claimed = ids.flatMap((id) => {
-    const entry = stream.entry(id);
+    const entry = stream.entry(id, flags.has('justid'));
     if (entry.fields === null) {
       stream.acknowledge(group, id);
       return [];
@@ -275,7 +275,7 @@ function xautoclaim(db: Database, args: Args): Reply {
     const [delivery] = stream.pending(group, undefined, next, ID_MAX, 1);
     next = delivery?.id ?? 0n;
     if (delivery === undefined || attempts === 0 || claimed.length + deleted.length === count) break;
-    const entry = stream.entry(next++);
+    const entry = stream.entry(next++, isIdOnly);
     if (entry.fields === null) {
       stream.acknowledge(group, entry.id);
       deleted.push(formatId(entry.id));

@@ -20,9 +20,9 @@ export class Redis {
   nowMs = 1;
   user = '';
 
-  constructor(options: Partial<KvOptions> = {}) {
+  constructor(options: Partial<KvOptions> = {}, release = RELEASE) {
     this.opened = open(options);
-    this.opened.machine.upgrade(RELEASE, 0);
+    this.opened.machine.upgrade(release, 0);
     this.client = new Client(this.opened.machine);
   }
 

@@ -1,0 +1,135 @@
+/** Commands on collections that are large in relation to a page and to the working set. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { checkSaved } from '#test/support/state/kv.js';
+import { Redis } from '#test/support/state/redis/redis.js';
+import { RELEASE } from '../../base/releases.ts';
+import { checkState } from '../check-state.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import { collectionOfPage, isWholePage } from './pages.ts';
+import { livePages } from './saved-pages.ts';
+
+const SIZE = 1_200;
+/** A few of these fill a leaf, so the trees have three levels. */
+const element = (at: number): string => String(at).padStart(900, '0');
+const range = <T>(length: number, make: (at: number) => T): T[] =>
+  Array.from({ length }, (_, at) => make(at));
+
+function fill(redis: Redis): void {
+  redis.call('RPUSH', 'list', ...range(SIZE, element));
+  redis.block(range(SIZE, (at) => `XADD stream ${at + 1} f ${element(at)}`));
+}
+
+/** Returns the number of leaves that an action reads. */
+function leavesRead({ opened: { storage } }: Redis, action: () => void): number {
+  const get = storage.get.bind(storage);
+  const read = new Set<string>();
+  storage.get = (key, forUpdate?: boolean) => {
+    const bytes = get(key);
+    if (key.startsWith(namespaces.page) && bytes?.[4] === 0 && forUpdate !== true) read.add(key);
+    return bytes;
+  };
+  action();
+  storage.get = get;
+  return read.size;
+}
+
+const TRIMS = [
+  ['LTRIM list 600 609', 'list', 10],
+  ['XTRIM stream MAXLEN 10', 'stream', 10],
+  [`XADD stream MINID ${SIZE - 8} * f ${element(0)}`, 'stream', 10],
+] as const;
+
+for (const release of [3, RELEASE])
+  test(`a trim of a collection of release ${release} reads few leaves, and its pages are freed later`, () => {
+    for (const [command, key, kept] of TRIMS) {
+      const redis = new Redis({}, release);
+      fill(redis);
+      redis.opened.machine.upgrade(RELEASE, 0);
+      redis.call('DEL', key === 'list' ? 'stream' : 'list');
+      redis.settle();
+      const leaves = leavesRead(redis, () => redis.call(...command.split(' ')));
+      // Release 3 has no sizes, so the smaller side of each cut is read.
+      assert(leaves <= (release === 3 && key === 'list' ? SIZE / 6 : 12), `${command}: ${leaves}`);
+      const bytes = kept * (key === 'list' ? 900 : 921) + (key === 'list' ? 0 : 37);
+      assert.equal(redis.call('MEMORY', 'USAGE', key), 56 + key.length + bytes, command);
+      checkSaved(redis.opened);
+      const { storage } = redis.opened;
+      const [[, record]] = [...storage.range(prefixRange(namespaces.record))] as [[string, Uint8Array]];
+      const backedUp = new Map(livePages(storage, record));
+      assert(redis.pageCount > 100 && redis.settle() > 0);
+      assert.deepEqual(backedUp, new Map(storage.range(prefixRange(namespaces.page))));
+      assert(redis.pageCount < 12);
+      checkSaved(redis.opened);
+    }
+  });
+
+test('deleting a trimmed collection frees all its pages, and check-store finds a subtree that is not listed', () => {
+  const redis = new Redis();
+  redis.call('RPUSH', 'list', ...range(SIZE, element));
+  redis.call('LTRIM', 'list', 0, 5);
+  checkSaved(redis.opened);
+  const damaged = redis.opened.storage.copy();
+  const [[key]] = [...damaged.range(prefixRange(namespaces.discarded))] as [[string, Uint8Array]];
+  damaged.delete(key);
+  assert.throws(
+    () => checkState(damaged),
+    new RegExp(`collection ${collectionOfPage(key)} belongs to no tree`),
+  );
+  const pages = [...damaged.range(prefixRange(namespaces.page))];
+  assert(
+    pages.some(([, bytes]) => !isWholePage(bytes, false)),
+    'release 3 refuses to restore these pages',
+  );
+  redis.call('DEL', 'list');
+  redis.settle();
+  assert.equal(redis.pageCount, 0);
+  assert.deepEqual([...redis.opened.storage.range(prefixRange(namespaces.discarded))], []);
+  checkSaved(redis.opened);
+});
+
+const member = (at: number): string => `m${(at * 7_919) % 1_009}`.padEnd(200, '.');
+
+/** Each is followed by a command that shows its effect. */
+const BULK_COMMANDS = [
+  'COPY z out; ZRANGE out 0 -1 WITHSCORES',
+  'ZUNIONSTORE out 2 z a WEIGHTS 2 3; ZRANGE out 0 -1 WITHSCORES',
+  'ZINTERSTORE out 2 z b; ZRANGE out 0 -1 WITHSCORES',
+  'ZDIFFSTORE out 2 a z; ZDIFF 2 a z WITHSCORES',
+  `ZRANGESTORE out z 10 500 REV; ZMSCORE out ${member(0)} ${member(7)} ${member(300)}`,
+  'SUNIONSTORE out a b small; SORT out ALPHA',
+  'SINTERSTORE out a b; SORT_RO out ALPHA DESC LIMIT 5 50',
+  'SDIFFSTORE out a b; SORT out ALPHA',
+  'SORT l ALPHA DESC STORE out; LRANGE out 0 -1',
+  'SORT l BY none:* ALPHA DESC LIMIT 3 400 STORE out; SORT out BY none DESC LIMIT 2 30',
+  `LREM l -150 ${member(1)}; LREM l 0 ${member(2)}; LRANGE l 0 -1`,
+  'ZREMRANGEBYRANK z 33 333; ZPOPMAX z 150; ZUNION 1 z WITHSCORES',
+  'XGROUP DELCONSUMER s g c; XGROUP DELCONSUMER s g d; XPENDING s g - + 1000; XGROUP DESTROY s g',
+];
+
+test('requests that outgrow their working set have the results of release 3, and leave no pages behind', () => {
+  const [old, current] = [new Redis({}, 3), new Redis({ workingSetBytes: 64 * 1024 })];
+  for (const redis of [old, current]) {
+    redis.call('ZADD', 'z', ...range(600, (at) => [at % 7, member(at)]).flat());
+    redis.call('SADD', 'a', ...range(600, (at) => member(at + 200)));
+    redis.call('SADD', 'b', ...range(600, (at) => member(at + 400)));
+    redis.call('SADD', 'small', 1, 2, 3);
+    redis.call('RPUSH', 'l', ...range(900, (at) => member(at % 3)));
+    redis.block([...range(600, (at) => `XADD s ${at + 1} f v`), 'XGROUP CREATE s g 0']);
+    redis.block(
+      range(6, (at) => `XREADGROUP GROUP g ${'cde'[at % 3]} COUNT ${at % 3 === 1 ? 2 : 140} STREAMS s >`),
+    );
+  }
+  for (const command of BULK_COMMANDS.flatMap((line) => ['DEL out', ...line.split('; ')])) {
+    const reply = current.call(...command.split(' '));
+    assert(!(reply instanceof Error), command);
+    assert.deepEqual(reply, old.call(...command.split(' ')), command);
+  }
+  current.settle();
+  const { stored } = current;
+  const aborted =
+    "redis.call('lrem', 'l', 0, ARGV[1]) redis.call('copy', 'a', 'out') return {string.rep('x', 2^30)}";
+  assert(current.call('EVAL', aborted, 0, member(0)) instanceof Error);
+  assert.deepEqual(current.stored, stored);
+  checkSaved(current.opened);
+});

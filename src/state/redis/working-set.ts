@@ -1,0 +1,74 @@
+/**
+ * Limits the memory that the decoded pages of one request take, across all its collections. Unchanged pages are dropped, and loaded again
+ * if they are needed. Changed pages are spilled: they are stored before the request commits, and removed again if it does not.
+ *
+ * Spilling assigns page numbers and collection ids, and a dropped page is charged again, so these counts must depend only on what the request does, never on a cache.
+ */
+
+/** A collection, as far as its memory is concerned. */
+export interface PageHolder {
+  dropUnchanged(): void;
+  /** Stores the changed pages that no committed page refers to. They count as unchanged afterwards. */
+  spill(): void;
+  /** Removes the spilled pages, unless the collection has been committed since. */
+  removeUncommitted(): void;
+}
+
+/** These are multiples of the limit for changed pages. Only sorting changes pages in a read-only request. */
+const UNCHANGED_SHARE = 1 / 2;
+const READ_ONLY_SHARE = 3;
+
+export class WorkingSet {
+  /** False for a read-only request, which must not write to the storage. */
+  canSpill = false;
+  /** The approximate memory of the pages that have changed since the last spill. */
+  changedBytes = 0;
+  #loadedBytes = 0;
+  /** The collections that have gained nodes since they last dropped them, and since they last spilled. */
+  #loaders: Set<PageHolder> | null = null;
+  #changers: Set<PageHolder> | null = null;
+  #spillers: Set<PageHolder> | null = null;
+
+  get hasSpilled(): boolean {
+    return this.#spillers !== null;
+  }
+
+  loaded(holder: PageHolder, bytes: number): void {
+    (this.#loaders ??= new Set()).add(holder);
+    this.#loadedBytes += bytes;
+  }
+
+  changed(holder: PageHolder, bytes: number): void {
+    (this.#changers ??= new Set()).add(holder);
+    this.changedBytes += bytes;
+  }
+
+  /** Call this only between operations on trees. Returns false if a read-only request needs too much memory. */
+  shrink(bytesMax: number): boolean {
+    if (this.#loadedBytes > UNCHANGED_SHARE * bytesMax) {
+      for (const holder of this.#loaders ?? []) holder.dropUnchanged();
+      this.#loaders = null;
+      this.#loadedBytes = 0;
+    }
+    if (this.canSpill && this.changedBytes > bytesMax) this.#spill();
+    return this.changedBytes <= READ_ONLY_SHARE * bytesMax;
+  }
+
+  /** Call this when a request of the log has been committed or discarded. */
+  end(): void {
+    if (this.#spillers !== null) for (const holder of this.#spillers) holder.removeUncommitted();
+    this.#loaders = this.#changers = this.#spillers = null;
+    this.#loadedBytes = this.changedBytes = 0;
+  }
+
+  #spill(): void {
+    const spillers = (this.#spillers ??= new Set());
+    for (const holder of this.#changers ?? []) {
+      spillers.add(holder);
+      holder.spill();
+      holder.dropUnchanged();
+    }
+    this.#changers = null;
+    this.changedBytes = 0;
+  }
+}
