@@ -8,18 +8,17 @@ const MIB = 1024 * KIB;
  * configuration. A name includes its unit.
  */
 export const limits = {
-  /** The maximum key size. */
+  /** The default maximum key size, and the highest configurable one. */
   keyBytesMax: 250,
-  /**
-   * The highest configurable `keyBytesMax`, and the limit of the etcd port. The store's pages hold keys of up to 1,978 bytes,
-   * including the prefix that an index adds.
-   */
-  keyBytesCeiling: 1_900,
-  /** The same limit before release 3. */
+  keyBytesConfigurableMax: 1_900,
+  /** The longest key in the store, and the limit of the Redis and etcd ports: 8 KiB after the prefix of any Redis database. */
+  keyBytesCeiling: 8 * KIB + 'redis/15/'.length,
+  /** The same limit at earlier cluster versions. */
+  keyBytesCeilingOfRelease3: 1_900,
   keyBytesCeilingOfRelease2: 1_024,
   /** A prefix or range bound in a role or a quota. */
   prefixBytesMax: 1_024,
-  /** The default maximum value size, and the highest configurable one. */
+  /** The default maximum value size, and the highest configurable one, which is the default for Redis commands. */
   valueBytesMax: 1 * MIB,
   valueBytesCeiling: 16 * MIB,
   /** Servers per cluster. */
@@ -90,8 +89,10 @@ export const limits = {
   transactionOpsMax: 128,
   /** The memory for the etcd responses that one server is collecting, and therefore the limit of each. */
   etcdResponseBytesMax: 512 * MIB,
-  /** The size of a Redis channel name or pattern. The state machine enforces this too. */
-  redisChannelBytesMax: 1_024,
+  /** The size of a Redis channel name, which can contain a key, and of a pattern. The state machine enforces these too. */
+  redisChannelBytesMax: 9 * KIB,
+  redisChannelBytesMaxOfRelease3: 1_024,
+  redisPatternBytesMax: 1_024,
   /** The size of a Redis command or MULTI block, counting 32 bytes more for each argument. */
   redisCommandBytesMax: 16 * MIB + 32 * KIB,
   /** The replies and messages that a Redis client can leave unread. Many clients send a whole pipeline before they read. */
@@ -133,7 +134,7 @@ export const limits = {
   snapshotChunkBytes: 256 * KIB,
 } as const;
 
-assert(limits.keyBytesMax <= limits.keyBytesCeiling, 'default key limit within its ceiling');
+assert(limits.keyBytesMax <= limits.keyBytesConfigurableMax, 'default key limit within its ceiling');
 assert(limits.valueBytesMax <= limits.valueBytesCeiling, 'default value limit within its ceiling');
 assert(limits.valueBytesCeiling + 64 * KIB <= limits.entryBytesMax, 'an entry holds the largest value');
 assert(limits.entryBytesMax + 64 * KIB <= limits.segmentBytes, 'a segment holds the largest entry');

@@ -38,7 +38,7 @@ const FEATURES = {
   extendedOperations: 3,
   /** Hidden records count towards the number of keys that a transaction is allowed to scan. */
   hiddenRecordsCounted: 3,
-  /** Keys can have up to `limits.keyBytesCeiling` bytes. */
+  /** Keys can have up to `limits.keyBytesCeilingOfRelease3` bytes. */
   largeKeys: 3,
   /** A lease stores the name of the client that created it. */
   leaseClientNames: 3,
@@ -61,6 +61,8 @@ const FEATURES = {
   growingWorkBudget: 4,
   /** The branches of collections store sizes, so a trim can detach subtrees. Large requests spill pages and build results in bulk. */
   sizedBranches: 4,
+  /** Keys can have up to `limits.keyBytesCeiling` bytes, and Redis channel names up to `limits.redisChannelBytesMax`. */
+  longKeys: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -43,6 +43,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly requestTimeoutMs: number;
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  /** The limit for an argument of a Redis command. The setting `valueBytesMax` sets it too, but its default is higher. */
+  readonly redisValueBytesMax: number;
   readonly connectionsMax: number;
   /** The number of threads that handle client sockets. With 0, the serving thread handles them. */
   readonly clientThreads: number;
@@ -142,8 +144,9 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     })),
     monitors: monitors.map((monitor) => ({ ...monitor, ...resolveHost(monitor, entries) })),
     requestTimeoutMs: top.milliseconds('requestTimeoutMs', 1, 3_600_000, REQUEST_TIMEOUT_MS),
-    keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesCeiling, limits.keyBytesMax),
+    keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesConfigurableMax, limits.keyBytesMax),
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
+    redisValueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesCeiling),
     connectionsMax: top.integer('connectionsMax', 1, 1_000_000, limits.connectionsMax),
     clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, usualThreads),
     httpHosts: top.words('httpHosts', HTTP_HOSTS_MAX),

@@ -53,6 +53,7 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
     const { config, directory, replicator } = context;
     return new HttpListener({
       ...options,
+      redisValueBytesMax: config.redisValueBytesMax,
       cookie: new LoginCookie(() => replicator.status().clusterId),
       hosts: new HttpHosts(() => namesOf(config, directory)),
       routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
@@ -74,7 +75,8 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
   redis: ({ port }, options, context) =>
     new LazyListener(async () => {
       const { RedisListener } = await import('./protocols/redis/redis-listener.ts');
-      return new RedisListener({ ...options, cluster: redisCluster(port, context) });
+      const valueBytesMax = context.config.redisValueBytesMax;
+      return new RedisListener({ ...options, valueBytesMax, cluster: redisCluster(port, context) });
     }),
 };
 

@@ -288,6 +288,7 @@ class Server implements OpenServer {
       servers: () => directory.servers.map(rpcAddress),
       keyBytesMax: config.keyBytesMax,
       valueBytesMax: config.valueBytesMax,
+      redisValueBytesMax: config.redisValueBytesMax,
       requestTimeoutMs: config.requestTimeoutMs,
       describe: (principal): ServerDescription => ({
         status: visibleStatus(this.status(), principal),

@@ -208,8 +208,8 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
 /** Rejects commands that are newer than the cluster version. Users, backups, history and expire fields need release 2. */
 function known(decoded: Command | null, clusterRelease: number): Command | null {
   const command =
-    !supports(clusterRelease, 'extendedOperations') && decoded?.command === 'batch'
-      ? asInRelease2(decoded)
+    !supports(clusterRelease, 'longKeys') && decoded?.command === 'batch'
+      ? asInRelease(decoded, clusterRelease)
       : decoded;
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   const isNewer =
@@ -217,11 +217,13 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   return isNewer && !supports(clusterRelease, 'extendedCommands') ? null : command;
 }
 
-/** Returns the batch as release 2 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
-function asInRelease2(batch: BatchCommand): BatchCommand | null {
-  const ceiling = keyBytesCeilingAt(2);
+/** Returns the batch as release 2 or 3 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
+function asInRelease(batch: BatchCommand, release: number): BatchCommand | null {
+  const ceiling = keyBytesCeilingAt(release);
+  const mayOmit = supports(release, 'extendedOperations');
   const isNewer = (op: Op): boolean =>
-    longestKeyOf(op) > ceiling || (op.op === 'transaction' && op.transaction?.omitsLarge === true);
+    longestKeyOf(op) > ceiling ||
+    (!mayOmit && op.op === 'transaction' && op.transaction?.omitsLarge === true);
   if ((batch.fence?.lock.length ?? 0) > ceiling) return null;
   if (!batch.ops.some(isNewer)) return batch;
   if (batch.ops.filter(isNewer).some(isKeyOp)) return null;

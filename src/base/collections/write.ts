@@ -56,7 +56,7 @@ export class CollectionWriter {
     this.#type = type;
     // With the key as its prefix, the temporary key is subject to the same permissions and quotas.
     const unique = Array.from(crypto.getRandomValues(new Uint32Array(2)), (number) => number.toString(36));
-    this.#partial = `${key.name.slice(0, limits.keyBytesCeiling - 64)}:kvraft-partial:${unique.join('')}`;
+    this.#partial = `${key.name.slice(0, limits.keyBytesCeilingOfRelease3 - 64)}:kvraft-partial:${unique.join('')}`;
   }
 
   async add(rows: readonly Row[]): Promise<void> {

@@ -4,6 +4,7 @@ import { closeSync, openSync, readSync, unlinkSync, writeFileSync, ftruncateSync
 import { join } from 'node:path';
 import { parseAnswer, ReplyError, type Send } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { RELEASE } from '../../base/releases.ts';
 import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import type { Args } from '../../state/redis/arguments.ts';
 import type { Command } from '../../state/redis/command.ts';
@@ -74,7 +75,7 @@ export class SavedCollections implements Disposable {
     const { logTimeMs: stampMs, takenAt } = this.#head;
     const context = {
       ...{ state: this.#state, stampMs, epochMs: Date.parse(takenAt) - stampMs, valueBytesMax: Infinity },
-      ...{ permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
+      ...{ release: RELEASE, permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
       mayHaveDeletedIn: () => false,
     };
     return async (database, commands) => {

@@ -5,6 +5,7 @@ import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { EnvReader, type Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
 import { writeJournal } from './lmdb-journal.ts';
+import { withLinks } from './long-keys.ts';
 import { decodePosition, encodePosition } from './position-record.ts';
 import { sealedBytes, sealValue } from './sealed-value.ts';
 import type { StateKey } from './store.ts';
@@ -126,12 +127,13 @@ export class EnvWriter {
     this.#assertUsable();
     this.#suspect = true;
     const env = this.#env;
-    const buffer = this.#bufferFor(records);
+    const entries = withLinks(records);
+    const buffer = this.#bufferFor(entries);
     await env
       .batch(() => {
         // Inside a batch, the individual promises carry no information: the whole batch succeeds or fails.
         let at = 0;
-        for (const { key, value } of records) {
+        for (const { key, value } of entries) {
           if (value === null) {
             void env.remove(key);
             continue;

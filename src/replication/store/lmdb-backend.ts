@@ -22,6 +22,7 @@ import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
 import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
+import { valueKeyOf } from './long-keys.ts';
 import { OverlayStore } from './overlay-store.ts';
 import { encodePosition, nextRecord, ZERO_POSITION, type PositionRecord } from './position-record.ts';
 import type { Position, RangeOptions, StateKey, Store, StoreOptions } from './store.ts';
@@ -110,7 +111,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   has(key: StateKey): boolean {
-    return this.#env.doesExist(key);
+    return this.#env.doesExist(valueKeyOf(key));
   }
 
   range(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined> {

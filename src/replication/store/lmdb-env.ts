@@ -2,7 +2,8 @@ import { open, type RootDatabase } from 'lmdb';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { diskError, UNREAD } from './backend.ts';
 import { checkDataFile, checkDescriptors, checkDiskSpace, reserveLockFile } from './lmdb-file.ts';
-import { KEY_BYTES_MAX, LAST_KEY, POSITION_KEY, storableBound } from './keys.ts';
+import { LAST_KEY, POSITION_KEY } from './keys.ts';
+import { scanKeys, valueKeyOf } from './long-keys.ts';
 import { decodePosition, type PositionRecord } from './position-record.ts';
 import { openValue } from './sealed-value.ts';
 import type { RangeOptions, StateKey } from './store.ts';
@@ -85,8 +86,7 @@ export function usedBytes(env: Env): number {
 
 /**
  * Reads one environment, either at its latest state or through a given transaction. Every value is a copy. No
- * cursor stays open between calls, even if the caller abandons a scan. Client-supplied keys and bounds may
- * exceed the maximum key length, which the library would reject, so they are handled here.
+ * cursor stays open between calls, even if the caller abandons a scan. Keys and bounds can have any length.
  */
 export class EnvReader {
   readonly #env: Env;
@@ -102,8 +102,9 @@ export class EnvReader {
 
   get(key: StateKey): Uint8Array | undefined {
     try {
-      const sealed = key.length > KEY_BYTES_MAX ? undefined : this.#env.get(key, this.#options);
-      return sealed === undefined ? undefined : openValue(key, sealed);
+      const stored = valueKeyOf(key);
+      const sealed = this.#env.get(stored, this.#options);
+      return sealed === undefined ? undefined : openValue(stored, sealed);
     } catch (error) {
       return this.#fail(error);
     }
@@ -117,10 +118,12 @@ export class EnvReader {
    * With `mayLeaveOut`, most large values are returned as `UNREAD`. A value's size is unknown until it is
    * read, so the scan samples one value after each run of keys.
    */
-  *range(options: RangeOptions, mayLeaveOut = false): Generator<[StateKey, Uint8Array], undefined> {
-    const { reverse = false } = options;
-    const start = storableBound(options.start);
-    const end = storableBound(options.end);
+  range(options: RangeOptions, mayLeaveOut = false): Generator<[StateKey, Uint8Array], undefined> {
+    return scanKeys((range) => this.#entries(range, mayLeaveOut), options);
+  }
+
+  *#entries(options: RangeOptions, mayLeaveOut: boolean): Generator<[StateKey, Uint8Array], undefined> {
+    const { start, end, reverse = false } = options;
     let from: StateKey | null = null;
     let count = 2;
     let keysAlone = KEYS_ALONE_MIN;
@@ -128,9 +131,7 @@ export class EnvReader {
     while (start < end) {
       const cursor = this.#cursorOptions(start, end, reverse, from, isLarge ? keysAlone : count);
       const entries: [StateKey, Uint8Array][] = this.#readNext(cursor, isLarge);
-      for (const entry of entries) {
-        if (entry[0] !== POSITION_KEY) yield entry;
-      }
+      yield* entries;
       const last: [StateKey, Uint8Array] | undefined = entries.at(-1);
       if (last === undefined) return undefined;
       from = last[0];

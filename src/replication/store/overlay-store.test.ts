@@ -251,11 +251,11 @@ test('writing to the store during a scan fails an assertion', () => {
 
 test('writing an invalid key fails an assertion', () => {
   const { store } = makeStore();
-  for (const key of ['', 'mine', `k${'x'.repeat(1_977)}`]) {
+  for (const key of ['', 'mine', `k${'x'.repeat(16_384)}`]) {
     assert.throws(() => store.put(key, bytes('')), AssertionError);
     assert.throws(() => store.delete(key), AssertionError);
   }
-  store.put(`k${'x'.repeat(1_899)}`, bytes(''));
+  store.put(`k${'x'.repeat(16_383)}`, bytes(''));
 });
 
 test('closing waits neither for the log nor for disk space', () => {

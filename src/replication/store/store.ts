@@ -11,7 +11,7 @@ export type StateKey = string;
 
 /** The first character of each kind of key, grouped by the component that owns it. */
 export const namespaces = {
-  /** Written by the store itself: the position. */
+  /** Written by the store itself: the position, and the chunks of long keys. */
   store: 'm',
   /** Written by the replica: cluster id, configuration, members. */
   replica: 'r',

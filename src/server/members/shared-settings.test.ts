@@ -67,6 +67,17 @@ test('a joining server gets every cluster-wide setting but uses its own files', 
   });
 });
 
+test('a joining server keeps the higher default for Redis values, unless valueBytesMax is set', () => {
+  const joined = (settings: object): number[] => {
+    const config = parseConfig(JSON.stringify({ ...settings, servers }), '/old/config.json');
+    const sent = JSON.stringify({ ...sharedSettings(config), servers });
+    const { valueBytesMax, redisValueBytesMax } = parseConfig(sent, '/new/config.json');
+    return [valueBytesMax, redisValueBytesMax];
+  };
+  assert.deepEqual(joined({}), [2 ** 20, 2 ** 24]);
+  assert.deepEqual(joined({ valueBytesMax: 2 ** 20 }), [2 ** 20, 2 ** 20]);
+});
+
 test('an absolute audit log path is shared with a joining server unless its environment overrides it', () => {
   const file = resolve('/var/log/audit.log');
   const config = parseConfig(JSON.stringify({ servers, auditLog: { file } }), '/old/config.json');

@@ -40,7 +40,9 @@ const settings: Settings = {
   publicMetrics: ({ publicMetrics }) => publicMetrics,
   requestTimeoutMs: ({ requestTimeoutMs }) => requestTimeoutMs,
   keyBytesMax: ({ keyBytesMax }) => keyBytesMax,
-  valueBytesMax: ({ valueBytesMax }) => valueBytesMax,
+  // Left out unless it is set, because its default depends on the protocol.
+  valueBytesMax: ({ valueBytesMax, redisValueBytesMax }) =>
+    valueBytesMax === redisValueBytesMax ? valueBytesMax : undefined,
   connectionsMax: ({ connectionsMax }) => connectionsMax,
   heartbeatIntervalMs: ({ replica }) => replica.heartbeatIntervalMs,
   electionTimeoutMs: ({ replica }) => replica.electionTimeoutMs,

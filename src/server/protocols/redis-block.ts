@@ -1,7 +1,7 @@
 /** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import type { Command } from '../../state/redis/command.ts';
+import { oversizedValue, type Command } from '../../state/redis/command.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
 import { findCommand, namedKeys } from '../../state/redis/table.ts';
@@ -13,15 +13,15 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
   if (requestBytes(request) > limits.redisCommandBytesMax)
     return new KvraftError('TOO_LARGE', `the commands exceed ${limits.redisCommandBytesMax} bytes`);
   for (const args of request.commands) {
-    const bytes = args.find(({ length }) => length > valueBytesMax)?.length;
+    const found = findCommand(args);
+    if (found instanceof RedisError)
+      return new KvraftError('INVALID_ARGUMENT', found.message.replace(/^ERR /, ''));
+    const bytes = found === null ? undefined : oversizedValue(found, args, valueBytesMax);
     if (bytes !== undefined)
       return new KvraftError(
         'TOO_LARGE',
         `an argument of ${bytes} bytes exceeds the limit of ${valueBytesMax}`,
       );
-    const found = findCommand(args);
-    if (found instanceof RedisError)
-      return new KvraftError('INVALID_ARGUMENT', found.message.replace(/^ERR /, ''));
     if (found !== null) continue;
     const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
     const message = `${name} is not a data command: connection and server commands require a RedisPort`;

@@ -16,7 +16,7 @@ const transaction = (step: TransactionStep): Op => ({
   },
 });
 
-for (const release of [2, 3]) {
+for (const release of [2, 3, 4]) {
   const ceiling = keyBytesCeilingAt(release);
 
   test(`at release ${release}, the log accepts keys of up to ${ceiling} bytes`, () => {
@@ -59,7 +59,7 @@ for (const release of [2, 3]) {
 
 test('the longest key fits in the store with every index', () => {
   const opened = open();
-  opened.machine.upgrade(3, 0);
+  opened.machine.upgrade(4, 0);
   const client = new Client(opened.machine);
   const key = 'k'.repeat(limits.keyBytesCeiling);
   const { lease = 0 } = client.do(1, { op: 'lease-grant', ttlMs: 1_000 });

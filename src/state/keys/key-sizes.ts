@@ -5,8 +5,14 @@ import { supports, versionFor } from '../../base/releases.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import { touchedBy, type Transaction } from '../../api/transaction.ts';
 
-export const keyBytesCeilingAt = (release: number): number =>
-  supports(release, 'largeKeys') ? limits.keyBytesCeiling : limits.keyBytesCeilingOfRelease2;
+export function keyBytesCeilingAt(release: number): number {
+  if (supports(release, 'longKeys')) return limits.keyBytesCeiling;
+  return supports(release, 'largeKeys') ? limits.keyBytesCeilingOfRelease3 : limits.keyBytesCeilingOfRelease2;
+}
+
+/** The limit for a Redis channel name. The channel of a keyspace notification contains the key. */
+export const channelBytesMaxAt = (release: number): number =>
+  supports(release, 'longKeys') ? limits.redisChannelBytesMax : limits.redisChannelBytesMaxOfRelease3;
 
 /** Returns null if a key of this size can be stored at this cluster version. */
 export function keyTooLong(bytes: number, release: number): KvraftError | null {
@@ -15,7 +21,7 @@ export function keyTooLong(bytes: number, release: number): KvraftError | null {
   const advice =
     bytes > limits.keyBytesCeiling
       ? ''
-      : `: for up to ${limits.keyBytesCeiling}, upgrade every server to kvraft ${versionFor(3)} or newer and run kvraft upgrade --finish`;
+      : `: for up to ${limits.keyBytesCeiling}, upgrade every server to kvraft ${versionFor(4)} or newer and run kvraft upgrade --finish`;
   return new KvraftError('TOO_LARGE', `a key of ${bytes} bytes exceeds the limit of ${ceiling}${advice}`);
 }
 

@@ -78,6 +78,17 @@ export function keysOf({ keys }: Pick<Command, 'keys'>, args: readonly string[])
   return keys.find === undefined ? found : found.concat(keys.find(args));
 }
 
+/** The size of the first argument above a limit for values. Keys have a limit of their own. */
+export function oversizedValue(
+  command: Command,
+  args: readonly string[],
+  bytesMax: number,
+): number | undefined {
+  let keys: ReadonlySet<string> | undefined;
+  return args.find((arg) => arg.length > bytesMax && !(keys ??= new Set(keysOf(command, args))).has(arg))
+    ?.length;
+}
+
 /** The permission that a command needs on the key at this position among its keys. */
 export const rightOf = ({ access, keys }: Command, position: number): 'read' | 'write' =>
   access === 'write' && (keys.destination ?? position) === position ? 'write' : 'read';

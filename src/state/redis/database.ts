@@ -3,9 +3,9 @@
  * through the transaction when the request ends. Commands name keys without their database's prefix.
  */
 import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
-import { limits } from '../../base/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
+import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
 import type { CollectionType } from '../keys/records.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
@@ -49,6 +49,8 @@ export interface Context {
   readonly work: Work;
   /** False to compile scripts even if they are cached. */
   readonly usesScriptCache?: boolean;
+  /** The cluster version. */
+  readonly release: number;
   /** The log time of the request. */
   readonly stampMs: number;
   /** The wall-clock time at log time 0. */
@@ -139,7 +141,7 @@ export class Database {
 
   /** Throws unless the key is within the size limit and the user has the permission. */
   require(right: 'read' | 'write', key: string): void {
-    const bytesMax = limits.keyBytesCeiling - this.prefix.length;
+    const bytesMax = keyBytesCeilingAt(this.context.release) - this.prefix.length;
     if (key.length > bytesMax) fail(`a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions } = this.context;
     const isAllowed = permissions?.may(right, this.prefix + key) !== false;

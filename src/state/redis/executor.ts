@@ -1,12 +1,12 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import { bytesOf } from '../../base/byte-strings.ts';
-import { limits } from '../../base/limits.ts';
 import { supports } from '../../base/releases.ts';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { readUint53 } from '../binary.ts';
+import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
 import { namespaces } from '../namespaces.ts';
@@ -119,7 +119,7 @@ export class RedisExecutor {
     keys.turnOnRedis();
     const { origin = NO_ORIGIN, watched, commands } = request;
     if (isServerCommand(commands[0]))
-      return runServerCommand(state.pubsub, commands[0], txn.stampMs)
+      return runServerCommand(state.pubsub, commands[0], txn.stampMs, this.#parts.release())
         ? { status: 'ok', version: 0 }
         : failed('not-applied');
     const epochMs = state.adoptEpoch(origin);
@@ -136,6 +136,7 @@ export class RedisExecutor {
       usesScriptCache: hasShortcuts,
       stampMs: txn.stampMs,
       epochMs,
+      release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
       user: origin.user,
@@ -186,6 +187,7 @@ export class RedisExecutor {
       work,
       stampMs,
       epochMs: state.epochFor(origin),
+      release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
       user: origin.user,
@@ -254,7 +256,8 @@ export class RedisExecutor {
     const [name, text] = [args[1] as string, args[2] as string];
     const key = databasePrefix(database) + name;
     const fits =
-      key.length <= limits.keyBytesCeiling && Math.max(name.length, text.length) <= txn.options.valueBytesMax;
+      key.length <= keyBytesCeilingAt(this.#parts.release()) &&
+      Math.max(name.length, text.length) <= txn.options.valueBytesMax;
     if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key))))
       return null;
     const work = this.#work;

@@ -161,7 +161,7 @@ test('out-of-range or non-canonical numbers make a batch malformed', () => {
     [...header, 0, 1, 0x6b, 0],
     [...header, 7, 1, 0x6b, 0],
     [...header, 5, 0, 0],
-    [...header, 5, 0xed, 0x0e, ...new Array<number>(limits.keyBytesCeiling + 1).fill(0x6b), 0],
+    [...header, 5, 0x8a, 0x40, ...new Array<number>(limits.keyBytesCeiling + 1).fill(0x6b), 0],
     [...header, 1, 1, 0x6b, 0x80, 0x80, 0x80, 0x80, 0x10, 0, 1, 0x76],
     [...header, 1, 1, 0x6b, 0, 0, 2, 0x76],
     [...header, 1, 1, 0x6b, 0, 0, ...inexact],

@@ -83,7 +83,7 @@ export class RedisPorts {
         cursors: new ScanCursors(),
         masters: new Map(),
       },
-      ...{ requestTimeoutMs: this.#requestTimeoutMs, valueBytesMax: limits.valueBytesMax },
+      ...{ requestTimeoutMs: this.#requestTimeoutMs, valueBytesMax: limits.valueBytesCeiling },
       cluster: {
         masterName: 'kvraft',
         own: () => this.addressOf(server.id),

@@ -44,7 +44,7 @@ export const differences: Readonly<Record<string, Difference>> = {
   'Size limits': {
     text: 'A string or an element can be as large as any value in kvraft, and not 512 MB. Keys and channel names have limits too, and so have the work and the reply of one request.',
     avoids(name, args) {
-      if (keysOf(rowOf(args) ?? { keys: NO_KEYS }, args).some(({ length }) => length > 1_800)) return true;
+      if (keysOf(rowOf(args) ?? { keys: NO_KEYS }, args).some(({ length }) => length > 8_192)) return true;
       if (name.endsWith('publish')) return (args[1]?.length ?? 0) > limits.redisChannelBytesMax;
       if (name === 'setrange') return integer(args[2]) > 70_000;
       if (name === 'setbit' || name === 'bitfield')

@@ -22,7 +22,7 @@ const documented: Readonly<Record<string, readonly number[]>> = {
   'watches and lock waiters of a server': [limits.watchesMax],
   'watches and lock waiters of a typed client': [limits.rpcWatchesMax],
   leases: [limits.leasesMax],
-  'length of a key': [limits.keyBytesMax, limits.keyBytesCeiling],
+  'length of a key': [limits.keyBytesMax, limits.keyBytesConfigurableMax],
   'length of a value': [limits.valueBytesMax, limits.valueBytesCeiling],
   users: [limits.usersMax],
   roles: [limits.rolesMax],

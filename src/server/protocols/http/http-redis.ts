@@ -32,6 +32,8 @@ const argument: Shape<string> = {
       : fromJson(text.read(value, path)),
 };
 
+const argumentBytesMax = (store: HttpStore): number => store.redisValueBytesMax ?? store.valueBytesMax;
+
 export const redisRoute = (store: HttpStore): HttpRoute =>
   route({
     name: 'runRedis',
@@ -47,7 +49,7 @@ export const redisRoute = (store: HttpStore): HttpRoute =>
         ifVersion: optional(version),
       }),
       example: { commands: [['HGETALL', 'user:1']] },
-      bytesMax: 2 * store.valueBytesMax + 1_024 * 1_024,
+      bytesMax: 2 * argumentBytesMax(store) + 1_024 * 1_024,
     },
     answers: {
       200: {
@@ -58,7 +60,7 @@ export const redisRoute = (store: HttpStore): HttpRoute =>
     },
     answer(exchange, { body: { db = 0, commands, ifVersion } }) {
       const request: RedisRequest = { database: db, resp: 2, commands, watched: [] };
-      const fault = blockFault(request, store.valueBytesMax);
+      const fault = blockFault(request, argumentBytesMax(store));
       if (fault !== null) throw fault;
       if (ifVersion === undefined && isReadOnly(request))
         return read(store, exchange, false, (view) =>

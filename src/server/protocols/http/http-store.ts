@@ -17,6 +17,8 @@ export interface HttpStore {
   readonly clock: Clock;
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  /** The limit for an argument of a Redis command, if it is not `valueBytesMax`. */
+  readonly redisValueBytesMax?: number;
   /** How long a request may take once it has been received in full. */
   readonly requestTimeoutMs: number;
 }

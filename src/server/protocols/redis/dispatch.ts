@@ -1,7 +1,7 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../base/limits.ts';
 import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
-import { hasArity, type Command } from '../../../state/redis/command.ts';
+import { hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
 import { databasePrefix } from '../../../api/redis/request.ts';
 import {
@@ -105,11 +105,23 @@ export function plan(client: RedisClient, args: Args | RespFault): Step {
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
     return reject(client, args, error(`ERR Can't execute '${command.name}': ${allowed}`));
   }
+  const excess = isPortCommand(command) ? null : valueExcess(client, command, args);
+  if (excess !== null) return reject(client, args, excess);
   if (transaction !== null && own?.inMulti !== 'runs')
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
   if (!isPortCommand(command)) return planData(client, command, args);
   if (command.isInstant !== true) return () => command.run(client, args);
   return encodeReply(command.run(client, args) as Reply, client.resp);
+}
+
+/** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
+function valueExcess({ setup }: RedisClient, command: Command, args: Args): RedisError | null {
+  if (setup.valueBytesMax >= limits.keyBytesCeiling) return null;
+  const bytesMax = Math.max(setup.valueBytesMax, limits.keyBytesConfigurableMax);
+  const bytes = oversizedValue(command, args, bytesMax);
+  return bytes === undefined
+    ? null
+    : error(`ERR an argument of ${bytes} bytes exceeds the limit of ${bytesMax} (valueBytesMax)`);
 }
 
 function planFault(client: RedisClient, { message, isFatal }: RespFault): Step {

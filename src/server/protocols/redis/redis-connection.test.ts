@@ -63,7 +63,7 @@ test('malformed input and HTTP close the connection after the earlier replies', 
 test('keys and values at the limit fit, and larger ones are refused without closing', async (t) => {
   const redis = await (await redisStage(t)).open();
   const key = 'k'.repeat(limits.keyBytesCeiling - 'redis/0/'.length);
-  const value = 'v'.repeat(limits.valueBytesMax);
+  const value = 'v'.repeat(limits.valueBytesCeiling);
   await redis.expect(
     [['SET', key, value], '+OK'],
     [['SET', `${key}k`, 'v'], /^-ERR a key of \d+ bytes exceeds/],

@@ -26,6 +26,8 @@ export interface RpcServiceOptions {
   readonly servers: () => readonly RpcServerAddress[];
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  /** The limit for an argument of a Redis command, if it is not `valueBytesMax`. */
+  readonly redisValueBytesMax?: number;
   readonly requestTimeoutMs: number;
   /** Builds the reply to `describe`, which the CLI uses. */
   readonly describe?: (principal: Principal) => object;

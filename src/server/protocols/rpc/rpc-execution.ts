@@ -278,12 +278,13 @@ export class RpcExecution {
     if (ops.length < 1 || ops.length > rpcLimits.opsMax) {
       return invalid(`a batch must have 1 to ${rpcLimits.opsMax} operations, not ${ops.length}`);
     }
-    const { keyBytesMax, valueBytesMax } = bringsBack ? ceilings : this.#setup;
+    const sizes: SizeLimits = bringsBack ? ceilings : this.#setup;
+    const { keyBytesMax, valueBytesMax, redisValueBytesMax = valueBytesMax } = sizes;
     let readBacks = 0;
     for (const op of ops) {
       if (!isKeyOp(op)) {
         if (atomic) return invalid('an atomic batch can contain only operations on keys');
-        const refusal = op.op === 'redis' ? blockFault(op.request, valueBytesMax) : null;
+        const refusal = op.op === 'redis' ? blockFault(op.request, redisValueBytesMax) : null;
         if (refusal !== null) return refusal;
         for (const { key, value } of op.op === 'transaction' ? putsOf(op.transaction) : []) {
           const fault = keyFault(key, keyBytesMax) ?? (value && valueFault(value, valueBytesMax));
@@ -302,6 +303,8 @@ export class RpcExecution {
     return null;
   }
 }
+
+type SizeLimits = Pick<RpcServiceOptions, 'keyBytesMax' | 'valueBytesMax' | 'redisValueBytesMax'>;
 
 /** The largest key and value that any protocol can store. */
 const ceilings = { keyBytesMax: limits.keyBytesCeiling, valueBytesMax: limits.valueBytesCeiling } as const;

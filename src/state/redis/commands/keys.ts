@@ -12,6 +12,7 @@ import {
 } from '../arguments.ts';
 import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
 import { literalPrefix } from '../glob.ts';
 import { INT64_MAX, INT64_MIN } from '../../../api/redis/numbers.ts';
 import { OK, status, type Reply } from '../../../api/redis/reply.ts';
@@ -210,11 +211,12 @@ function allKeys(db: Database, pattern: string): string[] {
  * fit into 64 bits: the protocol gives them short ones instead.
  */
 const CURSOR = /^1(?:[01]\d\d|2[0-4]\d|25[0-5])*$/;
-const CURSOR_CHARS_MAX = 8_192;
+const cursorCharsMax = (release: number): number => Math.max(8_192, 3 * keyBytesCeilingAt(release));
 
 function scan(db: Database, args: Args): Reply {
   const [, cursor] = args;
-  if (cursor !== '0' && (cursor.length > CURSOR_CHARS_MAX || !CURSOR.test(cursor))) fail('invalid cursor');
+  if (cursor !== '0' && (cursor.length > cursorCharsMax(db.context.release) || !CURSOR.test(cursor)))
+    fail('invalid cursor');
   const { pattern, count, type } = scanOptions(args, 2, 'type');
   const from = cursor.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
   const keys: string[] = [];

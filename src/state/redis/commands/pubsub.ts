@@ -1,5 +1,5 @@
 /** The publisher's side of publish/subscribe, and the requests with which a server updates `PubSub`. */
-import { limits } from '../../../base/limits.ts';
+import { channelBytesMaxAt } from '../../keys/key-sizes.ts';
 import { fail, type Args } from '../arguments.ts';
 import { logged, NO_KEYS, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -13,9 +13,9 @@ export const pubsubCommands: readonly Command[] = [
 ];
 
 function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args): Reply {
-  const { state, permissions, stampMs } = db.context;
-  if (channel.length > limits.redisChannelBytesMax)
-    fail(`a channel name exceeds the limit of ${limits.redisChannelBytesMax} bytes`);
+  const { state, permissions, stampMs, release } = db.context;
+  const bytesMax = channelBytesMaxAt(release);
+  if (channel.length > bytesMax) fail(`a channel name exceeds the limit of ${bytesMax} bytes`);
   const key = channelKey(channel);
   const isAllowed = permissions?.may('write', key) !== false;
   db.accesses?.push({ right: 'write', key, isPrefix: false, isAllowed });
@@ -43,7 +43,12 @@ export const isServerCommand = (args: readonly string[] | undefined): args is re
   args?.[0] === COUNTS || args?.[0] === EVENTS;
 
 /** Returns false if the request has changed nothing. */
-export function runServerCommand(pubsub: PubSub, args: readonly string[], stampMs: number): boolean {
+export function runServerCommand(
+  pubsub: PubSub,
+  args: readonly string[],
+  stampMs: number,
+  release: number,
+): boolean {
   const [name, first = '', mode] = args;
   if (name === EVENTS) {
     pubsub.setEvents(normalizeEvents(first) ?? '');
@@ -53,7 +58,7 @@ export function runServerCommand(pubsub: PubSub, args: readonly string[], stampM
   for (let at = 3; at + 1 < args.length; at += 2) counts.push([args[at] as string, Number(args[at + 1])]);
   const isValid = ([topic, count]: [string, number]): boolean =>
     topic !== '' &&
-    topic.length <= 1 + limits.redisChannelBytesMax &&
+    topic.length <= 1 + channelBytesMaxAt(release) &&
     Number.isSafeInteger(count) &&
     count >= 0;
   return (

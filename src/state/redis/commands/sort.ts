@@ -1,6 +1,6 @@
 /** SORT, which orders a list, set or sorted set by its elements or by other keys. */
-import { limits } from '../../../base/limits.ts';
 import { sortInMemory } from '../../legacy/redis-collections.ts';
+import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { appendAll } from '../collection.ts';
 import { KEY, read, write, type Command } from '../command.ts';
@@ -50,14 +50,15 @@ function optionsOf(args: Args, mayStore: boolean) {
 
 /** Replaces the first `*` of a pattern with the element, and reads that string or, after `->`, that field of a hash. */
 function lookUp(db: Database, pattern: string, element: string): string | null {
-  db.work.charge(costOfBytes(pattern.length + Math.min(element.length, limits.keyBytesCeiling)));
+  const keyBytesMax = keyBytesCeilingAt(db.context.release);
+  db.work.charge(costOfBytes(pattern.length + Math.min(element.length, keyBytesMax)));
   const star = pattern.indexOf('*');
   if (star < 0) return pattern === '#' ? element : null;
   const arrow = pattern.indexOf('->', star);
   const field = arrow < 0 ? '' : pattern.slice(arrow + 2);
   const key = pattern.slice(0, star) + element + pattern.slice(star + 1, field === '' ? undefined : arrow);
   // An element can be longer than any key.
-  if (db.prefix.length + key.length > limits.keyBytesCeiling) return null;
+  if (db.prefix.length + key.length > keyBytesMax) return null;
   if (field === '') return stringOrNull(db, key);
   return db.typeOf(key) === 'hash' ? (hashAt(db, key).get(field) ?? null) : null;
 }

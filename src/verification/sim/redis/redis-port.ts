@@ -27,7 +27,7 @@ export function redisPortOf(server: ClientServer, requestTimeoutMs: number): Pip
       service,
       clock,
       requestTimeoutMs,
-      valueBytesMax: limits.valueBytesMax,
+      valueBytesMax: limits.valueBytesCeiling,
       admission: new Admission({ clock }),
       cursors: new ScanCursors(),
       masters: new Map(),

@@ -132,7 +132,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     checkRanges(store, keys, ['', 'k', ...keys, 'kd', 'l', '\u0100']);
   });
 
-  test(`${name}: lookups and range bounds may be longer than the longest key`, async () => {
+  test(`${name}: lookups and range bounds may be longer than the stored keys`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const longest = 'k'.padEnd(1_977, 'p');
@@ -141,6 +141,30 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     const asked = keys.flatMap((key) => [`${key}\0`, key.padEnd(2_000, 'a'), key.padEnd(5_000, '\xff')]);
     for (const key of asked) assert.equal(store.get(key), undefined);
     checkRanges(store, keys, [...keys, ...asked]);
+  });
+
+  test(`${name}: long keys with common prefixes are found, ordered and removed`, async () => {
+    const harness = makeOne();
+    const store = harness.open({});
+    // The lengths surround the ends of the chunks in which LMDB stores a long key.
+    const keys = [1_909, 1_910, 1_911, 3_820, 3_821, 8_210]
+      .flatMap((length) => ['\0', 'p', '\xff'].map((last) => 'k'.padEnd(length - 1, 'p') + last))
+      .concat('k'.padEnd(4_000, '\xff'), 'x'.repeat(2_000), 'y')
+      .sort();
+    await checkpointAt(harness, store, 1, Object.fromEntries(keys.map((key) => [key, key])));
+    const bounds = ['', ...keys.filter((_, at) => at % 2 === 0), 'k'.padEnd(3_820, 'p') + '\0\0', '\u0100'];
+    checkRanges(store, keys, bounds);
+    const kept = keys.filter((_, at) => at % 3 === 1);
+    for (const key of keys) if (!kept.includes(key)) store.delete(key);
+    await checkpointAt(harness, store, 2, {});
+    await harness.crash();
+    const reopened = harness.open({});
+    assert.deepEqual(
+      contents(reopened, { start: '', end: '\u0100' }),
+      kept.map((key) => [key, key]),
+    );
+    for (const key of keys)
+      assert.equal(reopened.get(key)?.length, kept.includes(key) ? key.length : undefined);
   });
 
   test(`${name}: keys of all lengths are read back from disk in byte order`, async () => {

@@ -1,6 +1,7 @@
 /** The subscriber's side of publish/subscribe. */
 import type { KvraftError } from '../../../../base/errors.ts';
 import { limits } from '../../../../base/limits.ts';
+import { channelBytesMaxAt } from '../../../../state/keys/key-sizes.ts';
 import { rangeOf } from '../../../../state/access/permissions.ts';
 import {
   CHANNEL,
@@ -59,8 +60,10 @@ function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
 
 function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[]): Answer {
   const { principal, setup } = client;
-  if (names.some((name) => name.length > limits.redisChannelBytesMax))
-    return error(`ERR a channel name or pattern exceeds the limit of ${limits.redisChannelBytesMax} bytes`);
+  const bytesMax =
+    kind === PATTERN ? limits.redisPatternBytesMax : channelBytesMaxAt(setup.service.store.release);
+  if (names.some((name) => name.length > bytesMax))
+    return error(`ERR a channel name or pattern exceeds the limit of ${bytesMax} bytes`);
   return (done) =>
     setup.service.authorize(principal, accessOf(kind, names), client.deadlineMs, (denial) => {
       if (denial !== null || client.isGone) return done(denial);

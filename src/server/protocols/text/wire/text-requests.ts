@@ -78,7 +78,7 @@ export const textRequestLimits: TextRequestLimits = {
 const lineOverheadBytes = 128;
 
 assert(
-  limits.keyBytesCeiling + lineOverheadBytes <= textRequestLimits.lineBytesMax,
+  limits.keyBytesConfigurableMax + lineOverheadBytes <= textRequestLimits.lineBytesMax,
   'a line holds the longest key',
 );
 assert(
