@@ -12,7 +12,7 @@ import {
   type ManagingCommand,
 } from './commands.ts';
 import type { HistoryLimits } from './history/history.ts';
-import { changesOfKey, type KeyChange } from './history/changes.ts';
+import { changesOfKey, type ChangesQuery, type KeyChange } from './history/changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { Revisions } from './history/revisions.ts';
@@ -26,9 +26,9 @@ import { type KvOptions, defaultKvOptions } from './options.ts';
 import { createParts, type Parts } from './parts.ts';
 import type { KeyPin } from './keys/pinned-keys.ts';
 import type { QuotaView } from './keys/quotas.ts';
-import type { RangePage, RangeQuery, ReadOptions } from './keys/range.ts';
+import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from './keys/range.ts';
 import type { RecordView } from './keys/records.ts';
-import { decodeRecord, decodeWithHistory } from './keys/records.ts';
+import { decodeRecord, decodeWithHistory, valueBytes } from './keys/records.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
@@ -115,6 +115,7 @@ export class KvStateMachine implements StateMachine<Reply> {
       this.#parts.history.compactedTo = 0;
     this.#release = Math.max(this.#release, release);
     this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
+    this.#parts.storage.retainsHeads = supports(this.#release, 'unreadValues');
   }
 
   /** The cluster version. Commands from newer releases must not be proposed yet. */
@@ -145,13 +146,20 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.readCount++;
     const record = this.#keysAt(options).visible(key);
     if (record === undefined) return undefined;
-    return options.withHistory === true ? decodeWithHistory(record) : decodeRecord(record);
+    const { withHistory = false, keysOnly } = options;
+    return withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
   }
 
   /** Like `get`, but also returns an expired key that has not been removed yet, to show what an operation wrote. */
   stored(key: string): RecordView | undefined {
     const record = this.#parts.keys.read(key);
     return record === undefined ? undefined : decodeRecord(record);
+  }
+
+  /** The size of the value that `stored` returns, without reading it. */
+  valueBytes(key: string): number {
+    const record = this.#parts.keys.read(key);
+    return record === undefined ? 0 : valueBytes(record);
   }
 
   /** Returns a page of keys as of the last applied entry. Throws like `get`. */
@@ -214,7 +222,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Yields the visible keys attached to a lease. */
   *leaseKeys(id: number): Generator<string, undefined> {
-    for (const key of this.#parts.leases.membersOf(id)) if (this.get(key)?.lease === id) yield key;
+    for (const key of this.#parts.leases.membersOf(id)) if (this.get(key, KEYS_ONLY)?.lease === id) yield key;
     return undefined;
   }
 
@@ -279,9 +287,9 @@ export class KvStateMachine implements StateMachine<Reply> {
     from: number,
     limit: number,
     bytesMax = Infinity,
-    { withPrevious = false } = {},
+    { withPrevious = false, omits }: Partial<Pick<ChangesQuery, 'withPrevious' | 'omits'>> = {},
   ): Change[] | 'compacted' {
-    return this.#parts.known.read({ from, limit, bytesMax, withPrevious });
+    return this.#parts.known.read({ from, limit, bytesMax, withPrevious, omits });
   }
 
   /** Returns up to `limit` retained changes of a key before a version, newest first. */
@@ -334,6 +342,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.storage.load();
     const header = loadHeader(this.#parts.storage);
     this.#parts.storage.isOn = supports(header.release, 'valueFiles');
+    this.#parts.storage.retainsHeads = supports(header.release, 'unreadValues');
     this.#stampMs = 0;
     this.#parts.hash.restore(header.sums);
     this.#parts.leases.load(header.lastLease);

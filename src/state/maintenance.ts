@@ -91,7 +91,7 @@ export class Maintenance {
     redis.removeDiscarded(stampMs);
     if (walks !== false) {
       migration.run(stampMs, options);
-      quotas.run(stampMs, options, (record) => keys.isFlushed(record));
+      quotas.run(stampMs, options, keys);
     }
     return { status: 'expired', keys: before - keys.count, sessions: sessions.expireDue(stampMs) };
   }

@@ -6,6 +6,7 @@ const COUNT_MIN = 1_000;
 const RANGES_MAX = 1_000;
 /** The limit on changes examined in one event-loop iteration. */
 const CHANGES_MAX = 10_000;
+const WITHOUT_VALUES = { withPrevious: true, omits: 'all' } as const;
 
 /**
  * Caches the key counts of large ranges. Every page of an etcd list reports how many keys remain, and
@@ -59,7 +60,7 @@ export class RangeCounts {
   #growth({ start, end }: KeyRange, since: number, through: number): number | null {
     let growth = 0;
     for (let next = since + 1; next <= through;) {
-      const changes = this.#machine.changes(next, through + 1 - next, Infinity, { withPrevious: true });
+      const changes = this.#machine.changes(next, through + 1 - next, Infinity, WITHOUT_VALUES);
       if (changes === 'compacted' || changes.length === 0) return null;
       for (const { type, key, previous, isAnnounced = false } of changes) {
         if (type === 'flush' || type === 'announcement') return null;

@@ -5,7 +5,7 @@ import { limits } from '../../base/limits.ts';
 import type { KeyRange } from '../../api/access-change.ts';
 import type { KeyChange } from '../../state/history/changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
-import type { RangePage, RangeQuery, ReadOptions } from '../../state/keys/range.ts';
+import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
 import type { RecordView } from '../../state/keys/records.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
@@ -67,7 +67,7 @@ export class ReadView {
    * appears absent.
    */
   metadata(key: string): Pick<RecordView, 'expiresAtMs' | 'marks'> | undefined {
-    const record = this.#principal.can('read', key) ? this.#current(key) : undefined;
+    const record = this.#principal.can('read', key) ? this.#current(key, KEYS_ONLY) : undefined;
     return record && { expiresAtMs: record.expiresAtMs, marks: record.marks ?? 0 };
   }
 
@@ -88,7 +88,9 @@ export class ReadView {
 
   /** What a later MULTI block needs to detect a change of this key. */
   watchedKey(key: string): WatchedKey {
-    const existed = this.get(key, { action: 'watch' }) !== undefined;
+    if (!this.#source.policy.isIdle(this.#principal))
+      this.#admit({ type: 'keys', keys: [key], action: 'watch' });
+    const existed = this.#current(key, KEYS_ONLY) !== undefined;
     return { key, version: this.#source.machine.version, existed };
   }
 
@@ -170,9 +172,9 @@ export class ReadView {
     return this.#source.machine.versionAt(logTimeMs);
   }
 
-  #current(key: string): RecordView | undefined {
+  #current(key: string, options?: ReadOptions): RecordView | undefined {
     const { machine } = this.#source;
-    const record = machine.get(key);
+    const record = machine.get(key, options);
     if (record === undefined || record.lease === 0) return record;
     return { ...record, expiresAtMs: machine.endsAtMs(record) };
   }

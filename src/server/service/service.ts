@@ -296,7 +296,7 @@ export class Service {
 
   /** The size of a key's value, for flow control. It must not be sent to a client. */
   valueBytes(key: string): number {
-    return this.#machine.stored(key)?.value.length ?? 0;
+    return this.#machine.valueBytes(key);
   }
 
   /** Queues an admitted write for the next batch. */

@@ -18,6 +18,8 @@ export interface ChangesQuery {
   readonly bytesMax: number;
   /** Include each change's previous record and its transaction. */
   readonly withPrevious: boolean;
+  /** The records whose values are left empty, and are not read. */
+  readonly omits?: 'previous' | 'all' | undefined;
 }
 
 interface FoundChange {
@@ -36,7 +38,8 @@ interface FoundChange {
  * history must contain all of them.
  */
 export function readChanges(parts: HistoryParts, query: ChangesQuery): Change[] {
-  const { withPrevious, bytesMax } = query;
+  const { withPrevious, bytesMax, omits } = query;
+  const [omitsNew, omitsPrevious] = [omits === 'all', omits !== undefined];
   const events: Change[] = [];
   const moment: MutableMoment = { ...parts.history.after(query.from - 1) };
   const found = findChanges(parts.history, moment, query);
@@ -44,18 +47,20 @@ export function readChanges(parts: HistoryParts, query: ChangesQuery): Change[] 
   let bytes = 0;
   for (const { version, transaction: last, type: entry, storageKey, before, left } of found) {
     const record = entry === entryType.put ? (left ?? keys.stored(storageKey)) : undefined;
-    bytes += storageKey.length + (record?.length ?? 0) + (withPrevious ? before.length : 0);
+    bytes += storageKey.length + (omitsNew ? 0 : (record?.length ?? 0));
+    if (withPrevious && !omitsPrevious) bytes += before.length;
     if (events.length > 0 && bytes > bytesMax) break;
     const key = storageKey.slice(1);
     const type = changeTypeOf(entry);
     const transaction = Math.max(version, last);
     if (entry === entryType.announcement)
       events.push({ version, key, type: 'announcement', record: null, transaction, range: rangeIn(before) });
-    else if (!withPrevious) events.push({ version, key, type, record: record ? decodeRecord(record) : null });
+    else if (!withPrevious)
+      events.push({ version, key, type, record: record ? decodeRecord(record, omitsNew) : null });
     else {
-      const view = viewOf(record);
+      const view = viewOf(record, omitsNew);
       // A put that creates a key can replace a record that its own transaction has hidden.
-      const previous = view?.history?.changes === 1 ? null : viewOf(before);
+      const previous = view?.history?.changes === 1 ? null : viewOf(before, omitsPrevious);
       const event = { version, key, type, record: view, previous, transaction };
       events.push(isAnnounced(entry) ? { ...event, isAnnounced: true } : event);
     }
@@ -87,7 +92,7 @@ function findChanges(
     const change = { version, transaction, type, storageKey, before, left: undefined };
     found.push(change);
     if (type === entryType.put) last.set(storageKey, change);
-    bytes += storageKey.length + before.length;
+    bytes += storageKey.length + before.byteLength;
     if (found.length >= limit || bytes >= bytesMax) break;
   }
   return found;
@@ -146,5 +151,5 @@ export function changesOfKey(parts: HistoryParts, key: string, before: number, l
   return changes;
 }
 
-const viewOf = (record: Uint8Array | undefined): RecordView | null =>
-  record === undefined || record.length === 0 ? null : decodeWithHistory(record);
+const viewOf = (record: Uint8Array | undefined, keysOnly = false): RecordView | null =>
+  record === undefined || record.length === 0 ? null : decodeWithHistory(record, keysOnly);

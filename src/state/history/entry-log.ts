@@ -29,8 +29,8 @@ export const entryType = {
 } as const;
 
 /**
- * Added to the type code if the value is in a value file. The entry then holds the value's id in `RetainedValues` (u64)
- * and its length (u32).
+ * Added to the type code if the value is in a value file. The entry then holds the value's id in `RetainedValues` (u64),
+ * its length (u32) and, from release 4, its head (`values/reference.ts`).
  */
 export const RETAINED = 0x80;
 

@@ -1,16 +1,17 @@
 import { KvraftError } from '../../base/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey } from '../../replication/store/store.ts';
 import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases/leases.ts';
 import { namespaces } from '../namespaces.ts';
 import { type RangePage, type RangeQuery, takePage } from '../keys/range.ts';
 import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../keys/range-tombstones.ts';
 import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from '../keys/records.ts';
+import type { LazyValues } from '../values/value-storage.ts';
 import type { History } from './history.ts';
 import type { Moment } from './moment.ts';
 
 export interface HistoryParts {
-  readonly storage: StateStorage;
+  readonly storage: LazyValues;
   readonly history: History;
   readonly leases: Pick<Leases, 'endsAtMs'>;
   readonly tombstones: Pick<RangeTombstones, 'at'>;
@@ -63,7 +64,7 @@ export class OldKeys {
   /** Returns the record that was stored under a storage key, even if it was expired or flushed. */
   stored(storageKey: StateKey): Uint8Array | undefined {
     const { storage, history } = this.#parts;
-    const today = storage.get(storageKey);
+    const today = storage.lazyGet(storageKey);
     if (today !== undefined && recordVersion(today) <= this.#moment.version) return today;
     const before = history.find(storageKey, this.#moment);
     if (before === null) return today;
@@ -91,7 +92,7 @@ export class OldKeys {
     const { reverse = false } = query;
     const start = recordKey(query.start);
     const end = query.end === null ? RECORDS_END : recordKey(query.end);
-    const today = storage.range({ start, end, reverse, withDeleted: true }) as Layer<Uint8Array>;
+    const today = storage.lazyRange({ start, end, reverse, withDeleted: true }) as Layer<Uint8Array>;
     const layers = [...history.removed(start, end, reverse, this.#moment), today];
     for (const [storageKey, record] of mergeLayers(layers, reverse)) {
       const isOld = record !== null && record.length > 0 && recordVersion(record) <= this.#moment.version;

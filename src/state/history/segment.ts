@@ -1,6 +1,8 @@
 import type { Layer } from '../../base/merge-layers.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
 import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../keyed-entry.ts';
+import { HEAD_BYTES } from '../values/reference.ts';
+import { StandIn } from '../values/stand-in.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import type { CheckedFile } from './checked-file.ts';
 import { type Buffers, EntryLog, removesKey, RETAINED } from './entry-log.ts';
@@ -14,21 +16,20 @@ const MOMENT_EVERY_BYTES = 32 * 1024;
 const ENTRY_WINDOW_BYTES = 2 * 1024;
 const SCAN_WINDOW_BYTES = 64 * 1024;
 
-/** The layout of the value of an entry with the `RETAINED` flag. */
-const HANDLE = { id: 0, length: 8 } as const;
-const HANDLE_BYTES = 12;
+/** The layout of the value of an entry with the `RETAINED` flag. The head is absent before release 4. */
+const HANDLE = { id: 0, length: 8, head: 12 } as const;
 
 /** What the segments of one history share. */
 export interface SegmentContext {
   readonly buffers: Buffers;
-  readonly values: Pick<ValueStorage, 'retain' | 'recall'>;
+  readonly values: Pick<ValueStorage, 'retain' | 'recall' | 'retainsHeads'>;
 }
 
 export interface HistoryEntry {
   readonly type: number;
   /** The storage key. */
   readonly key: string;
-  /** The key's previous value, or empty if it was absent. Accessing it may read a value file. */
+  /** The key's previous value, or empty if it was absent. A record can be a `StandIn`, and accessing an old one reads a value file. */
   readonly value: Uint8Array;
   /** The length of the value if it is in a value file. */
   readonly retainedBytes?: number;
@@ -140,10 +141,11 @@ export class Segment {
   /** Appends an entry at the moment `now`. The value is copied unless it is in a value file. */
   append(type: number, key: string, value: Uint8Array | null, now: Moment): void {
     this.#note(type, key, now);
-    const id = value === null || key === '' ? null : this.#values.retain(key, value, now.position);
-    if (id === null || value === null) return this.#log.append(type, key, value);
-    const handle = new Uint8Array(HANDLE_BYTES);
-    writeUint53(handle, HANDLE.id, id);
+    if (!(value instanceof StandIn)) return this.#log.append(type, key, value);
+    const { retainsHeads } = this.#values;
+    const handle = Buffer.allocUnsafe(HANDLE.head + (retainsHeads ? HEAD_BYTES : 0));
+    if (retainsHeads) for (let i = 0; i < HEAD_BYTES; i++) handle[HANDLE.head + i] = value[i] as number;
+    writeUint53(handle, HANDLE.id, this.#values.retain(value, now.position));
     writeUint32(handle, HANDLE.length, value.length);
     this.retainedBytes += value.length;
     this.#log.append(type | RETAINED, key, handle);
@@ -284,19 +286,21 @@ class RetainedEntry implements HistoryEntry {
   readonly type: number;
   readonly key: string;
   readonly retainedBytes: number;
-  readonly #id: number;
+  readonly #handle: Uint8Array;
   readonly #values: SegmentContext['values'];
 
   constructor(type: number, key: string, handle: Uint8Array, values: SegmentContext['values']) {
     this.type = type;
     this.key = key;
     this.retainedBytes = readUint32(handle, HANDLE.length);
-    this.#id = readUint53(handle, HANDLE.id);
+    this.#handle = handle;
     this.#values = values;
   }
 
   get value(): Uint8Array {
-    return this.#values.recall(this.#id);
+    const handle = this.#handle;
+    const head = handle.length > HANDLE.head ? handle.subarray(HANDLE.head) : null;
+    return this.#values.recall(readUint53(handle, HANDLE.id), head);
   }
 }
 

@@ -15,7 +15,6 @@ import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import {
   hasHistory,
-  isCollection,
   nameTransaction,
   recordExpiresAtMs,
   recordKey,
@@ -26,7 +25,6 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { StateHash } from '../state-hash.ts';
 import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
-import { headOf, type StandIn } from '../values/stand-in.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);
@@ -175,21 +173,12 @@ export class KeySpace {
     this.#pinned.endAll('the server loaded another state');
   }
 
-  /** Returns the key's stored record, even if it is expired or flushed. See `StateStorage.get` for `forUpdate`. */
-  stored(key: string, forUpdate = false): Uint8Array | undefined {
-    return this.#storage.get(this.#recordKey(key), forUpdate);
-  }
-
   /**
-   * Like `stored`, for a caller that needs only the record's header and length, or replaces or removes it next. A large
-   * value is then not read, unless a pin would need it. See `ValueStorage.getHead`.
+   * Returns the key's stored record, even if it is expired or flushed. Like all records from this class, it can be a `StandIn`.
+   * See `StateStorage.get` for `forUpdate`.
    */
-  header(key: string, forUpdate = false): Uint8Array | StandIn | undefined {
-    if (this.#pinned.count > 0) return this.stored(key, forUpdate);
-    const record = this.#storage.getHead(this.#recordKey(key), forUpdate);
-    const head = headOf(record);
-    // The size and the id of a collection are in its value.
-    return head !== undefined && isCollection(head) ? this.stored(key, forUpdate) : record;
+  stored(key: string, forUpdate = false): Uint8Array | undefined {
+    return this.#storage.lazyGet(this.#recordKey(key), forUpdate);
   }
 
   /** Returns the key's record even if it has expired, but not if it was flushed or deleted. */
@@ -229,7 +218,7 @@ export class KeySpace {
       return undefined;
     }
     const end = range.end === null ? RECORDS.end : recordKey(range.end);
-    for (const [storageKey, record] of this.#storage.range({ start: recordKey(range.start), end }))
+    for (const [storageKey, record] of this.#storage.lazyRange({ start: recordKey(range.start), end }))
       yield [storageKey.slice(1), record];
     return undefined;
   }

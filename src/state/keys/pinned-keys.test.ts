@@ -4,6 +4,8 @@ import * as fc from 'fast-check';
 import { bytes, Client, expire, open, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
 import { MemoryStorage } from '../memory-storage.ts';
+import { defaultKvOptions } from '../options.ts';
+import { ValueStorage } from '../values/value-storage.ts';
 import { allOps } from '#test/support/state/op-arbitraries.js';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import type { RangePage, RangeQuery } from './range.ts';
@@ -124,7 +126,7 @@ test('pins end when the state is replaced', () => {
 });
 
 test('the memory held by pins is bounded, and the oldest pin ends first', () => {
-  const storage = new MemoryStorage();
+  const storage = new ValueStorage(new MemoryStorage(), defaultKvOptions);
   const pinned = new PinnedKeys(storage, 10_000);
   const old = new Uint8Array(3_000);
   const first = pinned.pin(0, () => true);

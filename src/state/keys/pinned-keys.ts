@@ -1,13 +1,15 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { Layer } from '../../base/merge-layers.ts';
 import { mergeLayers } from '../../base/merge-layers.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey } from '../../replication/store/store.ts';
 import { MemoryStorage } from '../memory-storage.ts';
 import { namespaces } from '../namespaces.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { takePage } from './range.ts';
 import { decodeRecord, recordKey } from './records.ts';
 import type { RecordView } from './records.ts';
+import { StandIn, wholeOf } from '../values/stand-in.ts';
+import type { LazyValues } from '../values/value-storage.ts';
 
 /** Marks a key that did not exist. Real records are never empty. */
 const ABSENT = new Uint8Array(0);
@@ -27,13 +29,13 @@ export type Visibility = (record: Uint8Array, key: string) => boolean;
  * size is bounded: at the limit, the oldest pin ends.
  */
 export class PinnedKeys {
-  readonly #storage: StateStorage;
+  readonly #storage: LazyValues;
   readonly #bytesMax: number;
   /** The open pins, oldest first. */
   readonly #pins: Pin[] = [];
   #bytes = 0;
 
-  constructor(storage: StateStorage, bytesMax: number) {
+  constructor(storage: LazyValues, bytesMax: number) {
     this.#storage = storage;
     this.#bytesMax = bytesMax;
   }
@@ -49,7 +51,7 @@ export class PinnedKeys {
 
   /** Pins the current keys. */
   pin(version: number, isVisible: Visibility): KeyPin {
-    const pin: Pin = { kept: new MemoryStorage(), bytes: 0, ended: null };
+    const pin: Pin = { kept: new MemoryStorage(), bytes: 0, ended: null, isVisible };
     this.#pins.push(pin);
     const at = (): number => {
       if (pin.ended !== null)
@@ -70,7 +72,9 @@ export class PinnedKeys {
   /** Call before a key's record changes. `old` is its current record, or undefined if it has none. */
   changes(key: string, old: Uint8Array | undefined): void {
     const newest = this.#pins.at(-1);
-    if (newest !== undefined) this.#keep(newest, recordKey(key), old ?? ABSENT);
+    if (newest === undefined) return;
+    const isUnneeded = old instanceof StandIn && !this.#pins.some(({ isVisible }) => isVisible(old, key));
+    this.#keep(newest, recordKey(key), old === undefined || isUnneeded ? ABSENT : old);
   }
 
   endAll(reason: string): void {
@@ -82,7 +86,7 @@ export class PinnedKeys {
     if (pin.kept.get(storageKey) !== undefined) return;
     const bytes = storageKey.length + record.length + OVERHEAD_BYTES;
     // `put` copies the record. Keeping a view could pin a whole chunk of the store in memory.
-    pin.kept.put(storageKey, record);
+    pin.kept.put(storageKey, wholeOf(record));
     pin.bytes += bytes;
     this.#bytes += bytes;
     while (this.#bytes > this.#bytesMax) {
@@ -113,7 +117,7 @@ export class PinnedKeys {
       const kept = this.#pins[i]?.kept.get(storageKey);
       if (kept !== undefined) return kept.length === 0 ? undefined : kept;
     }
-    return this.#storage.get(storageKey);
+    return this.#storage.lazyGet(storageKey);
   }
 
   *#scan(at: number, query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
@@ -126,7 +130,7 @@ export class PinnedKeys {
     const pins = this.#pins.slice(at);
     const isHidden = (key: StateKey): boolean => pins.some(({ kept }) => kept.get(key) !== undefined);
     const layers: Layer<Uint8Array>[] = pins.map(({ kept }) => unlessAbsent(kept.range(options)));
-    layers.push(unlessAbsent(this.#storage.range({ ...options, withDeleted: true, isHidden })));
+    layers.push(unlessAbsent(this.#storage.lazyRange({ ...options, withDeleted: true, isHidden })));
     for (const [storageKey, record] of mergeLayers(layers, reverse)) yield [storageKey.slice(1), record];
     return undefined;
   }
@@ -144,6 +148,7 @@ export interface KeyPin {
 
 interface Pin {
   readonly kept: MemoryStorage;
+  readonly isVisible: Visibility;
   bytes: number;
   ended: string | null;
 }

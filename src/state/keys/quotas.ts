@@ -18,7 +18,8 @@ import {
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
-import { contentBytes, recordKey, recordVersion } from './records.ts';
+import { contentBytes, recordVersion } from './records.ts';
+import type { KeySpace } from './key-space.ts';
 import type { OpStatus } from '../../api/replies.ts';
 
 /** A quota and its usage. */
@@ -44,7 +45,6 @@ export interface RecordChange {
 
 /** The pause after counting each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;
-const RECORDS = prefixRange(namespaces.record);
 
 export class Quotas {
   readonly #storage: StateStorage;
@@ -201,7 +201,7 @@ export class Quotas {
   run(
     stampMs: number,
     { purgedRecordsMax, purgedBytesMax }: KvOptions,
-    isGone: (record: Uint8Array) => boolean,
+    keys: Pick<KeySpace, 'storedIn' | 'isFlushed'>,
   ): void {
     if ((this.nextMs ?? Infinity) > stampMs) return;
     this.#nextMs = undefined;
@@ -209,19 +209,16 @@ export class Quotas {
       if (quota.cursor === null || quota.dueMs > stampMs) continue;
       this.#unsaved.add(quota);
       quota.dueMs = stampMs + INTERVAL_MS;
-      const last = prefixEnd(quota.prefix);
-      const range = { start: recordKey(quota.cursor), end: last === null ? RECORDS.end : recordKey(last) };
       let records = 0;
       let bytes = 0;
-      for (const [storageKey, record] of this.#storage.range(range)) {
-        const key = storageKey.slice(1);
+      for (const [key, record] of keys.storedIn({ start: quota.cursor, end: prefixEnd(quota.prefix) })) {
         if (records >= purgedRecordsMax || bytes >= purgedBytesMax) {
           quota.cursor = key;
           return;
         }
         records++;
         bytes += record.length;
-        if (isGone(record)) continue;
+        if (keys.isFlushed(record)) continue;
         quota.keys++;
         quota.bytes += sizeOf(key, record);
       }

@@ -14,7 +14,11 @@ export interface ReadOptions {
   readonly ignoresCompaction?: boolean;
   /** Include the record's `history`. */
   readonly withHistory?: boolean;
+  /** Return an empty value, without reading the stored one. */
+  readonly keysOnly?: boolean;
 }
+
+export const KEYS_ONLY: ReadOptions = { keysOnly: true };
 
 /** A key range and the limits for one page of it. */
 export interface RangeQuery {
@@ -57,10 +61,8 @@ export interface RangePage {
 /** The maximum number of keys that one page examines, including expired and flushed keys that it does not return. */
 const LOOKED_AT_MAX = 4_096;
 
-/** The maximum bytes of records that one page reads without returning them. The last record may exceed it. */
+/** The maximum bytes of records that one page reads without returning them, which excludes values in files. The last record may exceed it. */
 const PASSED_BYTES_MAX = 4 * 1024 * 1024;
-
-const NO_VALUE = new Uint8Array(0);
 
 function factsOf(record: Uint8Array): KeyFacts {
   const { created, changes } = historyOf(record);
@@ -92,15 +94,14 @@ export function takePage(
     last = key;
     if (record === null) continue;
     if (!isVisible(record, key)) {
-      passedBytes += record.length;
+      passedBytes += record.byteLength;
       continue;
     }
-    const view = withHistory ? decodeWithHistory(record) : decodeRecord(record);
+    const view = withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
     bytes += key.length;
-    if (keysOnly) passedBytes += record.length;
+    if (keysOnly) passedBytes += record.byteLength;
     else bytes += record.length;
-    const entry = { key, record: keysOnly ? { ...view, value: NO_VALUE } : view };
-    entries.push(withFacts ? { ...entry, facts: factsOf(record) } : entry);
+    entries.push(withFacts ? { key, record: view, facts: factsOf(record) } : { key, record: view });
   }
   return { entries, next: null };
 }

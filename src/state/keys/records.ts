@@ -21,6 +21,8 @@
  * Three bits of the marks give the type of a Redis collection, whose value has a format of its own (`redis/collection.ts`).
  *
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
+ *
+ * A record from the storage can be a `StandIn`, which holds little more than the header. Only the functions here read beyond that.
  */
 import { crc32 } from 'node:zlib';
 import type { CollectionType } from '../../base/collections/commands.ts';
@@ -28,6 +30,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
 import { namespaces } from '../namespaces.ts';
+import { startOf, wholeOf } from '../values/stand-in.ts';
 import { marksOfType, TYPE_BITS, typeOfMarks } from '../../api/type-marks.ts';
 
 const MARKS = 23;
@@ -206,13 +209,16 @@ export function nameTransaction(record: Uint8Array, after: number, version: numb
   if (readUint53(record, LONG.created) > after) writeUint53(record, LONG.created, version);
 }
 
-export function decodeRecord(record: Uint8Array): RecordView {
+const NO_VALUE = new Uint8Array(0);
+
+/** With `keysOnly`, the value is empty and is not read. */
+export function decodeRecord(record: Uint8Array, keysOnly = false): RecordView {
   const view = {
     version: recordVersion(record),
     flags: recordFlags(record),
     expiresAtMs: recordExpiresAtMs(record),
     lease: recordLease(record),
-    value: recordValue(record),
+    value: keysOnly ? NO_VALUE : recordValue(record),
   };
   return withMarks(view, record);
 }
@@ -224,9 +230,9 @@ function withMarks(view: RecordView, record: Uint8Array): RecordView {
   return { ...view, ...(marks !== 0 && { marks }), ...(collection !== undefined && { collection }) };
 }
 
-export function decodeWithHistory(record: Uint8Array): RecordView {
+export function decodeWithHistory(record: Uint8Array, keysOnly = false): RecordView {
   // The fields are listed explicitly, because spreading the view is slower than building a new one.
-  const { version, flags, expiresAtMs, lease, value } = decodeRecord(record);
+  const { version, flags, expiresAtMs, lease, value } = decodeRecord(record, keysOnly);
   return withMarks({ version, flags, expiresAtMs, lease, value, history: historyOf(record) }, record);
 }
 
@@ -248,7 +254,7 @@ export const recordMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) 
 export const recordFlags = (record: Uint8Array): number => readUint32(record, FLAGS);
 
 /** Returns a view of the stored value. */
-export const rawValue = (record: Uint8Array): Uint8Array => record.subarray(headerBytes(record));
+export const rawValue = (record: Uint8Array): Uint8Array => wholeOf(record).subarray(headerBytes(record));
 
 /** The bits of the marks that give the type; 0 for a string. */
 export const typeMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & TYPE_BITS;
@@ -259,20 +265,24 @@ export const isCollection = (record: Uint8Array): boolean => typeMarks(record) !
 export const collectionType = (record: Uint8Array): CollectionType | undefined =>
   typeOfMarks(record[MARKS] ?? 0);
 
+/** Reads one of the fields of `COLLECTION`. */
+export function collectionField(record: Uint8Array, offset: number): number {
+  const at = headerBytes(record);
+  return readUint53(startOf(record, at + COLLECTION.headerBytes), at + offset);
+}
+
 /** The id of the record's pages, or 0 if it has none. */
 export const collectionId = (record: Uint8Array): number =>
-  isCollection(record) ? readUint53(record, headerBytes(record) + COLLECTION.id) : 0;
+  isCollection(record) ? collectionField(record, COLLECTION.id) : 0;
 
 /** The size of the value or, for a collection, of all its elements. */
 export const contentBytes = (record: Uint8Array): number =>
-  isCollection(record)
-    ? readUint53(record, headerBytes(record) + COLLECTION.bytes)
-    : record.length - headerBytes(record);
+  isCollection(record) ? collectionField(record, COLLECTION.bytes) : record.length - headerBytes(record);
 
 /** The value as all protocols but Redis see it. For a collection, that is its type and length in JSON. */
 export function recordValue(record: Uint8Array): Uint8Array {
   if (!isCollection(record)) return rawValue(record);
-  const length = readUint53(record, headerBytes(record) + COLLECTION.length);
+  const length = collectionField(record, COLLECTION.length);
   return Buffer.from(`{"redis":"${collectionType(record)}","length":${length}}`);
 }
 

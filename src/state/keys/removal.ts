@@ -1,5 +1,4 @@
 import { assert } from '../../base/assert.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
@@ -7,6 +6,7 @@ import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
 import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from './records.ts';
 import { removedBytes } from '../redis/pages.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
 
 /** The saved state of a `Removal`. */
 export interface RemovalState {
@@ -43,7 +43,7 @@ const isUsedUp = ({ keys, bytes }: Budget): boolean => keys <= 0 || bytes <= 0;
  * the servers.
  */
 export class Removal {
-  readonly #storage: StateStorage;
+  readonly #storage: ValueStorage;
   readonly #keys: KeySpace;
   readonly #leases: Leases;
   #purgeCursor = '';
@@ -53,7 +53,7 @@ export class Removal {
   /** The log time of a delayed flush. The first entry at or after it calls `flush` before anything else. */
   flushAtMs = Infinity;
 
-  constructor(storage: StateStorage, keys: KeySpace, leases: Leases) {
+  constructor(storage: ValueStorage, keys: KeySpace, leases: Leases) {
     this.#storage = storage;
     this.#keys = keys;
     this.#leases = leases;
@@ -94,7 +94,7 @@ export class Removal {
     this.flushAtMs = Infinity;
     this.#purgeCursor = '';
     this.#purgeDueMs = stampMs;
-    this.#storage.prepareScan?.(namespaces.record);
+    this.#storage.prepareScan(namespaces.record);
   }
 
   /**
@@ -207,7 +207,7 @@ export class Removal {
     const start = recordKey(from);
     let end = to === null ? RECORDS.end : recordKey(to);
     let cursor: string | null = null;
-    for (const [storageKey, record] of this.#storage.range({ start, end })) {
+    for (const [storageKey, record] of this.#storage.lazyRange({ start, end })) {
       if (isUsedUp(budget)) {
         end = storageKey;
         cursor = storageKey.slice(1);
@@ -220,7 +220,7 @@ export class Removal {
     for (const [key, record] of hidden) this.#keys.removeGone(key, record);
     // Scan again, so that the storage records the range as a gap (`Gaps`). After another flush, the purge restarts
     // at the first key and would otherwise skip all earlier tombstones in one step.
-    for (const [, record] of this.#storage.range({ start, end }))
+    for (const [, record] of this.#storage.lazyRange({ start, end }))
       assert(!isHidden(record), 'a purge leaves no hidden record in its range');
     return cursor;
   }

@@ -4,7 +4,15 @@
  * the fast path. Its seed depends on those charges.
  */
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
-import { type Aborted, COST, costOfPage, LimitExceeded, type UsedPage, Work } from '../redis/work.ts';
+import {
+  costOfBytes,
+  type Aborted,
+  COST,
+  costOfPage,
+  LimitExceeded,
+  type UsedPage,
+  Work,
+} from '../redis/work.ts';
 
 const MIB = 1024 * 1024;
 
@@ -56,5 +64,9 @@ export class Release3Work extends Work {
     if (reason.setting === 'redisReplyBytesMax')
       return `ERR the reply exceeds the limit of ${LIMITS.redisReplyBytesMax} bytes, so the request was not executed`;
     return `ERR the request exceeds the work limit of ${this.budget} units and was not executed: split it into smaller ones`;
+  }
+
+  override costOfUnusedValue(record: Uint8Array | undefined): number {
+    return costOfBytes(record?.length ?? 0) >>> 3;
   }
 }

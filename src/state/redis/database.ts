@@ -14,7 +14,7 @@ import { Collection } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { RedisState } from './state.ts';
-import { COST, costOfBytes, costOfKey, costOfSorting, type Work } from './work.ts';
+import { COST, costOfBytes, costOfSorting, type Work } from './work.ts';
 
 export type KeyType = CollectionType | 'string';
 
@@ -24,7 +24,7 @@ export interface Slot {
   readonly key: string;
   /** The last request that has used the key. */
   usedBy: Database | null;
-  /** The record before the request. */
+  /** The record before the request. A large value is read only when it is decoded (`StandIn`). */
   record: Uint8Array | undefined;
   /** Null if the key does not exist. */
   type: KeyType | null;
@@ -331,7 +331,9 @@ export class Database {
   /** Scans the stored keys of this database, and charges for the hidden records among them. */
   #stored(range: KeyRange): Iterable<readonly [key: string, record: Uint8Array]> {
     if (this.context.state.keyCount(this.index) === 0) return [];
-    return this.context.scan(range, ({ length }) => this.work.charge(COST.key + (costOfBytes(length) >>> 3)));
+    return this.context.scan(range, (record) =>
+      this.work.charge(COST.key + this.work.costOfUnusedValue(record)),
+    );
   }
 
   *#keysIn(range: KeyRange): Generator<readonly [string, KeyType], undefined> {
@@ -347,7 +349,7 @@ export class Database {
         yield created.pop() as [string, KeyType];
       const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));
       const type = slot?.usedBy === this ? slot.type : (collectionType(record) ?? 'string');
-      this.work.charge(costOfBytes(record.length) >>> 3);
+      this.work.charge(this.work.costOfUnusedValue(record));
       if (type !== null) yield [key, type];
     }
     yield* created.reverse();
@@ -400,7 +402,7 @@ export class Database {
       );
     }
     if (slot.record !== undefined) this.work.earnKey();
-    this.work.charge(costOfKey(slot.record));
+    this.work.charge(COST.key + this.work.costOfUnusedValue(slot.record));
     // The charge for decoding a string also covers rewriting it, so every request decodes it.
     if (slot.type === 'string') slot.value = undefined;
     else if (this.work.ignoresCaches && slot.value !== undefined) {

@@ -5,17 +5,16 @@ import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
-import { readUint53 } from '../binary.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
 import { namespaces } from '../namespaces.ts';
 import {
   COLLECTION,
+  collectionField,
   collectionId,
   collectionType,
   encodeRecord,
-  rawValue,
   recordVersion,
   type CollectionType,
 } from '../keys/records.ts';
@@ -215,7 +214,7 @@ export class RedisExecutor {
     const record = this.#visible(key);
     const type = record && collectionType(record);
     if (record === undefined || type === undefined) return null;
-    return { type, length: readUint53(rawValue(record), COLLECTION.length), version: recordVersion(record) };
+    return { type, length: collectionField(record, COLLECTION.length), version: recordVersion(record) };
   }
 
   #newWork(): Work {
@@ -245,7 +244,7 @@ export class RedisExecutor {
   };
 
   /**
-   * The fast path: runs a plain SET as the store's own put, which saves a fifth of its cost and does not read a large old value.
+   * The fast path: runs a plain SET as the store's own put, which saves a fifth of its cost.
    * Returns null for other requests, and if this one would be refused or cause a notification.
    */
   #runAsPut({ database, commands, watched }: RedisRequest, permissions: Permissions | null): OpResult | null {
@@ -267,7 +266,7 @@ export class RedisExecutor {
       const old = txn.get(key);
       if (old !== undefined) work.earnKey();
       // Every budget covers this charge.
-      work.charge(costOfPlainSet(args, old));
+      work.charge(costOfPlainSet(args));
       work.end();
     } else if (!txn.beginSingle(key, true)) return failed('deferred');
     this.#known[database]?.delete(name);

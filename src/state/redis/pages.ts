@@ -17,7 +17,6 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes } from '../keys/records.ts';
 import { defaultKvOptions } from '../options.ts';
 import type { StateHash } from '../state-hash.ts';
-import { headOf } from '../values/stand-in.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
 import { childPagesOf, decodeNode, encodeNode, KIND, type Node } from './node.ts';
@@ -84,7 +83,7 @@ export const detachedOf = (id: number): RangeOptions => ({
 });
 
 /** A storage without value files lacks the additional methods. */
-export type PageStorage = StateStorage & Partial<Pick<ValueStorage, 'getHead' | 'putCold'>>;
+export type PageStorage = StateStorage & Partial<Pick<ValueStorage, 'lazyGet' | 'putCold'>>;
 
 export interface PageOptions {
   /** Returns the cluster version. */
@@ -160,7 +159,7 @@ export class PageStore {
   replace(key: StateKey, bytes: Uint8Array | null, isCold = false): void {
     const storage = this.#storage;
     // The checksum is enough, which spares reading a value file.
-    const old = storage.getHead ? headOf(storage.getHead(key, true)) : storage.get(key, true);
+    const old = storage.lazyGet ? storage.lazyGet(key, true) : storage.get(key, true);
     if (old !== undefined) this.#hash.removeEntry(key, old.subarray(0, CRC_BYTES));
     if (bytes !== null) {
       this.#hash.addEntry(key, bytes.subarray(0, CRC_BYTES));

@@ -27,10 +27,6 @@ const CREDIT = { command: 5_000, argument: 1_000, key: 4_000, element: 1_000, by
 /** The cost of copying or hashing this many bytes. */
 export const costOfBytes = (bytes: number): number => Math.floor(bytes / 4);
 
-/** The cost of looking up a key that has this record. */
-export const costOfKey = (record: Uint8Array | undefined): number =>
-  COST.key + (costOfBytes(record?.length ?? 0) >>> 3);
-
 /** The cost of comparing this many bytes. */
 export const costOfComparing = (bytes: number): number => bytes >>> 5;
 
@@ -152,6 +148,14 @@ export class Work {
     if ((this.collected += bytes) > this.settings.redisReplyBytesMax)
       throw new LimitExceeded('redisReplyBytesMax');
   }
+
+  /** The cost of a record's value for a request that only looks at its key. Such a value is not read. */
+  costOfUnusedValue(_record: Uint8Array | undefined): number {
+    return 0;
+  }
+
+  /** Call this for each hidden record that a scan passes. Their number differs between servers, so they are free. */
+  passHidden(_record: Uint8Array): void {}
 
   /** Call this once per request for each key that was stored before the request. */
   earnKey(): void {

@@ -85,14 +85,15 @@ function holds(txn: Txn, condition: Comparison): boolean {
   const holdsForAll = txn.scan(condition.range, (key, record) => {
     count++;
     // Release 2 accepts any property of the list (such as `length`) as a choice, so logs may contain such a value.
-    return comparedBy.includes(condition.by) && satisfies(foundKey(key, record), condition, txn);
+    const found = foundKey(key, record, condition.by === 'value');
+    return comparedBy.includes(condition.by) && satisfies(found, condition, txn);
   });
   return holdsForAll && (count > 0 || satisfies(null, condition, txn));
 }
 
-const foundKey = (key: string, record: Uint8Array): FoundKey => ({
+const foundKey = (key: string, record: Uint8Array, withValue: boolean): FoundKey => ({
   key,
-  value: recordValue(record),
+  value: withValue ? recordValue(record) : NOTHING,
   ...historyOf(record),
   lease: recordLease(record),
 });
@@ -143,17 +144,18 @@ class StepRunner {
   // These return null if the step's result is omitted.
 
   #get(selection: Selection): StepResult | null {
-    const all = this.#keysIn(selection.range);
+    const { range, what, sortedBy } = selection;
+    const all = this.#keysIn(range, what !== 'count' && (what !== 'keys' || sortedBy === 'value'));
     if (all === null) return null;
     const count = all.length;
-    if (selection.what === 'count') return { step: 'get', found: [], isMore: false, count };
+    if (what === 'count') return { step: 'get', found: [], isMore: false, count };
     const { found, isMore } = selectKeys(all, selection);
-    const shown = selection.what === 'keys' ? found.map((each) => ({ ...each, value: NOTHING })) : found;
+    const shown = what === 'keys' ? found.map((each) => ({ ...each, value: NOTHING })) : found;
     return this.#report(shown) ? { step: 'get', found: shown, isMore, count } : null;
   }
 
   #delete({ range, withPrevious }: Extract<Step, { step: 'delete' }>): StepResult | null {
-    const found = this.#keysIn(range);
+    const found = this.#keysIn(range, withPrevious);
     if (found === null) {
       // A later put would replace the hidden record, and watches that report removals would miss its deletion.
       for (const key of this.#putKeys.slice(this.#puts))
@@ -179,26 +181,27 @@ class StepRunner {
       ttlMs: 0,
     });
     if (status !== 'ok') throw new Abort(status);
-    const previous = withPrevious && old !== undefined ? this.#found(key, old) : null;
+    const previous = withPrevious && old !== undefined ? this.#found(key, old, true) : null;
     return previous === null || this.#report([previous]) ? { step: 'put', previous } : null;
   }
 
   /** Returns null if the range is too large, and the result can be omitted. */
-  #keysIn(range: KeyRange): FoundKey[] | null {
+  #keysIn(range: KeyRange, withValues: boolean): FoundKey[] | null {
     const onlyKey = onlyKeyOf(range);
     if (onlyKey !== null) {
       const record = this.#txn.get(onlyKey);
-      return record === undefined ? [] : [this.#found(onlyKey, record)];
+      return record === undefined ? [] : [this.#found(onlyKey, record, withValues)];
     }
     const found: FoundKey[] = [];
-    const visit = (key: string, record: Uint8Array): boolean => found.push(this.#found(key, record)) > 0;
+    const visit = (key: string, record: Uint8Array): boolean =>
+      found.push(this.#found(key, record, withValues)) > 0;
     if (this.#omitsLarge) return this.#txn.scanIfSmall(range, visit) ? found : null;
     if (!this.#txn.scan(range, visit)) throw new Abort('too-large');
     return found;
   }
 
-  #found(key: string, record: Uint8Array): FoundKey {
-    const found = foundKey(key, record);
+  #found(key: string, record: Uint8Array, withValue: boolean): FoundKey {
+    const found = foundKey(key, record, withValue);
     const { baseVersion } = this.#txn;
     if (recordVersion(record) <= baseVersion) return found;
     return {

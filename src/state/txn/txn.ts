@@ -21,7 +21,6 @@ import { removedBytes } from '../redis/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from '../keys/removal.ts';
-import { headOf } from '../values/stand-in.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 
@@ -160,7 +159,7 @@ export class Txn {
    */
   begin(mode: Exclude<Mode, 'single'>, keys: readonly string[], isGrouped: boolean): void {
     this.#reset();
-    for (const key of keys) this.#keys.current(key, this.stampMs, headOf(this.#keys.header(key)));
+    for (const key of keys) this.#keys.current(key, this.stampMs, this.#keys.stored(key));
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
     this.recordOptions = {
@@ -172,10 +171,10 @@ export class Txn {
 
   /**
    * The fast path: begins a transaction that writes one key at most once, with one storage read and no lasting record. Returns
-   * false if the operation must be deferred. `isDiscarded`: nothing needs the old value, so the store may skip or overwrite it.
+   * false if the operation must be deferred. `isDiscarded`: nothing needs the old value, so the store may overwrite it.
    */
   beginSingle(key: string, isDiscarded: boolean): boolean {
-    const stored = isDiscarded ? headOf(this.#keys.header(key, true)) : this.#keys.stored(key);
+    const stored = this.#keys.stored(key, isDiscarded);
     const cost = this.#budget.costOf(stored);
     if (!this.#budget.allows(cost)) return false;
     const record = this.#keys.current(key, this.stampMs, stored);
@@ -190,7 +189,7 @@ export class Txn {
 
   /** Like `beginSingle` for a put that has a budget of its own, and so is neither deferred nor charged here. */
   beginUnbudgetedPut(key: string): void {
-    this.#readRecord = this.#keys.current(key, this.stampMs, headOf(this.#keys.header(key, true)));
+    this.#readRecord = this.#keys.current(key, this.stampMs, this.#keys.stored(key, true));
     this.#readKey = key;
     this.#mode = 'steps';
     this.recordOptions = this.#singleRecordOptions;

@@ -8,7 +8,7 @@
  *    20   checksum    u32   CRC-32 of the value
  *    24   head        the first 56 bytes of the value, padded with zeros
  *
- * The head holds a record's header, which is all that a write needs of the record that it replaces.
+ * The head holds a record's header, which is all that is needed to list, replace or remove the record (`stand-in.ts`).
  */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../base/errors.ts';
@@ -23,7 +23,7 @@ export interface Reference {
 
 /** The size of a reference without its head. */
 export const LOCATION_BYTES = 24;
-const HEAD_BYTES = 56;
+export const HEAD_BYTES = 56;
 export const REFERENCE_BYTES = LOCATION_BYTES + HEAD_BYTES;
 const AT = { file: 8, offset: 12, bytes: 16, checksum: 20 } as const;
 const MARKER = 0xffff_ffff;
@@ -53,12 +53,6 @@ export function writeLocation(
   writeUint32(target, at + AT.checksum, checksum);
 }
 
-/** Copies the head of a stored reference to the start of `target`, which has the value's length. */
-export function copyHead(stored: Uint8Array, target: Uint8Array): void {
-  const length = Math.min(HEAD_BYTES, target.length);
-  for (let i = 0; i < length; i++) target[i] = stored[LOCATION_BYTES + i] as number;
-}
-
 /** Decodes the reference that starts at `at`, ignoring its marker. */
 export const decodeReference = (stored: Uint8Array, at = 0): Reference => ({
   file: readUint32(stored, at + AT.file),
@@ -67,7 +61,7 @@ export const decodeReference = (stored: Uint8Array, at = 0): Reference => ({
   checksum: readUint32(stored, at + AT.checksum),
 });
 
-export const refersTo = ({ bytes, checksum }: Reference, value: Uint8Array): boolean =>
+const refersTo = ({ bytes, checksum }: Reference, value: Uint8Array): boolean =>
   value.length === bytes && crc32(value) === checksum;
 
 /** Returns `value`, which was read at the reference's location. Throws `STORE_DAMAGED` if it is not the right one. */

@@ -20,7 +20,7 @@ import { MemoryStorage } from '../memory-storage.ts';
 import { fileName, isValueFile, REFERENCE_BYTES } from './reference.ts';
 import { getSaved } from './saved-values.ts';
 import { ValueFile } from './value-file.ts';
-import { headOf } from './stand-in.ts';
+import { StandIn, wholeOf } from './stand-in.ts';
 import { ValueStorage } from './value-storage.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 10_000;
@@ -75,12 +75,11 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
         retained = retained.filter((each) => each.position >= start);
       } else {
         const old = model.get(action.key);
-        const head = headOf(storage.getHead(action.key, true));
+        const head = storage.lazyGet(action.key, true);
         assert.equal(head?.length, old?.length);
-        assert.equal(text(head)?.slice(0, 56), old?.slice(0, 56));
-        const known = position % 2 === 0 ? head : old === undefined ? old : bytes(old);
-        const id = action.retains && known !== undefined ? storage.retain(action.key, known, position) : null;
-        assert.ok(!action.retains || id !== null || text(known) === old, 'a stand-in is never copied');
+        for (let i = 0; i < Math.min(56, old?.length ?? 0); i++) assert.equal(head?.[i], old?.charCodeAt(i));
+        assert.equal(text(head && wholeOf(head)), old);
+        const id = action.retains && head instanceof StandIn ? storage.retain(head, position) : null;
         if (id !== null) retained.push({ position, id, value: old ?? '' });
         if (action.bytes === null) {
           model.delete(action.key);
@@ -96,7 +95,7 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
     const verify = (): void => {
       const entries = [...storage.range({ start: 'k', end: 'v' })].map(([key, value]) => [key, text(value)]);
       assert.deepEqual(entries, [...model].sort());
-      for (const { id, value } of retained) assert.equal(text(storage.recall(id)), value);
+      for (const { id, value } of retained) assert.equal(text(storage.recall(id, null)), value);
     };
     verify();
     // Each checkpoint has a limited budget.

@@ -1,4 +1,3 @@
-import { assert } from '../../base/assert.ts';
 import type { StateFiles } from '../../base/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { Buffers } from '../history/entry-log.ts';
@@ -6,19 +5,18 @@ import { prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { chooseGarbage, copiedBytes, withinSpace } from './garbage.ts';
 import {
-  copyHead,
   damagedFile,
   decodeReference,
   encodeReference,
   fileName,
   isReference,
   isValueFile,
+  LOCATION_BYTES,
   type Reference,
-  refersTo,
 } from './reference.ts';
 import { RetainedValues } from './retained-values.ts';
 import { getSaved, NO_VALUES, putSaved } from './saved-values.ts';
-import { asStandIn, type StandIn } from './stand-in.ts';
+import { StandIn } from './stand-in.ts';
 import { type SavedFile, ValueFile } from './value-file.ts';
 
 /**
@@ -41,6 +39,9 @@ const BUDGET_PER_WRITTEN = 3;
 /** Each step of collection grows with the values that have arrived since the last one, so that it ends under any load. */
 const STEP_PER_WRITTEN = 4;
 
+/** Reads that return a `StandIn` instead of reading a file. Records are read this way. */
+export type LazyValues = Pick<ValueStorage, 'lazyGet' | 'lazyRange'>;
+
 type ValueOptions = Pick<KvOptions, 'separatedBytesMin' | 'valueFileBytesMin'>;
 
 /**
@@ -53,6 +54,8 @@ type ValueOptions = Pick<KvOptions, 'separatedBytesMin' | 'valueFileBytesMin'>;
 export class ValueStorage implements StateStorage {
   /** False while the cluster version does not allow value files. */
   isOn = false;
+  /** True if the cluster version lets the history store the head of a retained value. */
+  retainsHeads = false;
   /** The files of other components. */
   readonly files: StateFiles;
   readonly #storage: StateStorage;
@@ -70,8 +73,6 @@ export class ValueStorage implements StateStorage {
   /** Caches the reference of the last key used, so that a read followed by a write takes one lookup. */
   #lastKey: StateKey | null = null;
   #lastReference: Reference | null = null;
-  /** The last result of `getHead` for a value in a file. Its memory is reused. */
-  #standIn = new Uint8Array(0);
   /** The collection in progress, which may span checkpoints. Each step yields its cost. */
   #collection: Iterator<number> | null = null;
   /** The collection work that the next checkpoint may still do, and the bytes separated for that checkpoint. */
@@ -102,18 +103,12 @@ export class ValueStorage implements StateStorage {
     return reference === null ? stored : this.#read(reference);
   }
 
-  /** Like `get`, but returns a stand-in instead of reading a file. `retain` accepts its `headOf` in place of the value. */
-  getHead(key: StateKey, forUpdate: boolean): Uint8Array | StandIn | undefined {
+  /** Like `get`, but returns a stand-in for a value in a file. */
+  lazyGet(key: StateKey, forUpdate?: boolean): Uint8Array | undefined {
     const stored = this.#storage.get(key, forUpdate);
     const reference = this.#mayRefer(key) ? this.#remember(key, stored) : null;
     if (stored === undefined || reference === null) return stored;
-    const { bytes } = reference;
-    if (this.#standIn.length !== bytes) {
-      const { buffer } = this.#standIn;
-      this.#standIn = bytes <= buffer.byteLength ? new Uint8Array(buffer, 0, bytes) : new Uint8Array(bytes);
-    }
-    copyHead(stored, this.#standIn);
-    return asStandIn(this.#standIn);
+    return new StandIn(reference, stored, LOCATION_BYTES, this.#read);
   }
 
   put(key: StateKey, value: Uint8Array): void {
@@ -137,7 +132,12 @@ export class ValueStorage implements StateStorage {
   }
 
   range(options: RangeOptions): IterableIterator<[StateKey, Uint8Array]> {
-    return this.#files.size === 0 ? this.#storage.range(options) : this.#rangeWithValues(options);
+    return this.#files.size === 0 ? this.#storage.range(options) : this.#resolved(options, false);
+  }
+
+  /** Like `range`, with a stand-in for each value in a file. */
+  lazyRange(options: RangeOptions): IterableIterator<[StateKey, Uint8Array]> {
+    return this.#files.size === 0 ? this.#storage.range(options) : this.#resolved(options, true);
   }
 
   prepareScan(namespace: StateKey): void {
@@ -148,23 +148,16 @@ export class ValueStorage implements StateStorage {
     return this.#storage.isPrepared !== false;
   }
 
-  /**
-   * Keeps the key's current value readable for the history entry at `position`, and returns an id for `recall`.
-   * Returns null if that value is not in a file or differs from `value`; the history must then copy it.
-   */
-  retain(key: StateKey, value: Uint8Array, position: number): number | null {
-    const isStandIn = value === this.#standIn;
-    if (!isStandIn && (value.length < this.#options.separatedBytesMin || !this.#mayRefer(key))) return null;
-    const reference = this.#referenceOf(key);
-    assert(!isStandIn || reference?.bytes === value.length, 'a stand-in is for the current value of its key');
-    if (reference === null || !(isStandIn || refersTo(reference, value))) return null;
+  /** Keeps a value readable for the history entry at `position`, and returns an id for `recall`. */
+  retain({ reference }: StandIn, position: number): number {
     this.#fileOf(reference).usedBytes += reference.bytes;
     return this.#retained.push(position, reference);
   }
 
-  /** Returns a retained value. Throws `STORE_DAMAGED`. */
-  recall(id: number): Uint8Array {
-    return this.#read(this.#retained.get(id));
+  /** Returns a retained value, or a stand-in for it if the caller has kept its head. Throws `STORE_DAMAGED`. */
+  recall(id: number, head: Uint8Array | null): Uint8Array {
+    const reference = this.#retained.get(id);
+    return head === null ? this.#read(reference) : new StandIn(reference, head, 0, this.#read);
   }
 
   /** The total length of the values in files that keys, or history entries from this position on, refer to. */
@@ -284,18 +277,17 @@ export class ValueStorage implements StateStorage {
     return this.#hasReferences[key.charCodeAt(0)] === 1;
   }
 
-  *#rangeWithValues(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined> {
+  *#resolved(options: RangeOptions, isLazy: boolean): Generator<[StateKey, Uint8Array], undefined> {
     for (const entry of this.#storage.range(options)) {
       const [key, stored] = entry;
       if (!isReference(stored) || !this.#mayRefer(key)) yield entry;
-      else yield [key, options.isHidden?.(key) === true ? NOTHING : this.#read(decodeReference(stored))];
+      else if (isLazy) yield [key, new StandIn(decodeReference(stored), stored, LOCATION_BYTES, this.#read)];
+      else yield [key, this.#read(decodeReference(stored))];
     }
     return undefined;
   }
 
-  #read(reference: Reference): Uint8Array {
-    return this.#fileOf(reference).read(reference);
-  }
+  readonly #read = (reference: Reference): Uint8Array => this.#fileOf(reference).read(reference);
 
   #fileOf(reference: Reference): ValueFile {
     const file = this.#files.get(reference.file);
@@ -475,5 +467,3 @@ export class ValueStorage implements StateStorage {
     if (this.#collection === null) this.#copiedBytes = 0;
   }
 }
-
-const NOTHING = new Uint8Array(0);

@@ -67,7 +67,7 @@ export class WatchHub {
   #lowestResumeFrom = Infinity;
   #progressTimer: Timer | null = null;
   /** The last chunk that was read with previous records, and without. It is valid while the store is at version `at`. */
-  readonly #chunks = new Map<boolean, { from: number; at: number; changes: readonly Change[] }>();
+  readonly #chunks = new Map<boolean | 'headers', { from: number; at: number; changes: readonly Change[] }>();
 
   /** Takes over `onChange`, `onKeyChange` and `isWatched` of the machine. */
   constructor(machine: KvStateMachine, clock: Clock) {
@@ -108,14 +108,17 @@ export class WatchHub {
     this.#progressTimer = null;
   }
 
-  /** A chunk of the changes from version `from` on: at least one, if there is one. */
-  changes(from: number, withPrevious: boolean): readonly Change[] | 'compacted' {
+  /** A chunk of the changes from version `from` on: at least one, if there is one. `headers` omits the previous values. */
+  changes(from: number, withPrevious: boolean | 'headers'): readonly Change[] | 'compacted' {
     const at = this.machine.version;
     if (from > at) return [];
     const last = this.#chunks.get(withPrevious);
     if (last?.at === at && from >= last.from && from < last.from + last.changes.length)
       return from === last.from ? last.changes : last.changes.slice(from - last.from);
-    const changes = this.machine.changes(from, CHUNK_CHANGES, CHUNK_BYTES, { withPrevious });
+    const changes = this.machine.changes(from, CHUNK_CHANGES, CHUNK_BYTES, {
+      withPrevious: withPrevious !== false,
+      omits: withPrevious === 'headers' ? 'previous' : undefined,
+    });
     if (changes !== 'compacted') this.#chunks.set(withPrevious, { from, at, changes });
     return changes;
   }

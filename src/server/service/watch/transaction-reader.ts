@@ -71,7 +71,7 @@ export class TransactionReader {
   /** Reads the transactions that end within one chunk. If the first one does not, it becomes the open one. */
   #readWhole(cursor: Cursor): TransactionPage | 'compacted' {
     const { changesMax, bytesMax } = this.#options;
-    const chunk = cursor.hub.changes(cursor.next, true);
+    const chunk = cursor.hub.changes(cursor.next, this.#options.wantsPrevious || 'headers');
     if (chunk === 'compacted') return chunk;
     const changes: ChangeEvent[] = [];
     let { next } = cursor;
@@ -101,7 +101,7 @@ export class TransactionReader {
   #readPart(cursor: Cursor, last: number, changes: ChangeEvent[]): number | 'compacted' {
     let { next } = cursor;
     // The hub may have moved the cursor past the rest of the transaction.
-    const chunk = next > last ? [] : cursor.hub.changes(next, true);
+    const chunk = next > last ? [] : cursor.hub.changes(next, this.#options.wantsPrevious || 'headers');
     if (chunk === 'compacted') return chunk;
     for (const change of chunk) {
       if (change.version > last) break;

@@ -21,7 +21,7 @@ import {
 } from '../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
-import { COST, costOfBytes, costOfKey } from '../work.ts';
+import { COST, costOfBytes } from '../work.ts';
 
 export const stringCommands: readonly Command[] = [
   read('get', 2, KEY, (db, [, key]) => db.string(key) ?? null),
@@ -125,9 +125,9 @@ export function plainSetTtlMs(args: readonly string[]): number | null {
   return unit === 'ex' ? 1_000 * Number(args[4]) : unit === 'px' ? Number(args[4]) : null;
 }
 
-/** What running a plain SET as a command is charged, if it replaces this record. */
-export function costOfPlainSet(args: readonly string[], old: Uint8Array | undefined): number {
-  let cost = COST.command + args.length + costOfKey(old) + COST.changedKey;
+/** What running a plain SET as a command is charged. */
+export function costOfPlainSet(args: readonly string[]): number {
+  let cost = COST.command + args.length + COST.key + COST.changedKey;
   for (const { length } of args) cost += costOfBytes(length);
   return cost + costOfBytes((args[2] as string).length);
 }

@@ -26,8 +26,6 @@ const KEY_OVERHEAD_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 const NO_KEYS: RangePage = { entries: [], next: null };
 
-const withoutValue = (found: FoundKey): FoundKey => ({ ...found, value: NOTHING });
-
 const bytesOf = (keys: readonly FoundKey[]): number =>
   keys.reduce((bytes, { key, value }) => bytes + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
 
@@ -50,10 +48,11 @@ export class ResponseMemory {
 export function readKey(scan: Scan, key: string, selection: Selection, at: number): Found {
   const { what } = selection;
   // The history does not hold version 0, the empty store.
-  const record = at === 0 ? undefined : scan.get(key, { ...momentOf(scan, at), withHistory: true });
+  const keysOnly = what !== 'all';
+  const record = at === 0 ? undefined : scan.get(key, { ...momentOf(scan, at), withHistory: true, keysOnly });
   const all = record === undefined ? [] : [foundKeyOf(key, record)];
   const { found, isMore } = selectKeys(what === 'count' ? [] : all, selection);
-  return { found: what === 'keys' ? found.map(withoutValue) : found, isMore, count: all.length };
+  return { found, isMore, count: all.length };
 }
 
 /**
