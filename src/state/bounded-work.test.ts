@@ -6,7 +6,7 @@ import { StateBackup } from './backup/backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, Client, expire, open, type Opened, run, set } from '#test/support/state/kv.js';
 import type { Op } from '../api/ops.ts';
-import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import { Redis } from '#test/support/state/redis/redis.js';
 import type { Transaction } from '../api/transaction.ts';
 
 /** Returns the number of entries that the storage's scans yield during an action. */
@@ -87,29 +87,76 @@ test('Redis commands do not scan the records that an earlier flush has left', ()
   }
 });
 
-test('hidden records count against the work limit of a Redis request', () => {
-  const redis = new Redis();
-  fill(redis.client, puts('redis/0/', 3_000));
-  redis.client.do(1, deleteAll);
+const ALL = { start: '', end: null };
+
+const hidings: Record<string, (redis: Redis) => unknown> = {
+  FLUSHDB: (redis) => redis.call('flushdb'),
+  'a flush': (redis) => redis.client.do(1, { op: 'flush' }),
+  'a range deletion': (redis) => redis.client.do(1, deleteAll),
+  expiry: (redis) => {
+    redis.nowMs = 100;
+    // Only the first scan passes the expired keys.
+    assert.deepEqual(redis.call('keys', '*'), []);
+  },
+};
+
+for (const [name, hide] of Object.entries(hidings))
+  test(`scans skip the records that await removal after ${name}`, () => {
+    const redis = new Redis({ eagerKeysMax: 10 });
+    fill(
+      redis.client,
+      puts('redis/0/', 1_500).map((op) => ({ ...op, ttlMs: 50 })),
+    );
+    hide(redis);
+    const names = ['1', '500 new', 'later'];
+    for (const key of names) redis.call('set', key, '1');
+    const { machine } = redis.opened;
+    const conditions = [{ range: ALL, by: 'changes', relation: 'equal', operand: 1 } as const];
+    const scanned = scannedBy(redis.opened, () => {
+      assert.deepEqual(redis.block(['keys *', 'scan 0']), [names, ['0', names]]);
+      assert.ok(names.includes(redis.call('randomkey') as string));
+      for (const reverse of [false, true]) {
+        const { entries, next } = machine.range({ ...ALL, reverse, limit: 10, bytesMax: Infinity });
+        assert.deepEqual([entries.length, next], [names.length, null]);
+      }
+      assert.equal(redis.client.do(redis.nowMs, transaction({ conditions })).outcome?.held, true);
+    });
+    assert.ok(scanned < 300, `${scanned} records were scanned`);
+    checkSaved(redis.opened);
+  });
+
+test('a SCAN outside the log returns a cursor instead of passing all expired keys', () => {
+  const redis = new Redis({ eagerKeysMax: 10, expiredKeysMax: 1 });
+  fill(
+    redis.client,
+    puts('redis/0/', 5_000).map((op) => ({ ...op, ttlMs: 50 })),
+  );
   redis.call('set', 'later', '1');
-  assert.deepEqual(redis.call('keys', '*'), ['later']);
-  assertError(redis.block(Array<string>(200).fill('keys *')), /work limit/);
+  redis.client.do(100, transaction({}));
+  const scan = (cursor: string): [string, string[]] => {
+    const request = { database: 0, resp: 2, commands: [['scan', cursor]] } as const;
+    const origin = { user: '', epochMs: 0, isLeader: true };
+    return redis.opened.machine.redis.read(request, origin, 100, null).reply as [string, string[]];
+  };
+  const [cursor, keys] = scan('0');
+  assert.deepEqual([keys, scan(cursor)], [[], ['0', ['later']]]);
+  assert.notEqual(cursor, '0');
 });
 
-test('hidden records count against the scan limit of conditions from release 3', () => {
+test('hidden records count against the scan limit of conditions only at release 3', () => {
   const range = { start: '', end: null };
   const conditions = Array.from(
     { length: 101 },
     () => ({ range, by: 'changes', relation: 'equal', operand: 0 }) as const,
   );
-  const statuses = [2, 3].map((release) => {
+  const statuses = [2, 3, 4].map((release) => {
     const { machine } = open();
     machine.upgrade(release, 0);
     const client = new Client(machine);
     fill(client, [...puts('key-', 1_000), { op: 'flush' }]);
     return client.do(1, transaction({ conditions })).status;
   });
-  assert.deepEqual(statuses, ['ok', 'too-large']);
+  assert.deepEqual(statuses, ['ok', 'too-large', 'ok']);
 });
 
 test('the pages that are removed with their collections count against the limits of an entry', () => {

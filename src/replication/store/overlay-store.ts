@@ -11,7 +11,7 @@ import {
 } from './backend.ts';
 import { EntryFiles, type StateFiles } from '../../base/state-files.ts';
 import { Checkpoint, checkpointCost, CheckpointWaiters } from './checkpoint.ts';
-import { Gaps } from './gaps.ts';
+import { Gaps } from '../../base/gaps.ts';
 import { keyOf, valueOf, type Entry, type Layered } from './byte-map.ts';
 import { Generation } from './generation.ts';
 import { hashKey } from '../../base/key-hash.ts';

@@ -7,6 +7,7 @@ import type { ChangeLog } from '../legacy/change-log.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../change-event.ts';
 import type { History } from '../history/history.ts';
 import { ExpiryIndex } from './expiry.ts';
+import { HiddenRanges, type ScannedKey } from './hidden-ranges.ts';
 import { member, type Leases } from '../leases/leases.ts';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
@@ -28,6 +29,8 @@ import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.
 import type { ValueStorage } from '../values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);
+/** A scan lets the replica send a heartbeat after this many hidden records. */
+const PULSE_RECORDS = 256;
 
 /** The saved state of a `KeySpace`, apart from its records. */
 export interface KeySpaceState {
@@ -47,6 +50,8 @@ export interface KeySpaceState {
 
 /** The announced types exist from release 3, and therefore only in the history. */
 type KeyChangeType = ChangeType | 'announcedDelete' | 'announcedExpire';
+
+export type OnHidden = (record: Uint8Array, key: string) => boolean;
 
 interface KeySpaceParts {
   readonly storage: ValueStorage;
@@ -80,6 +85,7 @@ export class KeySpace {
   readonly #release: KeySpaceParts['release'];
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
+  readonly #hidden = new HiddenRanges();
   readonly expiry: ExpiryIndex;
   readonly tombstones: RangeTombstones;
   #version = 0;
@@ -110,7 +116,9 @@ export class KeySpace {
     this.#redis = redis;
     this.#release = release;
     this.#onChange = onChange;
-    this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax);
+    this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax, (version) =>
+      version === this.#version && this.#skipsHidden ? this.#hidden : null,
+    );
     this.expiry = new ExpiryIndex(storage);
     this.tombstones = new RangeTombstones(storage, hash, history);
   }
@@ -169,6 +177,7 @@ export class KeySpace {
     this.expiringWrites = state.expiringWrites;
     this.hasNewDeadlines = true;
     this.expiry.reset();
+    this.#hidden.clear();
     this.tombstones.load();
     this.#pinned.endAll('the server loaded another state');
   }
@@ -229,16 +238,29 @@ export class KeySpace {
     return undefined;
   }
 
-  /** Passes the hidden records to `onHidden`, so that the caller can bound its work. */
-  *visibleIn(
-    range: KeyRange,
-    onHidden: (record: Uint8Array) => void,
-  ): Generator<[key: string, record: Uint8Array], undefined> {
-    for (const entry of this.storedIn(range)) {
-      if (this.isVisible(entry[1], entry[0])) yield entry;
-      else onHidden(entry[1]);
+  /**
+   * Passes hidden records to `onHidden`, which ends the scan by returning false. From release 4 the scan skips those that this server
+   * knows of, so only a local read can let them affect its result.
+   */
+  *visibleIn(range: KeyRange, onHidden: OnHidden): Generator<[key: string, record: Uint8Array], undefined> {
+    const isVisible = (record: Uint8Array, key: string): boolean => this.isVisible(record, key);
+    const scanPart = (part: KeyRange): Iterable<ScannedKey> => this.storedIn(part);
+    const entries = this.#skipsHidden
+      ? this.#hidden.scan(range, false, scanPart, isVisible)
+      : scanPart(range);
+    let passed = 0;
+    for (const entry of entries as Iterable<[string, Uint8Array]>) {
+      if (isVisible(entry[1], entry[0])) yield entry;
+      else if (!onHidden(entry[1], entry[0])) break;
+      // Each lookup in the storage is a chance for a heartbeat.
+      else if (++passed % PULSE_RECORDS === 0) this.#storage.get(namespaces.machine);
     }
     return undefined;
+  }
+
+  /** Frees the memory that makes scans skip hidden records, if none is left. */
+  forgetHidden(): void {
+    if (this.#flushedCount === 0 && this.readableCount !== null) this.#hidden.clear();
   }
 
   /** False if the range has no flushed or deleted records. */
@@ -347,6 +369,7 @@ export class KeySpace {
   /** Deletes the keys of a range with one change. Their records stay until they are removed. */
   deleteRange(range: KeyRange): void {
     this.tombstones.add(range, this.#version + 1);
+    this.#hidden.hide(range);
     this.announce(range);
     this.#quotas.rangeDeleted(range, this.#version);
     this.#redis.flushed(this.#version, range);
@@ -367,6 +390,7 @@ export class KeySpace {
   flush(): void {
     this.#flushedThrough = this.#change('flush', '', null, undefined);
     this.tombstones.clear();
+    this.#hidden.hide({ start: '', end: null });
     this.#flushedCount += this.#count;
     this.#count = 0;
     this.hasNewDeadlines = true;
@@ -397,6 +421,10 @@ export class KeySpace {
 
   isFlushed(record: Uint8Array): boolean {
     return recordVersion(record) < this.#flushedThrough;
+  }
+
+  get #skipsHidden(): boolean {
+    return supports(this.#release(), 'hiddenRecordsSkipped');
   }
 
   #nameTransaction(record: Uint8Array): void {
@@ -473,7 +501,10 @@ export class KeySpace {
     if (this.#redis.isOn && this.#redis.replaced(key, old, record)) this.hasNewDeadlines = true;
     // Write last, because the storage may overwrite `old` in place.
     if (record === undefined) this.#storage.delete(this.#recordKey(key));
-    else this.#storage.put(this.#recordKey(key), record);
+    else {
+      this.#hidden.written(key);
+      this.#storage.put(this.#recordKey(key), record);
+    }
   }
 }
 

@@ -2,8 +2,10 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Layer } from '../../base/merge-layers.ts';
 import { mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
+import type { KeyRange } from '../../api/transaction.ts';
 import { MemoryStorage } from '../memory-storage.ts';
 import { namespaces } from '../namespaces.ts';
+import type { HiddenRanges, ScannedKey } from './hidden-ranges.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { takePage } from './range.ts';
 import { decodeRecord, recordKey } from './records.ts';
@@ -20,6 +22,8 @@ const RECORDS_END = String.fromCharCode(namespaces.record.charCodeAt(0) + 1);
 /** Decides whether a stored record was visible at one point in time. */
 export type Visibility = (record: Uint8Array, key: string) => boolean;
 
+type HiddenAt = (version: number) => HiddenRanges | null;
+
 /**
  * Point-in-time views of the keys, for reads that span event-loop iterations.
  *
@@ -31,11 +35,14 @@ export type Visibility = (record: Uint8Array, key: string) => boolean;
 export class PinnedKeys {
   readonly #storage: LazyValues;
   readonly #bytesMax: number;
+  readonly #hiddenAt: HiddenAt;
   /** The open pins, oldest first. */
   readonly #pins: Pin[] = [];
   #bytes = 0;
 
-  constructor(storage: LazyValues, bytesMax: number) {
+  /** `hiddenAt` returns the ranges that scans at a version can skip, if they are known. */
+  constructor(storage: LazyValues, bytesMax: number, hiddenAt: HiddenAt = () => null) {
+    this.#hiddenAt = hiddenAt;
     this.#storage = storage;
     this.#bytesMax = bytesMax;
   }
@@ -64,7 +71,16 @@ export class PinnedKeys {
         const record = this.#read(at(), key);
         return record === undefined || !isVisible(record, key) ? undefined : decodeRecord(record);
       },
-      range: (query) => takePage(this.#scan(at(), query), query, isVisible),
+      range: (query) => {
+        const [index, hidden] = [at(), this.#hiddenAt(version)];
+        const { reverse = false } = query;
+        const scanPart = (part: KeyRange): Iterable<ScannedKey> => this.#scan(index, part, reverse);
+        return takePage(
+          hidden?.scan(query, reverse, scanPart, isVisible) ?? scanPart(query),
+          query,
+          isVisible,
+        );
+      },
       end: (reason) => this.#end(pin, reason),
     };
   }
@@ -120,10 +136,9 @@ export class PinnedKeys {
     return this.#storage.lazyGet(storageKey);
   }
 
-  *#scan(at: number, query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
-    const { end, reverse = false } = query;
+  *#scan(at: number, { start, end }: KeyRange, reverse: boolean): Generator<ScannedKey, undefined> {
     const options = {
-      start: recordKey(query.start),
+      start: recordKey(start),
       end: end === null ? RECORDS_END : recordKey(end),
       reverse,
     };

@@ -43,6 +43,12 @@ export interface RecordChange {
   readonly record: Uint8Array | undefined;
 }
 
+/**
+ * Whether changes can take the usage above a quota: never if it is `enforced`, always if it is `waived`, and with `moving` only if
+ * they also take data from a key under that quota.
+ */
+export type QuotaRule = 'enforced' | 'moving' | 'waived';
+
 /** The pause after counting each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;
 
@@ -130,26 +136,29 @@ export class Quotas {
    * Checks changes that are made together, by their net effect. Returns null if they fit; otherwise the index of the last change
    * that adds to an exceeded quota, and the lowest such index if several are exceeded.
    */
-  firstExcess(changes: readonly RecordChange[]): number | null {
+  firstExcess(changes: readonly RecordChange[], rule: QuotaRule): number | null {
     const [first] = changes;
-    if (first === undefined) return null;
+    if (first === undefined || rule === 'waived') return null;
     if (changes.length === 1) {
       // Fast path for the common case, in which no changes need to be summed.
       const growth = growthOf(first.key, first.old, first.record);
       return this.matching(first.key).every((quota) => hasCapacity(quota, growth)) ? null : 0;
     }
-    const sums = new Map<Quota, { keys: number; bytes: number; last: number }>();
+    const sums = new Map<Quota, { keys: number; bytes: number; last: number; isSource: boolean }>();
     for (const [index, { key, old, record }] of changes.entries()) {
       const { keys, bytes } = growthOf(key, old, record);
       for (const quota of this.matching(key)) {
-        const sum = sums.get(quota) ?? { keys: 0, bytes: 0, last: index };
+        const sum = sums.get(quota) ?? { keys: 0, bytes: 0, last: index, isSource: false };
         sums.set(quota, sum);
         sum.keys += keys;
         sum.bytes += bytes;
         if (keys > 0 || bytes > 0) sum.last = index;
+        else if (bytes < 0 && rule === 'moving') sum.isSource = true;
       }
     }
-    const exceeding = [...sums].flatMap(([quota, sum]) => (hasCapacity(quota, sum) ? [] : [sum.last]));
+    const exceeding = [...sums].flatMap(([quota, sum]) =>
+      sum.isSource || hasCapacity(quota, sum) ? [] : [sum.last],
+    );
     return exceeding.length === 0 ? null : Math.min(...exceeding);
   }
 

@@ -106,6 +106,7 @@ export class Removal {
     if (stampMs >= this.#removalDueMs) this.#removeEnded(stampMs, options);
     this.#waitingSinceMs = this.#hasEnded ? this.#waitingSinceMs || stampMs : 0;
     if (purges > 0 && stampMs >= (this.nextPurgeMs ?? Infinity)) this.#purge(stampMs, options, purges);
+    this.#keys.forgetHidden();
   }
 
   /** True if expired keys or leases are still stored. */

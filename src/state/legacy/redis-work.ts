@@ -66,6 +66,10 @@ export class Release3Work extends Work {
     return `ERR the request exceeds the work limit of ${this.budget} units and was not executed: split it into smaller ones`;
   }
 
+  override passHidden(record: Uint8Array): void {
+    this.charge(COST.key + this.costOfUnusedValue(record));
+  }
+
   override costOfUnusedValue(record: Uint8Array | undefined): number {
     return costOfBytes(record?.length ?? 0) >>> 3;
   }

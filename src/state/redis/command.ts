@@ -105,6 +105,7 @@ export function runCommand(db: Database, command: Command, args: readonly string
   if (command.access === 'write') for (const { length } of args) db.checkSize(length);
   // A script drops each reply before its next command, while a block keeps them all.
   if (db.isInScript) db.work.collected = 0;
+  if (command.access === 'write') db.quota.write(command.name);
   const reply = command.run(db, args as Args);
   // A block or a script can read one large value many times.
   if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);

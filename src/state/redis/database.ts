@@ -13,6 +13,8 @@ import { fail } from './arguments.ts';
 import { Collection } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
+import type { OnHidden } from '../keys/key-space.ts';
+import { RequestQuotaRule } from './quota-rules.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, costOfSorting, type Work } from './work.ts';
 
@@ -63,11 +65,12 @@ export interface Context {
   readonly seed: number;
   /** The record of a key that has not expired. */
   record(key: string): Uint8Array | undefined;
-  /** The keys in a range that have not expired, in order. `onHidden` gets the other stored records. */
-  scan(
-    range: KeyRange,
-    onHidden: (record: Uint8Array) => void,
-  ): Iterable<readonly [key: string, record: Uint8Array]>;
+  /** The keys in a range that have not expired, in order. See `KeySpace.visibleIn`. */
+  scan(range: KeyRange, onHidden: OnHidden): Iterable<readonly [key: string, record: Uint8Array]>;
+  /** True for a read that only this server runs. */
+  readonly isLocal?: boolean;
+  /** True from the release with `quotaWaivers`. */
+  readonly hasQuotaWaivers?: boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
 }
@@ -77,6 +80,9 @@ export const wrongType = (): RedisError =>
 
 /** A larger database is flushed with a range tombstone. */
 const FLUSHED_SINGLY_MAX = 1_000;
+
+/** A resumable local scan stops after this many hidden records, which take a few milliseconds. */
+const HIDDEN_PER_SCAN_MAX = 4_096;
 
 /** The cost of examining a key that the request has already used. */
 const SLOT_COST = 4;
@@ -99,6 +105,7 @@ export class Database {
   blocked: Blocked | null = null;
   /** Every permission check, for the audit log; null on a server without one. */
   readonly accesses: KeyAccess[] | null;
+  readonly quota = new RequestQuotaRule();
   /** True while a script runs. */
   isInScript = false;
   readonly #known: KnownSlots;
@@ -274,8 +281,15 @@ export class Database {
   /**
    * Visits the readable keys that have a prefix and are not below `from`, in order, until `visit` returns false. It must not use the
    * database. Keys that the user cannot read are never examined, so they do not show in a cursor or in the work.
+   *
+   * With `onPause`, a local read can also stop among many hidden records, and then passes the key to resume at.
    */
-  scan(prefix: string, from: string, visit: (key: string, type: KeyType) => boolean): void {
+  scan(
+    prefix: string,
+    from: string,
+    visit: (key: string, type: KeyType) => boolean,
+    onPause?: (key: string) => void,
+  ): void {
     const own = this.prefix;
     const range = { start: own + (from > prefix ? from : prefix), end: rangeOf(own + prefix).end };
     if (range.end !== null && range.start >= range.end) return;
@@ -283,8 +297,14 @@ export class Database {
     this.accesses?.push({ right: 'read', key: own + prefix, isPrefix: true, isAllowed: true });
     const scanned = own + prefix;
     const scannedThrough = (this.#scannedThrough ??= new Map<string, string>());
+    let hiddenLeft = onPause !== undefined && this.context.isLocal === true ? HIDDEN_PER_SCAN_MAX : Infinity;
+    const continuesAfter = (key: string): boolean => {
+      if (--hiddenLeft === 0) onPause?.(key.slice(own.length));
+      return hiddenLeft > 0;
+    };
     for (const part of this.context.permissions?.partsOf('read', range) ?? [range]) {
-      for (const [key, type] of this.#keysIn(part)) {
+      if (hiddenLeft <= 0) return;
+      for (const [key, type] of this.#keysIn(part, continuesAfter)) {
         if (key > (scannedThrough.get(scanned) ?? '') && this.#isStored(key)) {
           scannedThrough.set(scanned, key);
           this.work.earnData(1, 0);
@@ -328,15 +348,22 @@ export class Database {
     return NULL_ARRAY;
   }
 
-  /** Scans the stored keys of this database, and charges for the hidden records among them. */
-  #stored(range: KeyRange): Iterable<readonly [key: string, record: Uint8Array]> {
+  /** Scans the stored keys of this database, until `continuesAfter` returns false for a hidden one. */
+  #stored(
+    range: KeyRange,
+    continuesAfter = (_hidden: string): boolean => true,
+  ): Iterable<readonly [key: string, record: Uint8Array]> {
     if (this.context.state.keyCount(this.index) === 0) return [];
-    return this.context.scan(range, (record) =>
-      this.work.charge(COST.key + this.work.costOfUnusedValue(record)),
-    );
+    return this.context.scan(range, (record, key) => {
+      this.work.passHidden(record);
+      return continuesAfter(key);
+    });
   }
 
-  *#keysIn(range: KeyRange): Generator<readonly [string, KeyType], undefined> {
+  *#keysIn(
+    range: KeyRange,
+    continuesAfter: (hidden: string) => boolean,
+  ): Generator<readonly [string, KeyType], undefined> {
     const isFlushed = this.isFlushed(range.start);
     const created: [string, KeyType][] = [];
     for (const { key, record, type } of this.slots)
@@ -344,7 +371,7 @@ export class Database {
         created.push([key, type]);
     this.work.charge(SLOT_COST * this.slots.length + costOfSorting(created.length));
     created.sort(([a], [b]) => (a < b ? 1 : -1));
-    for (const [key, record] of isFlushed ? [] : this.#stored(range)) {
+    for (const [key, record] of isFlushed ? [] : this.#stored(range, continuesAfter)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
         yield created.pop() as [string, KeyType];
       const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));

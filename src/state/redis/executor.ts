@@ -133,6 +133,7 @@ export class RedisExecutor {
       state,
       work,
       usesScriptCache: hasShortcuts,
+      hasQuotaWaivers: supports(this.#parts.release(), 'quotaWaivers'),
       stampMs: txn.stampMs,
       epochMs,
       release: this.#parts.release(),
@@ -193,6 +194,7 @@ export class RedisExecutor {
       seed: stampMs + 65_599 * ++this.#reads,
       record: this.#visible,
       scan: this.#scanVisible,
+      isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
     };
     const db = new Database(context, request.database, request.resp);
@@ -295,7 +297,7 @@ export class RedisExecutor {
       slot.record = this.#recordOf(slot, old);
       if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
-    const result = txn.commit(success);
+    const result = txn.commit(success, db?.context.hasQuotaWaivers === true ? db.quota.rule : 'enforced');
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
     const { discardedCount } = state.pages;

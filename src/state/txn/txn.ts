@@ -14,7 +14,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { BatchCommand, KeyOp } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
-import type { Quotas, RecordChange } from '../keys/quotas.ts';
+import type { QuotaRule, Quotas, RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
 import { permanentRecord, transientRecords, type RecordOptions } from '../keys/records.ts';
 import { removedBytes } from '../redis/pages.ts';
@@ -232,10 +232,13 @@ export class Txn {
       }
       return true;
     };
-    for (const [key, record] of this.#keys.storedIn(range)) {
+    const skipsHidden = allowance === null && supports(this.#release, 'hiddenRecordsSkipped');
+    for (const [key, record] of skipsHidden
+      ? this.#keys.visibleIn(range, () => true)
+      : this.#keys.storedIn(range)) {
       if (allowance?.take(removedBytes(record)) === false) return false;
       const isVisible = this.#keys.isVisible(record, key);
-      // Before release 3, hidden records did not count.
+      // Hidden records count only at release 3.
       const isCounted = allowance === null && (isVisible || supports(this.#release, 'hiddenRecordsCounted'));
       if (isCounted && ++this.#scannedKeys > SCANNED_KEYS_MAX) return false;
       if (!isVisible) continue;
@@ -341,15 +344,15 @@ export class Txn {
   }
 
   /** The index of the step to blame if the buffered writes together exceed a quota; otherwise null. */
-  stepOverQuota(): number | null {
+  stepOverQuota(rule: QuotaRule = 'enforced'): number | null {
     const { quotas } = this.#state;
-    const index = quotas.isEmpty ? null : quotas.firstExcess(this.#writes);
+    const index = quotas.isEmpty ? null : quotas.firstExcess(this.#writes, rule);
     return index === null ? null : (this.#writes[index] as Write).step;
   }
 
   /** Applies the buffered writes and returns the result, or aborts and returns the limit that they or the result exceed. */
-  commit(result: OpResult): OpResult {
-    if (this.stepOverQuota() !== null) return this.abort(failed('quota-exceeded'));
+  commit(result: OpResult, quotaRule: QuotaRule = 'enforced'): OpResult {
+    if (this.stepOverQuota(quotaRule) !== null) return this.abort(failed('quota-exceeded'));
     const replyBytes = result.value?.length ?? 0;
     if (!this.fitsReply(replyBytes)) return this.abort(failed('reply-too-large'));
     const charged = this.#hidden.length === 0 ? this.#charge() : this.#chargeWithTombstones();

@@ -222,11 +222,15 @@ function scan(db: Database, args: Args): Reply {
   const keys: string[] = [];
   let left = count;
   let next = '0';
-  db.scan(literalPrefix(pattern), from, (key, found) => {
-    if (left-- === 0) next = `1${key.replace(/./gs, (char) => String(char.charCodeAt(0)).padStart(3, '0'))}`;
+  const resumeAt = (key: string): void => {
+    next = `1${key.replace(/./gs, (char) => String(char.charCodeAt(0)).padStart(3, '0'))}`;
+  };
+  const visit = (key: string, found: string): boolean => {
+    if (left-- === 0) resumeAt(key);
     else if ((type ?? found) === found && matches(db, pattern, key)) keys.push(key);
     return left >= 0;
-  });
+  };
+  db.scan(literalPrefix(pattern), from, visit, resumeAt);
   return [next, keys];
 }
 

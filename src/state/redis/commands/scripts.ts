@@ -12,7 +12,7 @@ import { COST, costOfBytes } from '../work.ts';
 type FindCommand = (args: readonly string[]) => Command | RedisError | null;
 
 const { MODE } = store;
-/** Only `no-writes` has an effect. The others concern eviction, stale replicas and Redis Cluster. */
+/** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 
 /** Commands that Redis knows and refuses in scripts. Most of them belong to a connection. */
@@ -24,7 +24,7 @@ const NOT_IN_SCRIPTS = new Set([
 ]);
 
 /** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
-function parseShebang(text: string): { mode: string; source: string } {
+function parseShebang(db: Database, text: string): { mode: string; source: string } {
   if (!text.startsWith('#!')) return { mode: MODE.plain, source: text };
   const end = text.indexOf('\n');
   if (end < 0) fail('Invalid script shebang');
@@ -36,6 +36,8 @@ function parseShebang(text: string): { mode: string; source: string } {
     for (const flag of part === 'flags=' ? [] : part.slice('flags='.length).split(',')) {
       if (!FLAGS.includes(flag)) fail(`Unexpected flag in script shebang: ${flag}`);
       if (flag === 'no-writes') mode = MODE.noWrites;
+      else if (flag === 'allow-oom' && mode === MODE.writes && db.context.hasQuotaWaivers === true)
+        mode = MODE.allowOom;
     }
   }
   return { mode, source: text.slice(end) };
@@ -54,7 +56,7 @@ const engineOf = ({ work }: Database): LuaEngine => luaEngine(work.pulse, work.s
 /** Compiles a script that is not stored yet, and stores it. */
 function add(db: Database, sha: string, text: string, pool: store.Pool): store.StoredScript {
   db.work.charge(COST.hash + text.length);
-  const { mode, source } = parseShebang(text);
+  const { mode, source } = parseShebang(db, text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
   engineOf(db).check(
     { sha, digest: script.digest, source: () => source },
@@ -124,11 +126,14 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
   if (script !== null) store.markUsed(db, sha, script);
   else if (hasText) script = add(db, sha, args[1], store.EVALUATED);
   else throw noScript();
-  if (isReadOnly && script.mode === MODE.writes)
+  if (isReadOnly && (script.mode === MODE.writes || script.mode === MODE.allowOom))
     fail('Can not execute a script with write flag using *_ro command.');
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
+  db.quota.beginScript(
+    script.mode === MODE.plain ? null : script.mode === MODE.writes ? 'enforced' : 'waived',
+  );
   const reply = engineOf(db).run(
     { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
     args.slice(3, 3 + keyCount),
@@ -136,6 +141,7 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
     hostOf(db, find, isReadOnly || script.mode === MODE.noWrites),
   );
   db.isInScript = false;
+  db.quota.endScript();
   // SELECT lasts until the end of the script, and a blocking command returns at once.
   db.index = index;
   db.resp = resp;

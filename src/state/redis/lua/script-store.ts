@@ -27,8 +27,8 @@ export const LOADED: Pool = 'l';
 
 export const SCRIPT_BYTES_MAX = 2 * MIB;
 
-/** Whether a script has no shebang line, or one that allows writes, or one with the flag `no-writes`. */
-export const MODE = { plain: 'p', writes: 'w', noWrites: 'r' } as const;
+/** Whether a script has no shebang line, or one that allows writes, or one with the flag `no-writes` or `allow-oom`. */
+export const MODE = { plain: 'p', writes: 'w', noWrites: 'r', allowOom: 'o' } as const;
 
 export interface StoredScript {
   readonly mode: string;

@@ -1,13 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { Layered } from './byte-map.ts';
 import { Gaps } from './gaps.ts';
-import type { StateKey } from './store.ts';
 
 const VALUE = Uint8Array.of(1);
 const KEYS = 300;
-const keyOf = (i: number): StateKey => `k${String(i).padStart(3, '0')}`;
+const keyOf = (i: number): string => `k${String(i).padStart(3, '0')}`;
 
 const keyIndex = fc.nat(KEYS);
 const stepArbitrary = fc.oneof(
@@ -25,22 +23,24 @@ const stepArbitrary = fc.oneof(
 /** A model of a store's merged layers (null for a deleted key), with the gaps that scans have found in them. */
 class Keys {
   readonly #gaps = new Gaps();
-  readonly #values = new Map<StateKey, Layered>(Array.from({ length: KEYS }, (_, i) => [keyOf(i), VALUE]));
+  readonly #values = new Map<string, Uint8Array | null>(
+    Array.from({ length: KEYS }, (_, i) => [keyOf(i), VALUE]),
+  );
 
-  put(key: StateKey): void {
+  put(key: string): void {
     this.#values.set(key, VALUE);
     this.#gaps.put(key);
   }
 
-  delete(key: StateKey): void {
+  delete(key: string): void {
     this.#values.set(key, null);
   }
 
   /** Checks the result of a scan, and returns the number of live keys returned and tombstones skipped. */
   scan(from: number, to: number, reverse: boolean, limit = Infinity): { living: number; deletions: number } {
-    const found: StateKey[] = [];
+    const found: string[] = [];
     let deletions = 0;
-    const layers = (start: StateKey, end: StateKey) => this.#entries(start, end, reverse);
+    const layers = (start: string, end: string) => this.#entries(start, end, reverse);
     for (const [key, value] of this.#gaps.scan(keyOf(from), keyOf(to), reverse, layers)) {
       if (value === null) deletions++;
       else found.push(key);
@@ -54,7 +54,7 @@ class Keys {
     return { living: found.length, deletions };
   }
 
-  #entries(start: StateKey, end: StateKey, reverse: boolean): [StateKey, Layered][] {
+  #entries(start: string, end: string, reverse: boolean): [string, Uint8Array | null][] {
     const within = [...this.#values].filter(([key]) => key >= start && key < end);
     within.sort(([a], [b]) => (a < b === reverse ? 1 : -1));
     return within;
@@ -83,8 +83,8 @@ test('a scan misses no live key, and a repeated scan skips few tombstones, under
 
 test('all gaps are discarded once new keys have split them too often', () => {
   const gaps = new Gaps();
-  const deleted = Array.from({ length: 8 }, (_, i): [StateKey, null] => [`k${i}`, null]);
-  const layers = (start: StateKey, end: StateKey) => deleted.filter(([key]) => key >= start && key < end);
+  const deleted = Array.from({ length: 8 }, (_, i): [string, null] => [`k${i}`, null]);
+  const layers = (start: string, end: string) => deleted.filter(([key]) => key >= start && key < end);
   const passedOver = (): number => [...gaps.scan('k', 'l', false, layers)].length;
   assert.equal(passedOver(), 8);
   assert.equal(passedOver(), 0);

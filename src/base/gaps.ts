@@ -1,13 +1,13 @@
-import { lowerBound } from '../../base/sorted-keys.ts';
-import type { Layered } from './byte-map.ts';
-import type { StateKey } from './store.ts';
+import { lowerBound } from './sorted-keys.ts';
 
 /** Skipping this many tombstones takes about as long as restarting the scan after them. */
 const DELETIONS_MIN = 8;
 /** Above this many edges, most gaps have been fragmented by new keys, so all gaps are discarded. */
 const EDGES_MAX = 20_000;
 
-type Entry = [key: StateKey, value: Layered];
+type Entry = [key: string, value: Uint8Array | null];
+
+type IsLive = (value: Uint8Array, key: string) => boolean;
 
 /**
  * Tracks gaps: key ranges that contain no live key. Tombstones stay in the store's layers until they reach
@@ -17,15 +17,20 @@ type Entry = [key: StateKey, value: Layered];
  */
 export class Gaps {
   /** The gap boundaries in ascending order: start, end (exclusive), next start, and so on. */
-  readonly #edges: StateKey[] = [];
+  readonly #edges: string[] = [];
 
   /** True if no gap is known, which is the usual case. */
   get isEmpty(): boolean {
     return this.#edges.length === 0;
   }
 
+  /** Records that the range from `start` (inclusive) to `end` (exclusive) has no live key. */
+  add(start: string, end: string): void {
+    this.#mark(start, end, true);
+  }
+
   /** Records that the key is now live, splitting the gap that contains it. */
-  put(key: StateKey): void {
+  put(key: string): void {
     if (this.#edgesUpTo(key) % 2 === 1) this.#mark(key, `${key}\0`, false);
   }
 
@@ -35,18 +40,19 @@ export class Gaps {
 
   /**
    * Scans `layers` from `start` (inclusive) to `end` (exclusive). Yields tombstones too, but skips known gaps
-   * and records new ones. Nothing may be written during the scan.
+   * and records new ones. `isLive` can declare more keys dead. Nothing may be written during the scan.
    */
   *scan(
-    start: StateKey,
-    end: StateKey,
+    start: string,
+    end: string,
     reverse: boolean,
-    layers: (start: StateKey, end: StateKey) => Iterable<Entry>,
+    layers: (start: string, end: string) => Iterable<Entry>,
+    isLive: IsLive = () => true,
   ): Generator<Entry, undefined> {
-    let at: StateKey | null = reverse ? end : start;
+    let at: string | null = reverse ? end : start;
     while (at !== null) {
       at = this.#skipGap(at, reverse);
-      at = yield* this.#scanToGap(reverse ? layers(start, at) : layers(at, end), at, reverse);
+      at = yield* this.#scanToGap(reverse ? layers(start, at) : layers(at, end), at, reverse, isLive);
     }
     return undefined;
   }
@@ -57,16 +63,17 @@ export class Gaps {
    */
   *#scanToGap(
     entries: Iterable<Entry>,
-    start: StateKey,
+    start: string,
     reverse: boolean,
-  ): Generator<Entry, StateKey | null> {
+    isLive: IsLive,
+  ): Generator<Entry, string | null> {
     /** There is no live key between this key and the scan's current position. */
     let since = start;
     let deletions = 0;
     for (const entry of entries) {
       const [key, value] = entry;
       const at = reverse ? key : `${key}\0`;
-      if (value !== null) {
+      if (value !== null && isLive(value, key)) {
         since = at;
         deletions = 0;
       } else if (++deletions % DELETIONS_MIN === 0) {
@@ -82,16 +89,16 @@ export class Gaps {
   /**
    * Returns the bound at which a scan at `key` resumes, past any gap: inclusive going forward, exclusive in reverse.
    */
-  #skipGap(key: StateKey, reverse: boolean): StateKey {
+  #skipGap(key: string, reverse: boolean): string {
     const edges = reverse ? lowerBound(this.#edges, key) : this.#edgesUpTo(key);
-    return edges % 2 === 0 ? key : (this.#edges[reverse ? edges - 1 : edges] as StateKey);
+    return edges % 2 === 0 ? key : (this.#edges[reverse ? edges - 1 : edges] as string);
   }
 
   /** Marks the range from `start` to `end` as a gap, or as not a gap. */
-  #mark(start: StateKey, end: StateKey, isGap: boolean): void {
+  #mark(start: string, end: string, isGap: boolean): void {
     const first = lowerBound(this.#edges, start);
     const behind = this.#edgesUpTo(end);
-    const edges: StateKey[] = [];
+    const edges: string[] = [];
     // Add an edge only where a gap meets a range that is not a gap.
     if ((first % 2 === 0) === isGap) edges.push(start);
     if ((behind % 2 === 0) === isGap) edges.push(end);
@@ -100,7 +107,7 @@ export class Gaps {
   }
 
   /** Counts the edges at or below the key. An odd count means that the key is in a gap. */
-  #edgesUpTo(key: StateKey): number {
+  #edgesUpTo(key: string): number {
     const at = lowerBound(this.#edges, key);
     return this.#edges[at] === key ? at + 1 : at;
   }
