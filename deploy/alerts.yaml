@@ -123,6 +123,15 @@ groups:
             Writes under this prefix will soon fail with QUOTA_EXCEEDED. Delete unneeded keys, or raise the limits
             with `kvraft quota set`.
 
+      - alert: KvraftRequestsRefused
+        expr: sum by (limit) (increase(kvraft_limit_refusals_total{job="kvraft"}[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Requests are refused because of the limit {{ $labels.limit }}
+          description: >-
+            Client libraries often hide this error. The server's log has the command, the key, the user and the
+            setting to change. `kvraft settings list` shows the replicated settings.
+
       - alert: KvraftCertificateExpires
         expr: kvraft_certificate_expiry_timestamp_seconds{job="kvraft"} - time() < 7 * 86400
         labels: { severity: warning }

@@ -1,11 +1,12 @@
 /**
- * Changes to users, roles and tokens, as carried by one log operation. They are encoded as plain ASCII JSON,
+ * Changes to users, roles, tokens, quotas and replicated settings, as carried by one log operation. They are encoded as plain ASCII JSON,
  * so that no two decoders can disagree. Keys have one byte per character.
  */
 import { assert } from '../base/assert.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import type { PasswordHash } from '../base/password-hash.ts';
+import { isSettingChanges, type SettingChanges } from './settings.ts';
 
 /** The key prefixes on which a role grants each permission. An empty prefix matches all keys. */
 export interface Grants {
@@ -80,7 +81,12 @@ export type QuotaChange =
   | ({ readonly action: 'set-quota'; readonly prefix: string } & QuotaLimits)
   | { readonly action: 'remove-quota'; readonly prefix: string };
 
-export type AccessChange = UserChange | QuotaChange;
+interface SettingsChange {
+  readonly action: 'set-settings';
+  readonly settings: SettingChanges;
+}
+
+export type AccessChange = UserChange | QuotaChange | SettingsChange;
 
 export const isQuotaChange = (change: AccessChange): change is QuotaChange => 'prefix' in change;
 
@@ -245,6 +251,7 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
   switch: { on: (value) => typeof value === 'boolean', version },
   'set-quota': { prefix: isPrefix, keys: isLimit, bytes: isLimit, requests: isLimit },
   'remove-quota': { prefix: isPrefix },
+  'set-settings': { settings: isSettingChanges },
 };
 
 const checks = new Map<string, Check>(

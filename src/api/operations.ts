@@ -3,7 +3,7 @@
  * all read it, so a new operation starts with a row here.
  */
 import { KvraftError } from '../base/errors.ts';
-import { versionFor } from '../base/releases.ts';
+import { releaseOf, versionFor } from '../base/releases.ts';
 import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access-change.ts';
 import {
   boolean,
@@ -355,10 +355,13 @@ export function leavesNothing(op: Op): boolean {
   return fields.some(({ kind, name }) => kind === 'ttl' && values[name] === EXPIRED);
 }
 
-const newestRelease = Math.max(...table.map(({ release }) => release));
+const newestRelease = Math.max(releaseOf('replicatedSettings'), ...table.map(({ release }) => release));
 
-const needOf = (op: Op): { readonly name: string; readonly release: number } =>
-  'clientName' in op ? { name: 'storing a client name', release: 3 } : rowOf(op);
+function needOf(op: Op): { readonly name: string; readonly release: number } {
+  if (op.op === 'access' && op.change?.action === 'set-settings')
+    return { name: 'changing a replicated setting', release: releaseOf('replicatedSettings') };
+  return 'clientName' in op ? { name: 'storing a client name', release: 3 } : rowOf(op);
+}
 
 /** Returns the error for operations that are too new for this cluster version, or null if all may be proposed. */
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {

@@ -1,3 +1,4 @@
+import type { SettingName } from './settings.ts';
 import { Packr } from 'msgpackr/pack';
 import { isBytes, isUint, isUint32 } from './fields.ts';
 import type { Blocked, KeyAccess } from './redis/request.ts';
@@ -69,6 +70,8 @@ export interface OpResult {
   readonly blocked?: Blocked;
   /** For a Redis request on a server with an audit log. Sessions do not record it. */
   readonly accesses?: readonly KeyAccess[];
+  /** The limit that a Redis request has exceeded. It is not recorded in the session. */
+  readonly exceeded?: ExceededLimit;
 }
 
 export const failed = (status: OpStatus, version = 0): OpResult => ({ status, version });
@@ -193,3 +196,5 @@ export function resultsBytes(results: readonly OpResult[]): number {
   for (const { value } of results) bytes += RESULT_BYTES + (value?.length ?? 0);
   return bytes;
 }
+
+export type ExceededLimit = SettingName | 'keyBytesMax' | 'valueBytesMax';

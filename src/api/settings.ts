@@ -1,5 +1,5 @@
 /**
- * The cluster settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
+ * The replicated settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
  * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
  */
 
@@ -35,6 +35,21 @@ export const SETTINGS = {
     max: 1_024 * MIB,
     description: 'the memory of a Lua script',
   },
+  redisChangesBytesMax: {
+    unit: 'bytes',
+    default: 768 * MIB,
+    min: 32 * MIB,
+    max: 65_536 * MIB,
+    description: 'the memory for the keys and elements that one Redis request uses or writes',
+  },
+  redisCommandBytesMax: {
+    unit: 'bytes',
+    default: 96 * MIB,
+    min: MIB,
+    // Unanswered requests share `limits.serverInFlightBytesMax`.
+    max: 192 * MIB,
+    description: 'a Redis command or MULTI block, counting 32 bytes more for each argument',
+  },
   redisReplyBytesMax: {
     unit: 'bytes',
     default: 256 * MIB,
@@ -51,3 +66,24 @@ export type SettingValues = Readonly<Record<SettingName, number>>;
 
 export const DEFAULT_SETTINGS = /* @__PURE__ */ (() =>
   Object.fromEntries(Object.entries(SETTINGS).map(([name, row]) => [name, row.default])))() as SettingValues;
+
+/** New values for some settings. Null restores the default. */
+export type SettingChanges = Readonly<Partial<Record<SettingName, number | null>>>;
+
+/** Finds a setting by its name in any case. */
+export const settingNamed = (name: string): SettingName | undefined =>
+  (Object.keys(SETTINGS) as SettingName[]).find((each) => each.toLowerCase() === name.toLowerCase());
+
+/** Returns why a setting cannot have this value, or null if it can. Null is a valid value. */
+export function settingFault(name: string, value: unknown): string | null {
+  if (!Object.hasOwn(SETTINGS, name)) return `unknown replicated setting ${JSON.stringify(name)}`;
+  const { min, max } = SETTINGS[name as SettingName];
+  const isValid = value === null || (Number.isInteger(value) && Number(value) >= min && Number(value) <= max);
+  return isValid ? null : `${name} must be an integer from ${min} to ${max}`;
+}
+
+export const isSettingChanges = (value: unknown): value is SettingChanges =>
+  typeof value === 'object' &&
+  value !== null &&
+  !Array.isArray(value) &&
+  Object.entries(value).every(([name, each]) => settingFault(name, each) === null);

@@ -93,8 +93,8 @@ export const limits = {
   redisChannelBytesMax: 9 * KIB,
   redisChannelBytesMaxOfRelease3: 1_024,
   redisPatternBytesMax: 1_024,
-  /** The size of a Redis command or MULTI block, counting 32 bytes more for each argument. */
-  redisCommandBytesMax: 16 * MIB + 32 * KIB,
+  /** The size of one Redis request in the log. It leaves space in an entry for the requests that share its batch. */
+  redisLoggedBytesMax: 30 * MIB,
   /** The replies and messages that a Redis client can leave unread. Many clients send a whole pipeline before they read. */
   redisUnsentBytesMax: 32 * MIB,
   /** The distinct patterns that the clients of a server subscribe to, and the size of all distinct channel names and patterns. */

@@ -69,9 +69,14 @@ const FEATURES = {
   hiddenRecordsSkipped: 4,
   /** A storage quota refuses only the Redis requests that add data, and scripts can have the flag `allow-oom`. */
   quotaWaivers: 4,
+  /** Replicated settings can be changed, and are part of a backup. */
+  replicatedSettings: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
+
+/** The release that introduced a feature, for messages and tables. */
+export const releaseOf = (feature: Feature): number => FEATURES[feature];
 
 /** Whether a cluster version, or data written at a release, has a feature. */
 export const supports = (release: number, feature: Feature): boolean => release >= FEATURES[feature];

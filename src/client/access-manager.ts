@@ -11,6 +11,8 @@ import {
   checkedTokenId,
   emptyQuota,
 } from '../api/wire/access-changes.ts';
+import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
+import type { SettingInfo, Settings } from './settings.ts';
 import type { RangeGrant } from '../api/wire/access-page.ts';
 import type {
   Access,
@@ -216,6 +218,46 @@ export class QuotaManager implements Quotas {
   async remove(prefix: Bytes, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
     await changeAccess(this.#sender, { action: 'remove-quota', prefix: prefixOf(prefix) }, options);
+  }
+}
+
+/** Implements `client.settings`. */
+export class SettingsManager implements Settings {
+  readonly #sender: Sender;
+
+  constructor(sender: Sender) {
+    this.#sender = sender;
+  }
+
+  async list(options: CallOptions = {}): Promise<SettingInfo[]> {
+    checkOptions(options, optionNames.call);
+    const { settings } = await pageFrom(this.#sender, '', options);
+    if (settings === undefined)
+      throw new KvraftError(
+        'UNSUPPORTED_VERSION',
+        'replicated settings require servers with kvraft 0.4.0 or newer',
+      );
+    return Object.entries(SETTINGS).flatMap(([name, { default: byDefault, unit, description }]) => {
+      const value = settings[name];
+      return value === undefined ? [] : [{ name, value, default: byDefault, unit, description }];
+    });
+  }
+
+  set(name: string, value: number, options: CallOptions = {}): Promise<void> {
+    return this.#change(name, typeof value === 'number' ? value : NaN, options);
+  }
+
+  reset(name: string, options: CallOptions = {}): Promise<void> {
+    return this.#change(name, null, options);
+  }
+
+  async #change(given: string, value: number | null, options: CallOptions): Promise<void> {
+    checkOptions(options, optionNames.call);
+    if (typeof given !== 'string') throw invalid('the name of a setting must be a string');
+    const name = settingNamed(given) ?? given;
+    const fault = settingFault(name, value);
+    if (fault !== null) throw invalid(fault);
+    await changeAccess(this.#sender, { action: 'set-settings', settings: { [name]: value } }, options);
   }
 }
 

@@ -1,6 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import type { Access } from './access.ts';
 import type { Quotas } from './quotas.ts';
+import type { Settings } from './settings.ts';
 import type { ServerAddress } from './address.ts';
 import type {
   Election,
@@ -273,6 +274,8 @@ export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
   readonly access: Access;
   /** Manages the quotas on key prefixes. */
   readonly quotas: Quotas;
+  /** Manages the replicated settings. */
+  readonly settings: Settings;
   /** Returns the cluster's status as seen by the connected server. */
   status(options?: CallOptions): Promise<ClusterStatus>;
   /** Closes the session and the connection. Calls in flight reject with `CLOSED`. Idempotent. */

@@ -4,6 +4,7 @@ export { KvraftError, type ErrorCode, type Outcome } from '../base/errors.ts';
 export type { CollectionType } from '../base/collections/commands.ts';
 export type * from './access.ts';
 export type * from './quotas.ts';
+export type * from './settings.ts';
 export type { ServerAddress } from './address.ts';
 export type * from './client.ts';
 export { connect } from './connect.ts';

@@ -9,9 +9,10 @@ import {
 } from '../api/rpc/rpc-replies.ts';
 import { rpcLimits } from '../api/rpc/rpc-limits.ts';
 import type { Op } from '../api/rpc/rpc-requests.ts';
-import { AccessManager, QuotaManager } from './access-manager.ts';
+import { AccessManager, QuotaManager, SettingsManager } from './access-manager.ts';
 import type { Access } from './access.ts';
 import type { Quotas } from './quotas.ts';
+import type { Settings } from './settings.ts';
 import type {
   BatchResult,
   Client,
@@ -94,6 +95,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
   readonly #sender: Sender;
   readonly access: Access;
   readonly quotas: Quotas;
+  readonly settings: Settings;
   #closing: Promise<void> | null = null;
 
   constructor(parts: ClientParts) {
@@ -102,6 +104,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     this.#sender = new Sender(parts);
     this.access = new AccessManager(this.#sender);
     this.quotas = new QuotaManager(this.#sender);
+    this.settings = new SettingsManager(this.#sender);
   }
 
   /** Returns a client's internals, for CLI commands that need requests outside the public API. */

@@ -14,6 +14,7 @@ import type { RedisService } from './service/redis/redis-service.ts';
 import type { Store } from '../replication/store/store.ts';
 import type { Tls } from '../base/tls/tls.ts';
 import type { Wal } from '../replication/wal/wal-types.ts';
+import type { Refusals } from './service/refusals.ts';
 import type { AuditLog } from './audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
@@ -26,6 +27,7 @@ export interface MeasuredParts {
   readonly transport: Pick<TcpTransport, 'counters' | 'dropped'>;
   readonly admission: Admission;
   readonly redis: RedisService;
+  readonly refusals: Pick<Refusals, 'counts'>;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly tls: Tls | null;
   readonly tlsUsage: TlsUsage | null;
@@ -93,7 +95,7 @@ export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
 /** A proposal is a batch of concurrent writes, and a read covers all keys of one request. */
 function addRequests(
   to: PrometheusText,
-  { replica, machine, wal, admission, exceptions }: MeasuredParts,
+  { replica, machine, wal, admission, exceptions, refusals }: MeasuredParts,
 ): void {
   const { proposals, reads } = replica.measures;
   to.gauge('kvraft_proposals_pending', 'Number of write proposals in flight.', proposals.count);
@@ -103,6 +105,11 @@ function addRequests(
   to.counter('kvraft_reads_failed_total', 'Number of failed linearizable reads.', reads.failed);
   to.histogram('kvraft_read_duration_seconds', 'Latency of linearizable reads.', reads.durations);
   to.histogram('kvraft_log_sync_duration_seconds', 'Time until a log write is durable.', wal.syncDurations);
+  to.counters(
+    'kvraft_limit_refusals_total',
+    'Number of requests refused because of a limit.',
+    [...refusals.counts].map(([limit, count]) => [{ limit }, count]),
+  );
   to.gauge('kvraft_connections', 'Number of client connections on all ports.', admission.connections);
   to.gauge('kvraft_client_bytes', 'Memory held by requests and responses.', admission.inFlightBytes);
   to.counter(

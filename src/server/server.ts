@@ -239,6 +239,7 @@ class Server implements OpenServer {
   readonly #passwords = new PasswordThread(nodeClock);
   readonly #rpc: RpcService;
   readonly #redis: Service['redis'];
+  readonly #refusals: Service['gate']['refusals'];
   readonly #listeners: Listeners;
   readonly #startedMs = nodeClock.monotonicMs();
   /** In-process connections, which belong to no listener. */
@@ -271,6 +272,7 @@ class Server implements OpenServer {
     const whyClosed = (): string => setup.whyClosed?.(machine.access.isOn) ?? '';
     const service = new Service({
       whyClosed,
+      logger,
       serverId,
       replica,
       machine,
@@ -279,6 +281,7 @@ class Server implements OpenServer {
       clock: nodeClock,
     });
     this.#redis = service.redis;
+    this.#refusals = service.gate.refusals;
     this.#rpc = new RpcService({
       service,
       engine: replica,
@@ -339,6 +342,7 @@ class Server implements OpenServer {
       transport: this.#transport,
       admission: this.#admission,
       redis: this.#redis,
+      refusals: this.#refusals,
       exceptions: this.#exceptions,
       tls: this.#setup.tls,
       tlsUsage: this.#listeners.tlsUsage,

@@ -32,6 +32,7 @@ import { decodeRecord, decodeWithHistory, valueBytes } from './keys/records.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
+import type { SettingValues } from '../api/settings.ts';
 import { runBatch } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
 import { withOutcomes } from '../api/transaction-codec.ts';
@@ -121,6 +122,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The cluster version. Commands from newer releases must not be proposed yet. */
   get release(): number {
     return this.#release;
+  }
+
+  /** The replicated settings, as of the last applied entry. */
+  get settings(): SettingValues {
+    return this.#parts.settings.values;
   }
 
   /** True while records from an earlier release are being migrated to the current format. */
@@ -357,6 +363,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     else this.#parts.history.end();
     this.#parts.access.load();
     this.#parts.quotas.load();
+    this.#parts.settings.load();
     this.#parts.redis.load();
     this.onChange();
   }

@@ -3,23 +3,23 @@ import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 
 /** The names of all metadata entries. */
-const names = ['backup', 'restore', 'tombstones'] as const;
+const names = ['backup', 'restore', 'tombstones', 'settings'] as const;
 type Name = (typeof names)[number];
 
 /** Yields the storage entries of all metadata in a state. */
 export function* metadataEntries(state: Pick<StateStorage, 'get'>): IterableIterator<[StateKey, Uint8Array]> {
   for (const name of names) {
-    const bytes = state.get(keyOf(name));
-    if (bytes !== undefined) yield [keyOf(name), bytes];
+    const bytes = state.get(metadataKey(name));
+    if (bytes !== undefined) yield [metadataKey(name), bytes];
   }
 }
 
-const keyOf = (name: Name): StateKey => namespaces.machine + name;
+export const metadataKey = (name: Name): StateKey => namespaces.machine + name;
 
 /** Returns the metadata entry with this name in a state, or null if there is none. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller asserts the stored type
 export function readMetadata<T>(state: Pick<StateStorage, 'get'>, name: Name): T | null {
-  const bytes = state.get(keyOf(name));
+  const bytes = state.get(metadataKey(name));
   return bytes === undefined ? null : (JSON.parse(Buffer.from(bytes).toString('utf8')) as T);
 }
 
@@ -43,7 +43,11 @@ export class MetadataEntry<T> {
   }
 
   set value(value: T) {
-    this.#hash.replaceEntry(this.#storage, keyOf(this.#name), Buffer.from(JSON.stringify(value), 'utf8'));
+    this.#hash.replaceEntry(
+      this.#storage,
+      metadataKey(this.#name),
+      Buffer.from(JSON.stringify(value), 'utf8'),
+    );
     this.#value = value;
   }
 

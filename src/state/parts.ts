@@ -15,6 +15,7 @@ import { RedisState } from './redis/state.ts';
 import { Removal } from './keys/removal.ts';
 import { Restore } from './backup/restore.ts';
 import { Sessions } from './sessions/sessions.ts';
+import { Settings } from './settings.ts';
 import { StateHash } from './state-hash.ts';
 import { Txn } from './txn/txn.ts';
 import { Maintenance } from './maintenance.ts';
@@ -42,6 +43,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     release: host.release,
     workingSetBytes: options.workingSetBytes,
   });
+  const settings = new Settings(storage, hash, host.release);
   const base = {
     ...host,
     storage,
@@ -55,6 +57,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     sessions,
     migration,
     redis,
+    settings,
   };
   const keys = new KeySpace(base);
   const past = { storage, history, leases, tombstones: keys.tombstones };
@@ -72,6 +75,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     txn,
     keys,
     access,
+    settings,
     state: redis,
     release: host.release,
   });

@@ -25,6 +25,7 @@ const SECTIONS = [
   'Range',
   'Watch',
   'Quotas',
+  'Settings',
 ];
 
 /** The exports that are documented as a table of their fields. */
@@ -37,6 +38,7 @@ const TABLES = [
   'RegistrationEvents',
   'BatchOperation',
   'QuotaInfo',
+  'SettingInfo',
   'KvraftError',
 ];
 

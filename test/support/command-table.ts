@@ -87,6 +87,9 @@ export const invocations: readonly Invocation[] = [
   client('quota set', 'k --keys 10', since2),
   client('quota list', '', since2),
   client('quota remove', 'k', since2),
+  client('settings set', 'redisScriptBytesMax 512MiB', { since: 4 }),
+  client('settings list', '', { since: 4 }),
+  client('settings reset', 'redisScriptBytesMax', { since: 4 }),
 
   status('status'),
   status('upgrade'),

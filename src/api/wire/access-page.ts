@@ -30,6 +30,8 @@ export interface AccessPage {
   readonly roles: readonly ShownRole[];
   readonly users: readonly ShownUser[];
   readonly quotas: readonly ShownQuota[];
+  /** The replicated settings by name. A server before release 4 omits them. */
+  readonly settings?: Readonly<Record<string, number>>;
   /** The addresses of anonymous clients since this server started, with their connection counts. */
   readonly unnamed: readonly (readonly [address: string, connections: number])[];
   /** The cursor for the next page, or null if this page is the last. */

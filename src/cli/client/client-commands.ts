@@ -18,6 +18,7 @@ export const accessCommands: Readonly<Record<string, Load>> = {
   token: ofClient(async () => (await import('../access/token-command.ts')).registerToken),
   auth: ofClient(async () => (await import('../access/auth-command.ts')).registerAuth),
   quota: ofClient(async () => (await import('../access/quota-command.ts')).registerQuota),
+  settings: ofClient(async () => (await import('../access/settings-command.ts')).registerSettings),
 };
 
 /** The commands that read and write keys. */

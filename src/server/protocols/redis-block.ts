@@ -5,22 +5,24 @@ import { oversizedValue, type Command } from '../../state/redis/command.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
 import { findCommand, namedKeys } from '../../state/redis/table.ts';
+import { Oversized } from '../service/kv-service.ts';
 
 /** Returns an error unless the request is a block of data commands. This also keeps out the commands that only servers send. */
 export function blockFault(request: RedisRequest | null, valueBytesMax = Infinity): KvraftError | null {
   if (request?.watched?.length !== 0 || request.resp !== 2)
     return new KvraftError('INVALID_ARGUMENT', 'expected a block of Redis commands without watched keys');
-  if (requestBytes(request) > limits.redisCommandBytesMax)
-    return new KvraftError('TOO_LARGE', `the commands exceed ${limits.redisCommandBytesMax} bytes`);
+  if (requestBytes(request) > limits.redisLoggedBytesMax)
+    return new Oversized('requestSize', `the commands exceed ${limits.redisLoggedBytesMax} bytes`);
   for (const args of request.commands) {
     const found = findCommand(args);
     if (found instanceof RedisError)
       return new KvraftError('INVALID_ARGUMENT', found.message.replace(/^ERR /, ''));
     const bytes = found === null ? undefined : oversizedValue(found, args, valueBytesMax);
     if (bytes !== undefined)
-      return new KvraftError(
-        'TOO_LARGE',
+      return new Oversized(
+        'valueBytesMax',
         `an argument of ${bytes} bytes exceeds the limit of ${valueBytesMax}`,
+        args[1],
       );
     if (found !== null) continue;
     const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
@@ -29,9 +31,10 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
   }
   for (const { key } of namedKeys(request))
     if (key.length > limits.keyBytesCeiling)
-      return new KvraftError(
-        'TOO_LARGE',
+      return new Oversized(
+        'keyBytesMax',
         `a key exceeds ${limits.keyBytesCeiling} bytes with its database's prefix`,
+        key,
       );
   return null;
 }

@@ -13,4 +13,5 @@ export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
+export { describeRedis, Oversized } from './refusals.ts';
 export { RateExceeded } from './access/request-rates.ts';

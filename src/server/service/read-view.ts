@@ -7,6 +7,7 @@ import type { KeyChange } from '../../state/history/changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
 import type { RecordView } from '../../state/keys/records.ts';
+import { describeRedis } from './refusals.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
 import type { RedisRequest, RequestOrigin, WatchedKey } from '../../api/redis/request.ts';
@@ -83,6 +84,7 @@ export class ReadView {
       principal.enforcedPermissions,
     );
     if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
+    if (answer.exceeded !== undefined) principal.refused(answer.exceeded, describeRedis(request));
     return answer;
   }
 
@@ -164,7 +166,8 @@ export class ReadView {
     const { gate, policy } = this.#source;
     // The page lists anonymous clients, and must not count its own reader among them.
     if (gate.access.isOn || policy.closedDenial(this.#principal) !== null) this.#admit(AUTHENTICATED);
-    return accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
+    const page = accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
+    return { ...page, settings: this.#source.machine.settings };
   }
 
   /** The version of the store at a log time; null if that is no longer in the history. */

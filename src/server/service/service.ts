@@ -35,7 +35,7 @@ import { WatchHub } from './watch/hub.ts';
 import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup
-  extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'>, Pick<PolicySetup, 'whyClosed'> {
+  extends Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>, Pick<PolicySetup, 'whyClosed'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
     StateHolder & {
       readonly logTimeMs: number;
@@ -191,7 +191,10 @@ export class Service {
     // Fast path: most writes only change keys.
     const hasRedis = ops.some(isRedis);
     const isPlain = ops.every(isPlainWrite) && !(hasRedis && this.gate.auditor !== null);
-    const answer = isPlain ? done : (outcome: WriteOutcome) => done(this.#completed(ops, outcome, principal));
+    const answer = (outcome: WriteOutcome): void => {
+      if (outcome.ok) this.gate.refusals.recordResults(ops, outcome.results, principal);
+      done(isPlain ? outcome : this.#completed(ops, outcome, principal));
+    };
     const checkedAt = this.#machine.access.version;
     // A batch of the server's session has one user, the server, so a Redis request names its own.
     const signed = hasRedis ? ops.map((op) => this.#withOrigin(op, principal)) : ops;
@@ -226,6 +229,7 @@ export class Service {
           if (this.#policy.denial(principal, request) === null) guard.run(propose, null);
           else this.authorize(principal, request, deadlineMs, propose);
         } else if (result.status === 'ok' && command.command === 'batch') {
+          this.gate.refusals.recordResults(command.ops, result.results, principal);
           if (!command.ops.every(isKeyOp)) this.#observe(command.ops, result.results, principal);
           guard.run(done, { ok: true, result, recorded: this.#recorded(command.session, command.number) });
         } else guard.run(done, outcome);
@@ -274,6 +278,7 @@ export class Service {
       | 'hasHistory'
       | 'keyCount'
       | 'release'
+      | 'settings'
       | 'sessionTtlMs'
       | 'stateHash'
       | 'leaseId'

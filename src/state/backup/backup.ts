@@ -4,6 +4,7 @@ import { encodeBlock, entryBytes, type BackupEntry } from './backup-block.ts';
 import { decodeLease, leaseKey } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
+import { REPLICATED_SETTINGS_KEY } from '../settings.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
 import { changeRecord, recordExpiresAtMs, recordLease, recordVersion } from '../keys/records.ts';
 import { livePages } from '../redis/saved-pages.ts';
@@ -68,7 +69,7 @@ export class StateBackup {
 }
 
 /**
- * Yields the entries that a backup contains: keys, users and roles, and quotas. The pages of a collection precede its record. Indexes are rebuilt on
+ * Yields the entries that a backup contains: keys, users and roles, quotas and replicated settings. The pages of a collection precede its record. Indexes are rebuilt on
  * restore. Sessions, leases and changes belong to the clients of one cluster, and the replica's own entries
  * describe its members.
  */
@@ -87,6 +88,8 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
   }
   yield* accessEntries(state);
   yield* quotaEntries(state);
+  const settings = state.get(REPLICATED_SETTINGS_KEY);
+  if (settings !== undefined) yield [REPLICATED_SETTINGS_KEY, settings];
   return undefined;
 }
 

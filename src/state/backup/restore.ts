@@ -23,6 +23,7 @@ import {
   recordVersion,
 } from '../keys/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
+import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../redis/pages.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
@@ -75,6 +76,7 @@ interface RestoredParts {
   readonly removal: Removal;
   readonly access: Access;
   readonly quotas: Quotas;
+  readonly settings: Settings;
   readonly redis: RedisState;
   /** Returns the cluster version. */
   readonly release: () => number;
@@ -185,6 +187,7 @@ export class Restore {
       else if (key === SETTINGS_KEY)
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
+      else if (key === REPLICATED_SETTINGS_KEY) this.#parts.settings.restore(savedSettings(value) ?? {});
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
     }
     this.#metadata.value = { ...state, next: number + 1, access, collection };
@@ -223,6 +226,8 @@ export class Restore {
     // Release 2 rejects the quota on the empty prefix.
     if (key === namespaces.quota && !supports(this.#parts.release(), 'emptyPrefixQuota')) return false;
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
+    if (key === REPLICATED_SETTINGS_KEY)
+      return supports(this.#parts.release(), 'replicatedSettings') && savedSettings(record) !== null;
     const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
       return (

@@ -16,11 +16,13 @@ import {
 
 const MIB = 1024 * 1024;
 
-const LIMITS: SettingValues = {
+export const RELEASE_3_LIMITS: SettingValues = {
   ...DEFAULT_SETTINGS,
   redisWorkMsBase: 500,
   redisWorkMsMax: 500,
   redisScriptBytesMax: 64 * MIB,
+  redisChangesBytesMax: Number.MAX_SAFE_INTEGER,
+  redisCommandBytesMax: 16 * MIB + 32 * 1024,
   redisReplyBytesMax: 64 * MIB,
 };
 
@@ -33,7 +35,7 @@ export class Release3Work extends Work {
   }
 
   override begin(): void {
-    super.begin(LIMITS, []);
+    super.begin(RELEASE_3_LIMITS, []);
   }
 
   override end(): number {
@@ -62,7 +64,7 @@ export class Release3Work extends Work {
     if (reason.setting === 'redisScriptBytesMax')
       return 'ERR the script exceeds the memory limit, so the request was not executed';
     if (reason.setting === 'redisReplyBytesMax')
-      return `ERR the reply exceeds the limit of ${LIMITS.redisReplyBytesMax} bytes, so the request was not executed`;
+      return `ERR the reply exceeds the limit of ${RELEASE_3_LIMITS.redisReplyBytesMax} bytes, so the request was not executed`;
     return `ERR the request exceeds the work limit of ${this.budget} units and was not executed: split it into smaller ones`;
   }
 

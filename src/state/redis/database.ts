@@ -9,6 +9,7 @@ import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
 import type { CollectionType } from '../keys/records.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
+import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
 import { Collection } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
@@ -16,7 +17,7 @@ import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/re
 import type { OnHidden } from '../keys/key-space.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import type { RedisState } from './state.ts';
-import { COST, costOfBytes, costOfSorting, type Work } from './work.ts';
+import { COST, costOfBytes, costOfSorting, OVERHEAD_BYTES, type Work } from './work.ts';
 
 export type KeyType = CollectionType | 'string';
 
@@ -106,6 +107,8 @@ export class Database {
   /** Every permission check, for the audit log; null on a server without one. */
   readonly accesses: KeyAccess[] | null;
   readonly quota = new RequestQuotaRule();
+  /** The limit that a command has exceeded, even if a script has caught the error. */
+  exceeded: ExceededLimit | undefined = undefined;
   /** True while a script runs. */
   isInScript = false;
   readonly #known: KnownSlots;
@@ -149,7 +152,8 @@ export class Database {
   /** Throws unless the key is within the size limit and the user has the permission. */
   require(right: 'read' | 'write', key: string): void {
     const bytesMax = keyBytesCeilingAt(this.context.release) - this.prefix.length;
-    if (key.length > bytesMax) fail(`a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
+    if (key.length > bytesMax)
+      this.refuse('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions } = this.context;
     const isAllowed = permissions?.may(right, this.prefix + key) !== false;
     this.accesses?.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
@@ -163,6 +167,12 @@ export class Database {
     const isAllowed = permissions?.mayRange(right, start, end) !== false;
     this.accesses?.push({ right, key: start, isPrefix: true, isAllowed });
     if (!isAllowed) throw this.denial(`all keys of database ${this.index}`);
+  }
+
+  /** Fails the command because of a limit. */
+  refuse(limit: ExceededLimit, message: string): never {
+    this.exceeded = limit;
+    fail(message);
   }
 
   /** The error for a missing permission. Unlike all other text here, the user's name is Unicode. */
@@ -212,6 +222,10 @@ export class Database {
   set(key: string, value: string | Collection, isUpdate = false): void {
     if (typeof value === 'string') this.checkSize(value.length);
     const slot = this.#slot(key);
+    if (typeof value === 'string')
+      this.work.hold(
+        value.length - (typeof slot.value === 'string' && slot.isChanged ? slot.value.length : 0),
+      );
     if (!isUpdate) slot.expiresAtMs = slot.flags = slot.lease = 0;
     slot.value = value;
     this.#write(key, slot, typeof value === 'string' ? 'string' : value.type);
@@ -258,7 +272,8 @@ export class Database {
   /** Throws if a string or an element of this size cannot be stored, and otherwise charges for it. */
   checkSize(bytes: number): void {
     const { valueBytesMax } = this.context;
-    if (bytes > valueBytesMax) fail(`string exceeds maximum allowed size (${valueBytesMax} bytes)`);
+    if (bytes > valueBytesMax)
+      this.refuse('valueBytesMax', `string exceeds maximum allowed size (${valueBytesMax} bytes)`);
     this.work.charge(costOfBytes(bytes));
   }
 
@@ -428,6 +443,7 @@ export class Database {
         (slot = slotOf(stored, this.isFlushed(stored) ? undefined : this.context.record(stored))),
       );
     }
+    this.work.hold(OVERHEAD_BYTES.key + key.length);
     if (slot.record !== undefined) this.work.earnKey();
     this.work.charge(COST.key + this.work.costOfUnusedValue(slot.record));
     // The charge for decoding a string also covers rewriting it, so every request decodes it.

@@ -1,7 +1,6 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import { bytesOf } from '../../base/byte-strings.ts';
 import { supports } from '../../base/releases.ts';
-import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
@@ -18,7 +17,8 @@ import {
   recordVersion,
   type CollectionType,
 } from '../keys/records.ts';
-import { failed, type OpResult } from '../../api/replies.ts';
+import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts';
+import type { Settings } from '../settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
 import { Collection } from './collection.ts';
@@ -54,6 +54,7 @@ interface ExecutorParts {
   readonly keys: KeySpace;
   readonly state: RedisState;
   readonly access: AccessView;
+  readonly settings: Settings;
   readonly storage: StateStorage;
   /** Returns the cluster version. */
   readonly release: () => number;
@@ -64,6 +65,7 @@ export interface RedisAnswer {
   readonly reply: Reply;
   readonly blocked: Blocked | null;
   readonly accesses: readonly KeyAccess[] | null;
+  readonly exceeded?: ExceededLimit | undefined;
 }
 
 export class RedisExecutor {
@@ -124,7 +126,7 @@ export class RedisExecutor {
     const epochMs = state.adoptEpoch(origin);
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
     const hasShortcuts = txn.options.hasRedisShortcuts || !work.ignoresCaches;
-    work.begin(DEFAULT_SETTINGS, commands);
+    work.begin(this.#parts.settings.values, commands);
     const direct = hasShortcuts ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
     if (!hasShortcuts) this.finish();
@@ -163,6 +165,8 @@ export class RedisExecutor {
     if (isAborted || result !== success || db.flushed.length > 0) this.finish();
     const blocked = isAborted ? null : blockedOf(db, request);
     if (db.accesses !== null && result.status !== 'deferred') result = { ...result, accesses: db.accesses };
+    const { exceeded } = db;
+    if (exceeded !== undefined && result.status === 'ok') result = { ...result, exceeded };
     return blocked === null || result.status !== 'ok' ? result : { ...result, status: 'not-found', blocked };
   }
 
@@ -181,7 +185,7 @@ export class RedisExecutor {
   ): RedisAnswer {
     const { state, txn } = this.#parts;
     const work = this.#newWork();
-    work.begin(DEFAULT_SETTINGS, request.commands);
+    work.begin(this.#parts.settings.values, request.commands);
     const context: Context = {
       state,
       work,
@@ -199,10 +203,10 @@ export class RedisExecutor {
     };
     const db = new Database(context, request.database, request.resp);
     const reply = execute(db, request, this.#abortRead);
-    const { accesses } = db;
+    const { accesses, exceeded } = db;
     if (reply instanceof Aborted)
-      return { reply: new RedisError(work.describe(reply)), blocked: null, accesses };
-    return { reply, blocked: blockedOf(db, request), accesses };
+      return { reply: new RedisError(work.describe(reply)), blocked: null, accesses, exceeded };
+    return { reply, blocked: blockedOf(db, request), accesses, exceeded };
   }
 
   get scriptCount(): number {
@@ -346,8 +350,10 @@ function execute(
     const reply =
       watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
     const bytesMax = db.work.settings.redisReplyBytesMax;
-    return replyBytes(reply, bytesMax) <= bytesMax ? reply : new LimitExceeded('redisReplyBytesMax');
+    if (replyBytes(reply, bytesMax) > bytesMax) throw new LimitExceeded('redisReplyBytesMax');
+    return reply;
   } catch (error) {
+    if (error instanceof LimitExceeded) db.exceeded = error.setting;
     if (error instanceof Aborted) return error;
     // A backup can hold any bytes in a collection. They are the same on all replicas, and must not stop them all.
     if (error instanceof Malformed) return new Aborted(DAMAGED);

@@ -7,7 +7,7 @@
 import { Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
 import { childFor, countOf, decodeNode, emptyLeaf, encodeNode, ownBytesOf, removeEntries } from './node.ts';
 import { ENTRY_OVERHEAD_BYTES, type Child, type Node } from './node.ts';
-import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
+import { COST, costOfBytes, costOfComparing, OVERHEAD_BYTES, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
 const ROOT_ENTRIES_MAX = 128;
@@ -307,6 +307,7 @@ export class Tree {
   #countAdded(count: number, bytes: number): void {
     const { work } = this.#pages;
     work.workingSet.changedBytes += bytes + ENTRY_OVERHEAD_BYTES * count;
+    work.hold(bytes + OVERHEAD_BYTES.element * count);
     // A request can store many copies of an element that it has loaded once.
     work.charge(costOfBytes(bytes));
   }

@@ -21,6 +21,9 @@ export const COST = {
   error: 1_000,
 } as const;
 
+/** The memory of an item besides its bytes, for `Work.hold`. */
+export const OVERHEAD_BYTES = { key: 256, element: 16 } as const;
+
 /** What a request earns. Each is enough for a script that runs a few commands on the item. */
 const CREDIT = { command: 5_000, argument: 1_000, key: 4_000, element: 1_000, byte: 4 } as const;
 
@@ -41,10 +44,11 @@ const REFUSALS = {
   redisWorkMsBase: 'the request exceeds the work limit for the data that it uses',
   redisWorkMsMax: 'the request exceeds the work limit',
   redisScriptBytesMax: 'the script exceeds the memory limit',
+  redisChangesBytesMax: 'the keys and changes of the request exceed the memory limit',
   redisReplyBytesMax: 'the reply exceeds the size limit',
 } as const;
 
-/** Aborts a request that exceeds a cluster setting. `Work.describe` has the whole reply. */
+/** Aborts a request that exceeds a replicated setting. `Work.describe` has the whole reply. */
 export class LimitExceeded extends Aborted {
   readonly setting: keyof typeof REFUSALS;
 
@@ -76,6 +80,7 @@ export class Work {
   readonly pulse: () => void;
   protected entryUsed = 0;
   #earned = 0;
+  #heldBytes = 0;
   #checkAt = PULSE_UNITS;
   #entryIndex = 0;
   #entryRequests = 0;
@@ -100,7 +105,7 @@ export class Work {
   /** Starts counting for a request with these commands. */
   begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
     this.settings = settings;
-    this.used = this.saved = this.collected = this.#earned = 0;
+    this.used = this.saved = this.collected = this.#earned = this.#heldBytes = 0;
     this.#checkAt = PULSE_UNITS;
     this.#entryRequests++;
     if (this.ignoresCaches) this.scripts.clear();
@@ -157,6 +162,15 @@ export class Work {
   /** Call this for each hidden record that a scan passes. Their number differs between servers, so they are free. */
   passHidden(_record: Uint8Array): void {}
 
+  /**
+   * Counts memory that the request needs until it commits. The budget alone would let a request on large data write enough to exhaust
+   * the memory of every replica, and again at each replay.
+   */
+  hold(bytes: number): void {
+    this.#heldBytes += bytes;
+    if (this.#heldBytes > this.settings.redisChangesBytesMax) throw new LimitExceeded('redisChangesBytesMax');
+  }
+
   /** Call this once per request for each key that was stored before the request. */
   earnKey(): void {
     this.earn(CREDIT.key);
@@ -185,7 +199,7 @@ export class Work {
   describe(reason: Aborted): string {
     if (!(reason instanceof LimitExceeded)) return reason.message;
     const { message, setting } = reason;
-    return `ERR ${message}, so nothing was executed; the cluster setting ${setting} is ${this.settings[setting]}`;
+    return `ERR ${message}, so nothing was executed; the replicated setting ${setting} is ${this.settings[setting]}`;
   }
 
   protected earn(units: number): void {

@@ -310,7 +310,13 @@ function lasting(results: readonly OpResult[]): OpResult[] {
     // The common case avoids a spread, which would cost more than the rest.
     if (flags !== undefined && expiresAtMs === undefined && marks === undefined)
       return { status, version, value, flags };
-    const { outcome: _decoded, blocked: _blocked, accesses: _accesses, ...stored } = result;
+    const {
+      outcome: _decoded,
+      blocked: _blocked,
+      accesses: _accesses,
+      exceeded: _exceeded,
+      ...stored
+    } = result;
     return { ...stored, value };
   });
 }

@@ -214,7 +214,11 @@ export const runRedis = (txn: Txn, { request }: ops.RedisOp): OpResult =>
 
 export function runAccess(txn: Txn, { change }: ops.AccessOp): OpResult {
   if (change === null) return failed('not-applied');
-  const { quotas, access } = txn.unbuffered();
+  const { quotas, access, settings } = txn.unbuffered();
+  if (change.action === 'set-settings') {
+    settings.change(change.settings);
+    return { status: 'ok', version: 0 };
+  }
   const status = isQuotaChange(change)
     ? quotas.change(change, txn.stampMs)
     : access.change(change, txn.stampMs);

@@ -21,6 +21,7 @@ import { removedBytes } from '../redis/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from '../keys/removal.ts';
+import type { Settings } from '../settings.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 
@@ -36,6 +37,7 @@ interface TxnState {
   readonly removal: Removal;
   readonly atomicRemoval: AtomicRemoval;
   readonly access: Access;
+  readonly settings: Settings;
   /** Passed in, so that the client, which imports the table of operations, does not load the Redis commands. */
   readonly runRedis: (request: RedisRequest) => OpResult;
   readonly finishRedis: () => void;
@@ -312,7 +314,7 @@ export class Txn {
    * Returns the state other than keys. Changes to it take effect immediately, so they cannot be part of an
    * atomic batch.
    */
-  unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'atomicRemoval' | 'access' | 'quotas'> {
+  unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'atomicRemoval' | 'access' | 'quotas' | 'settings'> {
     this.#keys.hasNewDeadlines = true;
     return this.#state;
   }

@@ -86,6 +86,7 @@ const keyRows: Readonly<Record<string, Row>> = {
   'exec, write': ['write', STORES, 'multi;set KEY VALUE;exec'],
   'get, between writes': ['read', READS, 'get KEY;del other/key'],
   'config|set': ['admin', [], 'config set notify-keyspace-events K'],
+  'config|set, a replicated setting': ['admin', [], 'config set redisWorkMsMax 30000'],
   'config|resetstat': ['admin', [], 'config resetstat'],
 };
 

@@ -156,6 +156,12 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.onAbandoned();
   }
 
+  /** Counts a request that exceeds the size limit, and returns its error. */
+  protected oversized(error: EtcdError): EtcdError {
+    this.#principal?.refused('requestSize', { command: 'etcd' });
+    return error;
+  }
+
   /** Accepts a complete request that uses `bytes` of memory. */
   protected take(request: unknown, bytes: number): void {
     if (this.isOver) return;

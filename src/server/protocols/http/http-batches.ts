@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import type { Fence, KeyOp } from '../../../api/ops.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
@@ -20,6 +20,7 @@ import {
 } from './http-shapes.ts';
 import { givenValue, valueFields } from './http-values.ts';
 import { deadlineOf, type HttpStore } from './http-store.ts';
+import { Oversized } from '../../service/kv-service.ts';
 
 const KIB = 1_024;
 
@@ -77,7 +78,9 @@ function excessOf(op: KeyOp, index: number, { keyBytesMax, valueBytesMax }: Http
   const valueBytes = 'value' in op ? op.value.length : 0;
   if (op.key.length <= keyBytesMax && valueBytes <= valueBytesMax) return null;
   const message = `operation ${index} is too large: the limits are ${keyBytesMax} bytes for a key and ${valueBytesMax} bytes for a value`;
-  return new KvraftError('TOO_LARGE', message, { index });
+  return new Oversized(op.key.length > keyBytesMax ? 'keyBytesMax' : 'valueBytesMax', message, op.key, {
+    index,
+  });
 }
 
 function execute(

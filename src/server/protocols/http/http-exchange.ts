@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { CLIENT_NAME_RULE, isClientName } from '../../../base/client-name.ts';
 import { KvraftError, messageOf, type ErrorCode } from '../../../base/errors.ts';
 import { parseJson } from '../../../base/json.ts';
-import { RateExceeded } from '../../service/kv-service.ts';
+import { Oversized, RateExceeded } from '../../service/kv-service.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
@@ -206,13 +206,17 @@ export class HttpExchange implements HttpSender {
   }
 
   /** Receives the body. If it exceeds `bytesMax`, responds with 413 and does not call `done`. */
-  receive(
-    bytesMax: number,
-    done: (body: Buffer) => void,
-    rule = `the value exceeds the limit of ${bytesMax} bytes (valueBytesMax in the configuration)`,
-  ): void {
+  receive(bytesMax: number, done: (body: Buffer) => void, rule?: string): void {
     const request = this.#request;
-    const refuse = (): void => this.fail(new KvraftError('TOO_LARGE', rule));
+    const refuse = (): void =>
+      this.fail(
+        rule === undefined
+          ? new Oversized(
+              'valueBytesMax',
+              `the value exceeds the limit of ${bytesMax} bytes (valueBytesMax in the configuration)`,
+            )
+          : new Oversized('requestSize', rule),
+      );
     const announced = Number(this.headers['content-length'] ?? bytesMax);
     if (announced > bytesMax) return refuse();
     this.#connection.receives(announced);
@@ -266,6 +270,8 @@ export class HttpExchange implements HttpSender {
   /** Sends an error response. The status defaults to 504 if the outcome of the request is unknown. */
   fail(error: KvraftError, status?: number, headers: OutgoingHttpHeaders = {}): void {
     const { code, outcome, version } = error;
+    if (error instanceof Oversized)
+      this.#principal.refused(error.limit, { command: `${this.method} ${this.path}`, key: error.key });
     const usual = code === 'UNAUTHENTICATED' && this.#isUnchecked ? 503 : statusOf(error);
     const known = status ?? (outcome === 'unknown' ? 504 : usual);
     const more = {

@@ -8,6 +8,7 @@ import { fenceOf } from './http-fields.ts';
 import { receiveOperation } from './http-operations.ts';
 import type { ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
 import { deadlineOf, read, write, type HttpStore } from './http-store.ts';
+import { Oversized } from '../../service/kv-service.ts';
 
 /** Serves keys as HTTP resources, with raw values, versions as ETags, and standard conditional requests. */
 export class HttpKeys {
@@ -112,7 +113,7 @@ export function checkKey(key: string, bytesMax: number = limits.keyBytesCeiling)
     );
   }
   if (key.length > bytesMax)
-    throw new KvraftError('TOO_LARGE', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
+    throw new Oversized('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`, key);
 }
 
 /** Write statuses which mean that the key was not in the expected state. */

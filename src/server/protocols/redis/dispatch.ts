@@ -3,7 +3,7 @@ import { limits } from '../../../base/limits.ts';
 import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
 import { hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
-import { databasePrefix } from '../../../api/redis/request.ts';
+import { databasePrefix, requestBytes, type RedisRequest } from '../../../api/redis/request.ts';
 import {
   commands as dataCommands,
   containersOf,
@@ -27,6 +27,7 @@ import {
 } from './redis-client.ts';
 import { commandBytes, RespFault } from './wire/resp-parser.ts';
 import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
+import { describeRedis } from '../../service/kv-service.ts';
 
 /** An encoded reply, a request for the state machine, or a port command that runs once all earlier steps have completed. */
 export type Step = string | DataRequest | (() => Answer);
@@ -143,11 +144,18 @@ function reject(client: RedisClient, args: Args, refusal: RedisError): string {
   return encodeReply(error(`EXECABORT Transaction discarded because of: ${reason}`), client.resp);
 }
 
-function planData(client: RedisClient, command: Command, args: Args): DataRequest {
+function planData(client: RedisClient, command: Command, args: Args): Step {
   const { db: database, resp, principal, setup } = client;
   const isScan = command.name === 'scan';
   const commands = [isScan ? setup.cursors.expand(principal.user, args) : args];
-  const step = new DataRequest({ database, resp, commands }, commandBytes(args), command.access === 'read');
+  const [request, bytes, isRead] = [
+    { database, resp, commands },
+    commandBytes(args),
+    command.access === 'read',
+  ];
+  const excess = isRead ? null : logExcess(client, request, bytes);
+  if (excess !== null) return excess;
+  const step = new DataRequest(request, bytes, isRead);
   step.mayBlock = command.isBlocking;
   if (isScan) step.finish = (reply) => new Encoded(setup.cursors.shorten(principal.user, reply));
   return step;
@@ -186,8 +194,21 @@ function endTransaction(client: RedisClient): void {
   client.unwatch();
 }
 
-const tooLarge = (what: string): RedisError =>
-  error(`ERR ${what} the limit of ${limits.redisCommandBytesMax} bytes`);
+const commandBytesMax = ({ setup }: RedisClient): number => setup.service.store.settings.redisCommandBytesMax;
+
+function tooLarge(client: RedisClient, command: string, what: string): RedisError {
+  client.principal.refused('redisCommandBytesMax', { command });
+  return error(`ERR ${what} the limit of ${commandBytesMax(client)} bytes (redisCommandBytesMax)`);
+}
+
+/** Returns the error for a write that does not fit into the log, or null. `bytes` is its size in memory, which is larger. */
+function logExcess(client: RedisClient, request: RedisRequest, bytes: number): string | null {
+  const bytesMax = limits.redisLoggedBytesMax;
+  if (bytes <= bytesMax || requestBytes(request) <= bytesMax) return null;
+  client.principal.refused('requestSize', describeRedis(request));
+  const refusal = error(`ERR the arguments of a write exceed the limit of ${bytesMax} bytes`);
+  return encodeReply(refusal, client.resp);
+}
 
 function watch(client: RedisClient, [, ...names]: Args): Answer {
   if (client.transaction !== null) return error('ERR WATCH inside MULTI is not allowed');
@@ -200,7 +221,7 @@ function watch(client: RedisClient, [, ...names]: Args): Answer {
       `ERR a key of ${tooLong.length} bytes, with its database's prefix, exceeds the limit of ${limits.keyBytesCeiling}`,
     );
   const bytes = client.watchedBytes + commandBytes(keys);
-  if (bytes > limits.redisCommandBytesMax) return tooLarge('the watched keys exceed');
+  if (bytes > commandBytesMax(client)) return tooLarge(client, 'watch', 'the watched keys exceed');
   return client.read((view) => {
     for (const watched of keys.map((key) => view.watchedKey(key)))
       (client.watched ??= new Map()).set(watched.key, watched);
@@ -219,8 +240,8 @@ function enqueue(client: RedisClient, transaction: Transaction, own: PortCommand
       error(`ERR a transaction can have at most ${QUEUED_PORT_COMMANDS_MAX} connection and server commands`),
     );
   const bytes = transaction.bytes + commandBytes(args);
-  if (bytes + client.watchedBytes > limits.redisCommandBytesMax)
-    return reject(client, args, tooLarge('the transaction exceeds'));
+  if (bytes + client.watchedBytes > commandBytesMax(client))
+    return reject(client, args, tooLarge(client, 'multi', 'the transaction exceeds'));
   if (transaction.isAborted) return QUEUED;
   transaction.bytes = bytes;
   transaction.commands.push(args);
@@ -242,7 +263,10 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Trans
     isRead &&= command.access === 'read';
     commands.push(command.name === 'scan' ? setup.cursors.expand(principal.user, args) : args);
   }
-  const step = new DataRequest({ database, resp, commands, watched }, bytes + watchedBytes, isRead);
+  const request = { database, resp, commands, watched };
+  const excess = isRead ? null : logExcess(client, request, bytes + watchedBytes);
+  if (excess !== null) return excess;
+  const step = new DataRequest(request, bytes + watchedBytes, isRead);
   if (needsFinish)
     step.finish = (reply) =>
       /^\*\d/.test(reply) ? (done) => merge(client, queued, reply, done) : new Encoded(reply);

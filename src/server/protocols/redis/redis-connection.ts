@@ -85,7 +85,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#flow = new FlowControl(stream, setup, FLOW_LIMITS);
     this.#parser = new RespParser({
       argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
-      commandBytesMax: limits.redisCommandBytesMax,
+      get commandBytesMax() {
+        return setup.service.store.settings.redisCommandBytesMax;
+      },
+      onExceeded: (limit, [command, key]) =>
+        this.principal.refused(limit, { command: command?.toLowerCase(), key }),
     });
   }
 

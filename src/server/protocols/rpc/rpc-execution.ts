@@ -17,6 +17,7 @@ import { RpcResults } from './rpc-results.ts';
 import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
 import { blockFault } from '../redis-block.ts';
+import { Oversized } from '../../service/kv-service.ts';
 
 /**
  * After each use, a session cannot be evicted for this fraction of its time to live: 20 seconds of ten
@@ -236,6 +237,7 @@ export class RpcExecution {
   #batch(call: RpcCall, request: BatchRequest): void {
     const { session, number, lowest, atomic, ops, fence } = request;
     const fault = this.#faultOf(request) ?? (fence === null ? null : keyFault(fence.lock));
+    if (fault instanceof Oversized) this.principal.refused(fault.limit, { command: 'batch', key: fault.key });
     if (fault !== null) return call.fail(fault);
     const batch = { command: 'batch', session, number, lowest, atomic, ops } as const;
     this.#submit(call, fence === null ? batch : { ...batch, fence });
@@ -287,14 +289,14 @@ export class RpcExecution {
         const refusal = op.op === 'redis' ? blockFault(op.request, redisValueBytesMax) : null;
         if (refusal !== null) return refusal;
         for (const { key, value } of op.op === 'transaction' ? putsOf(op.transaction) : []) {
-          const fault = keyFault(key, keyBytesMax) ?? (value && valueFault(value, valueBytesMax));
+          const fault = keyFault(key, keyBytesMax) ?? (value && valueFault(key, value, valueBytesMax));
           if (fault !== null) return fault;
         }
         continue;
       }
       const fault =
         keyFault(op.key, op.op === 'delete' ? undefined : keyBytesMax) ??
-        ('value' in op ? valueFault(op.value, valueBytesMax) : null);
+        ('value' in op ? valueFault(op.key, op.value, valueBytesMax) : null);
       if (fault !== null) return fault;
       if (readsBack(op) && ++readBacks > rpcLimits.valueOpsMax) {
         return invalid(`a batch can return at most ${rpcLimits.valueOpsMax} values`);
@@ -316,15 +318,15 @@ function* putsOf(transaction: Transaction | null): Generator<Extract<Transaction
   }
 }
 
-const keyFault = ({ length }: string, bytesMax: number = ceilings.keyBytesMax): KvraftError | null =>
-  length <= bytesMax
+const keyFault = (key: string, bytesMax: number = ceilings.keyBytesMax): KvraftError | null =>
+  key.length <= bytesMax
     ? null
-    : new KvraftError('TOO_LARGE', `a key of ${length} bytes exceeds the limit of ${bytesMax}`);
+    : new Oversized('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`, key);
 
-const valueFault = ({ length }: Uint8Array, bytesMax: number): KvraftError | null =>
+const valueFault = (key: string, { length }: Uint8Array, bytesMax: number): KvraftError | null =>
   length <= bytesMax
     ? null
-    : new KvraftError('TOO_LARGE', `a value of ${length} bytes exceeds the limit of ${bytesMax}`);
+    : new Oversized('valueBytesMax', `a value of ${length} bytes exceeds the limit of ${bytesMax}`, key);
 
 const forgotten = (): KvraftError =>
   new KvraftError(

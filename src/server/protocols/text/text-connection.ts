@@ -37,11 +37,15 @@ export interface TextConnectionSetup extends RequestConnectionSetup {
 export class TextConnection extends RequestConnection<TextRequest> {
   constructor(setup: TextConnectionSetup, stream: ConnectionStream) {
     const replies = new TextReplies();
+    const principal = setup.service.gate.principal(stream.peer, 'text');
     super(setup, stream, {
-      parser: new TextParser(setup.requestLimits),
+      parser: new TextParser({
+        ...setup.requestLimits,
+        onExceeded: (limit, key) => principal.refused(limit, { key }),
+      }),
       replies,
       handler: new TextHandler(setup, replies),
-      principal: setup.service.gate.principal(stream.peer, 'text'),
+      principal,
     });
   }
 }

@@ -199,6 +199,8 @@ function detailsOf(change: AccessChange): object | undefined {
     }
     case 'add-token':
       return { token: change.token, ttlMs: change.ttlMs };
+    case 'set-settings':
+      return change.settings;
     case 'set-quota':
       return { keys: change.keys, bytes: change.bytes, requests: change.requests };
     default:

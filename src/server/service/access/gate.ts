@@ -1,3 +1,5 @@
+import { silentLogger, type Logger } from '../../../base/logger.ts';
+import { Refusals } from '../refusals.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { PasswordHash, PasswordHasher } from '../../../base/password-hash.ts';
@@ -16,6 +18,8 @@ import { Principal, unauthenticated, type Login, type PrincipalHost } from './pr
 import { Auditor } from './auditor.ts';
 
 export interface GateSetup {
+  /** Receives the refusals for a limit. Default: none. */
+  readonly logger?: Logger;
   readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas'>;
   readonly clock: Clock;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
@@ -29,6 +33,7 @@ const UNKNOWN_MAX = 1_000;
 
 /** Authenticates the clients of a server. All listeners share one gate. */
 export class Gate implements PrincipalHost {
+  readonly refusals: Refusals;
   readonly #setup: GateSetup;
   readonly #verifier: PasswordVerifier;
   /** Null without an audit log. */
@@ -38,6 +43,7 @@ export class Gate implements PrincipalHost {
   readonly #unknown = new Map<string, number>();
 
   constructor(setup: GateSetup) {
+    this.refusals = new Refusals(setup.clock, setup.logger ?? silentLogger);
     this.#setup = setup;
     this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
     this.auditor = setup.audit ? new Auditor(setup.audit, setup.clock) : null;

@@ -9,6 +9,7 @@ import { prefixEnd, onlyKeyOf, touchedBy, type Transaction } from '../../../api/
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys, usesScripts } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
+import { describeOp, describeRedis, type Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
 import { authenticationRequired, denied, unauthenticated, type Principal } from './principal.ts';
 import type { RequestRates } from './request-rates.ts';
@@ -57,6 +58,7 @@ export class Policy {
     if (principal === self) return denial;
     if (denial !== null) {
       if (isFinal && isAccessError(denial)) auditor?.record(principal, request, false);
+      if (isFinal && denial.code === 'TOO_LARGE') principal.refused('keyBytesMax', describe(request));
       return denial;
     }
     if ('isStep' in request && request.isStep) return null;
@@ -64,6 +66,7 @@ export class Policy {
       ? null
       : rates.refusal(countedBy(request, principal.enforcedPermissions));
     if (tooMany === null) auditor?.record(principal, request, true);
+    else if (isFinal) principal.refused('rateQuota', describe(request));
     return tooMany;
   }
 
@@ -284,6 +287,13 @@ function* countedBy(
   }
 }
 
+function describe(request: AccessRequest): Refused {
+  if (request.type === 'redis') return describeRedis(request.request);
+  if (request.type === 'write') return request.ops[0] === undefined ? {} : describeOp(request.ops[0]);
+  if (request.type === 'keys') return { command: 'get', key: request.keys[0] };
+  return { command: request.type, key: request.type === 'range' ? request.range.start : undefined };
+}
+
 const isAccessError = ({ code }: KvraftError): boolean =>
   code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';
 
@@ -310,6 +320,7 @@ const ACTIONS = {
 
 function actionOf(op: OtherOp): string {
   if (op.op !== 'access') return ACTIONS[op.op];
+  if (op.change?.action === 'set-settings') return 'change replicated settings';
   return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
 }
 

@@ -1,3 +1,4 @@
+import type { Limit, Refusals, Refused } from '../refusals.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { unguarded, type Guard } from '../../../base/guard.ts';
 import type { PasswordHash } from '../../../base/password-hash.ts';
@@ -18,6 +19,7 @@ export interface Login {
 
 /** The services that a principal needs from the server. */
 export interface PrincipalHost {
+  readonly refusals: Pick<Refusals, 'record'>;
   readonly access: AccessView;
   /** Returns the login for the name in a certificate, or null if there is no such user. */
   byCertificate(name: string): Login | null;
@@ -52,6 +54,11 @@ export class Principal {
     this.peer = peer;
     this.guard = peer.guard ?? unguarded;
     this.protocol = protocol;
+  }
+
+  /** Counts and logs a request of this client that exceeds a limit. */
+  refused(limit: Limit, request?: Refused): void {
+    this.#host.refusals.record(limit, this, request);
   }
 
   /** Empty if the client is not authenticated. */

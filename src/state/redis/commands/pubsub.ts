@@ -5,7 +5,7 @@ import { logged, NO_KEYS, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { CHANNEL, channelKey, normalizeEvents, SHARD_CHANNEL, type Message, type PubSub } from '../pubsub.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
-import { COST, costOfBytes } from '../work.ts';
+import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
 
 export const pubsubCommands: readonly Command[] = [
   logged('publish', 3, NO_KEYS, (db, args) => publish(db, CHANNEL, args)),
@@ -21,6 +21,7 @@ function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args
   db.accesses?.push({ right: 'write', key, isPrefix: false, isAllowed });
   if (!isAllowed) throw db.denial(`the '${channel}' channel`);
   db.work.charge(COST.key + 4 * costOfBytes(payload.length));
+  db.work.hold(OVERHEAD_BYTES.key + payload.length);
   const message = { kind, channel, payload, key: null };
   db.afterCommit.push(() => state.pubsub.onMessage(message));
   return state.pubsub.receivers(message, stampMs, (steps) => db.work.charge(steps));

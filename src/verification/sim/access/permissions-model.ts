@@ -108,6 +108,7 @@ export class PermissionsModel {
         break;
       case 'set-quota':
       case 'remove-quota':
+      case 'set-settings':
         return this;
     }
     return new PermissionsModel(isOn, users, roles);

@@ -56,7 +56,7 @@ export class JsonCall extends ServedCall {
     if (this.isOver) return;
     if (this.#values === null) this.#body.append(bytes);
     else this.#takeAll(this.#values.read(bytes));
-    if (this.#body.length > BODY_BYTES_MAX) this.breakOff(refusal('requestTooLarge'));
+    if (this.#body.length > BODY_BYTES_MAX) this.breakOff(this.oversized(refusal('requestTooLarge')));
     else if (!this.isOver) this.await(this.#body.length);
   }
 
@@ -115,7 +115,7 @@ export class JsonCall extends ServedCall {
       // A request that exceeds the limit as protobuf also does so as JSON, so only long texts need encoding.
       const isLong = text.length > limits.etcdRequestBytesMax;
       if (isLong && encodeMessage(message, request as object).length > limits.etcdRequestBytesMax)
-        return refusal('requestTooLarge');
+        return this.oversized(refusal('requestTooLarge'));
       return request;
     } catch (error) {
       if (!(error instanceof JsonFault || error instanceof SyntaxError)) throw error;

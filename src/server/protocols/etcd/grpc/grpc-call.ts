@@ -76,13 +76,14 @@ export class GrpcCall extends ServedCall {
     for (const message of reader.read(bytes)) {
       const plain = reader.isCompressed(message) ? this.#decompress(message) : message;
       if (plain instanceof EtcdError) return this.breakOff(plain);
-      if (plain.length > limits.etcdRequestBytesMax) return this.breakOff(refusal('requestTooLarge'));
+      if (plain.length > limits.etcdRequestBytesMax)
+        return this.breakOff(this.oversized(refusal('requestTooLarge')));
       if (this.isStream) this.#decode(plain);
       else if (this.#request === null) this.#request = plain;
       else this.fail(notOneRequest());
       if (this.isOver) return;
     }
-    if (reader.fault === 'too-large') this.breakOff(tooLarge());
+    if (reader.fault === 'too-large') this.breakOff(this.oversized(tooLarge()));
     else if (reader.fault === 'invalid-flag')
       this.breakOff(new EtcdError('internal', 'grpc: the compressed flag must be 0 or 1'));
     else this.await(reader.announcedBytes + (this.#request?.length ?? 0));
@@ -134,7 +135,7 @@ export class GrpcCall extends ServedCall {
       return new EtcdError('internal', 'grpc: the compressed flag is set without grpc-encoding');
     const bytes =
       message.length < GZIP_SIZE_BYTES ? 0 : message.readUInt32LE(message.length - GZIP_SIZE_BYTES);
-    if (bytes > READ_BYTES_MAX) return tooLarge();
+    if (bytes > READ_BYTES_MAX) return this.oversized(tooLarge());
     if (!this.#host.decompresses(bytes)) return refusal('tooManyRequests');
     try {
       // The result shares the memory of zlib's chunk, so the chunk must not be much larger.

@@ -127,6 +127,8 @@ export class BinaryParser {
       (form.key === 'optional' || (form.key === 'needed') === keyBytes > 0) &&
       (form.hasValue ? valueBytes >= 0 : valueBytes === 0);
     if (!hasItsParts) return [binaryStatus.invalid, 'Invalid arguments'];
+    if (keyBytes > keyBytesMax || valueBytes > valueBytesMax)
+      this.#limits.onExceeded?.(keyBytes > keyBytesMax ? 'keyBytesMax' : 'valueBytesMax');
     if (keyBytes > keyBytesMax)
       return [binaryStatus.invalid, `Key too long: ${keyBytes} bytes exceeds the limit of ${keyBytesMax}`];
     if (valueBytes > valueBytesMax)

@@ -132,7 +132,7 @@ export class MemcachedLine {
     const wellFormed =
       this.#keyFits() && flags >= 0 && flags <= uint32Max && !Number.isNaN(exptime) && unique !== null;
     if (!wellFormed) return this.#drop(out, badFormat, noreply, bytes);
-    if (bytes > this.#limits.valueBytesMax) return this.#drop(out, tooLarge, noreply, bytes);
+    if (this.#isTooLarge(bytes)) return this.#drop(out, tooLarge, noreply, bytes);
     const version = kind === 'cas' ? versionOf(unique) : 0;
     this.started = { kind, key: line.text(1), flags, exptime, version, noreply };
     this.valueBytes = bytes;
@@ -241,7 +241,7 @@ export class MemcachedLine {
     if (!msModes.includes(flags.mode)) {
       return this.#drop(out, 'CLIENT_ERROR invalid mode for ms M token', false, bytes);
     }
-    if (bytes > this.#limits.valueBytesMax) return this.#drop(out, tooLarge, false, bytes);
+    if (this.#isTooLarge(bytes)) return this.#drop(out, tooLarge, false, bytes);
     this.started = { kind: 'ms', key, flags };
     this.valueBytes = bytes;
     return 'value';
@@ -279,7 +279,15 @@ export class MemcachedLine {
   }
 
   #keyFits(): boolean {
-    return this.#line.length(1) <= this.#limits.keyBytesMax;
+    const fits = this.#line.length(1) <= this.#limits.keyBytesMax;
+    if (!fits) this.#limits.onExceeded?.('keyBytesMax', this.#line.text(1));
+    return fits;
+  }
+
+  #isTooLarge(valueBytes: number): boolean {
+    const isTooLarge = valueBytes > this.#limits.valueBytesMax;
+    if (isTooLarge) this.#limits.onExceeded?.('valueBytesMax', this.#line.text(1));
+    return isTooLarge;
   }
 
   /** True if the last token is `noreply`. Any other extra token is ignored. */

@@ -2,6 +2,8 @@
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { CHANNEL, normalizeEvents, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
+import { settingFault, settingNamed, SETTINGS, type SettingName } from '../../../../api/settings.ts';
+import { parseBytes } from '../../../../base/input/parse-bytes.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import type { CommandStatistics, ReadView } from '../../../service/kv-service.ts';
 import {
@@ -137,7 +139,14 @@ const TUNING =
 function getParameters(client: RedisClient, args: readonly string[]): Answer {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
-    const all: Fields = { ...fixedParameters(client), [EVENTS]: view.redisEvents };
+    const settings = Object.entries(client.setup.service.store.settings).map(
+      ([name, value]) => [name.toLowerCase(), value] as const,
+    );
+    const all: Fields = {
+      ...fixedParameters(client),
+      ...Object.fromEntries(settings),
+      [EVENTS]: view.redisEvents,
+    };
     const names = matching(Object.keys(all), patterns);
     return Array.isArray(names) ? map(names.flatMap((name) => [name, String(all[name])])) : names;
   });
@@ -147,12 +156,18 @@ function setParameters(client: RedisClient, args: readonly string[]): Answer {
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
   const fixed = fixedParameters(client);
   let events: string | null = null;
+  const settings: Partial<Record<SettingName, number>> = {};
   for (let at = 2; at < args.length; at += 2) {
     const [given = '', value = ''] = args.slice(at, at + 2);
     const name = given.toLowerCase();
     const failed = (reason: string): Reply =>
       error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
-    if (name === EVENTS) {
+    const setting = settingNamed(name);
+    if (setting !== undefined) {
+      const amount = SETTINGS[setting].unit === 'bytes' ? parseBytes(value) : parseInteger(value);
+      const fault = settingFault(setting, (settings[setting] = amount ?? NaN));
+      if (fault !== null) return failed(fault);
+    } else if (name === EVENTS) {
       events = normalizeEvents(value);
       if (events === null) return failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     } else if (TUNING.test(name)) continue;
@@ -162,9 +177,21 @@ function setParameters(client: RedisClient, args: readonly string[]): Answer {
       return failed(`in kvraft, its value is always '${fixed[name]}'`);
   }
   return configure(client, 'config|set', (done) => {
-    if (events === null) return done(OK);
     const { setup, principal, deadlineMs } = client;
-    setup.service.redis.setEvents(events, deadlineMs, (failure) => principal.guard.run(done, failure ?? OK));
+    const setEvents = (): void => {
+      if (events === null) return done(OK);
+      setup.service.redis.setEvents(events, deadlineMs, (failure) =>
+        principal.guard.run(done, failure ?? OK),
+      );
+    };
+    if (Object.keys(settings).length === 0) return setEvents();
+    const op = { op: 'access', change: { action: 'set-settings', settings } } as const;
+    setup.service.write(
+      [op],
+      deadlineMs,
+      (outcome) => (outcome.ok ? setEvents() : done(outcome.error)),
+      principal,
+    );
   });
 }
 

@@ -27,6 +27,8 @@ export interface RespLimits {
   readonly argumentBytesMax: number;
   /** The limit on `commandBytes`. */
   readonly commandBytesMax: number;
+  /** Called once for each skipped command, with its arguments so far. */
+  readonly onExceeded?: (limit: 'valueBytesMax' | 'redisCommandBytesMax', args: readonly string[]) => void;
 }
 
 /** Input that is not a command. After a fatal fault, the parser returns nothing more. */
@@ -177,17 +179,22 @@ export class RespParser {
 
   #reserve(length: number): void {
     this.#argsBytes += length + ARGUMENT_OVERHEAD_BYTES;
-    this.#excess = this.#excessOf(length, this.#argsBytes);
+    this.#excess = this.#excessOf(length, this.#argsBytes, this.#args);
     if (this.#excess === null) return;
     this.#args = [];
     this.#argsBytes = 0;
   }
 
-  #excessOf(argumentBytes: number, totalBytes: number): string | null {
+  #excessOf(argumentBytes: number, totalBytes: number, args: readonly string[]): string | null {
     const { argumentBytesMax, commandBytesMax } = this.#limits;
+    if (argumentBytes <= argumentBytesMax && totalBytes <= commandBytesMax) return null;
+    this.#limits.onExceeded?.(
+      argumentBytes > argumentBytesMax ? 'valueBytesMax' : 'redisCommandBytesMax',
+      args,
+    );
     if (argumentBytes > argumentBytesMax)
       return `an argument of ${argumentBytes} bytes exceeds the limit of ${argumentBytesMax} (valueBytesMax)`;
-    return totalBytes > commandBytesMax ? `the command exceeds the limit of ${commandBytesMax} bytes` : null;
+    return `the command exceeds the limit of ${commandBytesMax} bytes (redisCommandBytesMax)`;
   }
 
   #continueBulk(): Step {
@@ -233,7 +240,7 @@ export class RespParser {
     if (args === null) return this.#fail('unbalanced quotes in request');
     if (args.length === 0) return 'continue';
     const longest = args.reduce((max, arg) => Math.max(max, arg.length), 0);
-    const excess = this.#excessOf(longest, commandBytes(args));
+    const excess = this.#excessOf(longest, commandBytes(args), args);
     return excess === null ? args : new RespFault(`ERR ${excess}`, false);
   }
 

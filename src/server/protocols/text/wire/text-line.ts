@@ -153,6 +153,8 @@ export class TextLine {
     this.version = command.versionAt === 0 ? 0 : readNumber(bytes, command.versionAt);
     this.valueBytes = readNumber(bytes, command.numbytesAt);
     if (this.exptimeS < 0 || this.version < 0 || this.valueBytes < 0) return 'malformed';
+    if (keyOk && this.valueBytes > this.#limits.valueBytesMax)
+      this.#limits.onExceeded?.('valueBytesMax', this.key);
     const within =
       this.exptimeS <= exptimeSMax &&
       this.version <= Number.MAX_SAFE_INTEGER &&
@@ -163,7 +165,9 @@ export class TextLine {
   #readKey(bytes: Buffer): boolean {
     const start = startOf(1);
     const end = endOf(1);
-    if (end - start > this.#limits.keyBytesMax || hasControlByte(bytes, start, end)) return false;
+    const isTooLong = end - start > this.#limits.keyBytesMax;
+    if (isTooLong) this.#limits.onExceeded?.('keyBytesMax', bytes.toString('latin1', start, end));
+    if (isTooLong || hasControlByte(bytes, start, end)) return false;
     this.key = bytes.toString('latin1', start, end);
     return true;
   }

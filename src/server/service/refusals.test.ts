@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Clock } from '../../base/clock.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { redisStage } from '#test/support/server/protocols/redis/redis.js';
+import { Refusals } from './refusals.ts';
+
+test('every refusal is counted, and each limit is logged at most every ten seconds', () => {
+  let nowMs = 0;
+  const lines: object[] = [];
+  const logger = { ...silentLogger, warn: (fields: object) => void lines.push(fields) };
+  const refusals = new Refusals({ monotonicMs: () => nowMs } as Clock, logger);
+  const request = { command: 'evalsha', key: 'redis/0/jobs' };
+  for (; nowMs <= 10_000; nowMs += 2_500) refusals.record('redisWorkMsMax', { user: 'ada' }, request);
+  refusals.record('storageQuota', { user: '' }, request);
+  assert.deepEqual(lines, [
+    { limit: 'redisWorkMsMax', ...request, user: 'ada', refusals: 1 },
+    { limit: 'redisWorkMsMax', ...request, user: 'ada', refusals: 4 },
+    { limit: 'storageQuota', ...request, user: undefined, refusals: 1 },
+  ]);
+  assert.deepEqual([refusals.counts.get('redisWorkMsMax'), refusals.counts.get('watches')], [5, 0]);
+});
+
+test('CONFIG SET changes a limit on all servers, and only the server of the client records a refusal', async (t) => {
+  const record = t.mock.method(Refusals.prototype, 'record');
+  const { open } = await redisStage(t, 3);
+  const [admin, redis] = [await open(0), await open(1)];
+  const half = 'x'.repeat(600_000);
+  await admin.expect(
+    ['CONFIG SET redisWorkMsMax 1', /must be an integer from 500 to/],
+    ['CONFIG SET redisReplyBytesMax 1MiB rediscommandbytesmax 1048576', '+OK'],
+  );
+  await redis.expect(['CONFIG GET redisReply*', '*2 $18 redisreplybytesmax $7 1048576']);
+  await redis.expect([['SET', 'a', half], '+OK']);
+  await redis.expect(['MGET a a', /redisReplyBytesMax is 1048576$/]);
+  await redis.expect(
+    ['MULTI', '+OK'],
+    ['MGET a a', '+QUEUED'],
+    ['INCR n', '+QUEUED'],
+    ['EXEC', /redisReplyBytesMax/],
+  );
+  await redis.expect([['RPUSH', 'l', half, half], /\(redisCommandBytesMax\)$/]);
+  await redis.expect([['GET', 'k'.repeat(10_000)], /exceeds the limit/]);
+  assert.deepEqual(
+    record.mock.calls.map(({ arguments: [limit, , what] }) => [limit, what?.command, what?.key?.slice(0, 9)]),
+    [
+      ['redisReplyBytesMax', 'mget', 'redis/0/a'],
+      ['redisReplyBytesMax', 'multi mget', 'redis/0/a'],
+      ['redisCommandBytesMax', 'rpush', 'l'],
+      ['keyBytesMax', 'get', 'redis/0/k'],
+    ],
+  );
+});

@@ -1,0 +1,123 @@
+/** Counts and logs the requests that this server refuses because of a limit. Many client libraries hide such errors. */
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError, type KvraftErrorOptions } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import { isKeyOp, type Op } from '../../api/ops.ts';
+import type { RedisRequest } from '../../api/redis/request.ts';
+import type { OpResult, OpStatus } from '../../api/replies.ts';
+import { SETTINGS, type SettingName } from '../../api/settings.ts';
+import { namedKeys } from '../../state/redis/table.ts';
+
+/** The limits other than replicated settings, each with what an operator can do about it. */
+const REMEDIES = {
+  valueBytesMax: 'raise valueBytesMax in the configuration, up to 16 MiB',
+  keyBytesMax:
+    'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
+  storageQuota: 'delete keys, or raise the quota with kvraft quota set',
+  rateQuota: 'raise the quota with kvraft quota set --requests',
+  watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
+  requestSize: 'send smaller requests; no setting raises this limit',
+  replySize: 'request less at once; no setting raises this limit',
+} as const;
+
+export type Limit = SettingName | keyof typeof REMEDIES;
+
+const LIMIT_OF_STATUS: Readonly<Partial<Record<OpStatus, Limit>>> = {
+  'quota-exceeded': 'storageQuota',
+  'too-large': 'valueBytesMax',
+  'reply-too-large': 'replySize',
+};
+
+/** Each limit gets at most one log line in this time. */
+const LOG_INTERVAL_MS = 10_000;
+
+/** What is known about a refused request. The command and the key have one character per byte. */
+export interface Refused {
+  readonly command?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+/** A request that a protocol finds too large before it reaches the service. The protocol records it when it answers. */
+export class Oversized extends KvraftError {
+  readonly limit: Limit;
+  readonly key: string | undefined;
+
+  constructor(limit: Limit, message: string, key?: string, options?: KvraftErrorOptions) {
+    super('TOO_LARGE', message, options);
+    this.limit = limit;
+    this.key = key;
+  }
+}
+
+interface Sender {
+  readonly user: string;
+}
+
+export class Refusals {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #counts = new Map(
+    ([...Object.keys(SETTINGS), ...Object.keys(REMEDIES)] as Limit[]).map((limit) => [limit, 0]),
+  );
+  /** The time of each limit's last log line, and its count then. */
+  readonly #logged = new Map<Limit, { readonly atMs: number; readonly count: number }>();
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Includes the limits without a refusal, so that a monitoring system sees the first one as an increase. */
+  get counts(): ReadonlyMap<Limit, number> {
+    return this.#counts;
+  }
+
+  record(limit: Limit, sender: Sender, { command, key }: Refused = {}): void {
+    const count = (this.#counts.get(limit) ?? 0) + 1;
+    this.#counts.set(limit, count);
+    const atMs = this.#clock.monotonicMs();
+    const last = this.#logged.get(limit);
+    if (last !== undefined && atMs - last.atMs < LOG_INTERVAL_MS) return;
+    this.#logged.set(limit, { atMs, count });
+    const user = sender.user || undefined;
+    const remedy =
+      limit in REMEDIES
+        ? REMEDIES[limit as keyof typeof REMEDIES]
+        : `raise it with kvraft settings set ${limit}`;
+    this.#logger.warn(
+      { limit, command: shown(command), key: shown(key), user, refusals: count - (last?.count ?? 0) },
+      `a request was refused because of the limit ${limit}: ${remedy}`,
+    );
+  }
+
+  /** Records the operations of a write that the state machine has refused. */
+  recordResults(ops: readonly Op[], results: readonly OpResult[], sender: Sender): void {
+    for (let at = 0; at < results.length; at++) {
+      const { status, exceeded } = results[at] as OpResult;
+      if (status === 'ok' && exceeded === undefined) continue;
+      const op = ops[at];
+      const limit = exceeded ?? LIMIT_OF_STATUS[status];
+      if (limit === undefined || op === undefined) continue;
+      // For these operations, `too-large` is about a number of users, leases or keys.
+      const isAboutSize = status === 'too-large' && !isKeyOp(op);
+      this.record(isAboutSize ? 'requestSize' : limit, sender, describeOp(op));
+    }
+  }
+}
+
+const shown = (bytes: string | undefined): string | undefined =>
+  bytes && decodeUtf8(bytes.slice(0, limits.keyBytesMax));
+
+export function describeOp(op: Op): Refused {
+  if (op.op === 'redis' && op.request !== null) return describeRedis(op.request);
+  return { command: op.op, key: isKeyOp(op) ? op.key : undefined };
+}
+
+/** Describes a request by its first command and its first key. */
+export function describeRedis(request: RedisRequest): Refused {
+  const name = request.commands[0]?.[0]?.toLowerCase() ?? '';
+  const [first] = namedKeys({ ...request, commands: request.commands.slice(0, 1) });
+  return { command: request.commands.length > 1 ? `multi ${name}` : name, key: first?.key };
+}

@@ -1,0 +1,58 @@
+/** The replicated settings (`api/settings.ts`) in the replicated state. Only those that an administrator has set are stored, as JSON. */
+import { supports } from '../base/releases.ts';
+import {
+  DEFAULT_SETTINGS,
+  isSettingChanges,
+  type SettingChanges,
+  type SettingValues,
+} from '../api/settings.ts';
+import type { StateKey, StateStorage } from '../replication/store/store.ts';
+import { RELEASE_3_LIMITS } from './legacy/redis-work.ts';
+import { MetadataEntry, metadataKey } from './metadata.ts';
+import type { StateHash } from './state-hash.ts';
+
+export const REPLICATED_SETTINGS_KEY: StateKey = metadataKey('settings');
+
+export class Settings {
+  readonly #stored: MetadataEntry<Partial<SettingValues>>;
+  readonly #release: () => number;
+  #values = DEFAULT_SETTINGS;
+
+  constructor(storage: StateStorage, hash: StateHash, release: () => number) {
+    this.#stored = new MetadataEntry(storage, hash, 'settings');
+    this.#release = release;
+  }
+
+  /** The values that are in effect. */
+  get values(): SettingValues {
+    return supports(this.#release(), 'replicatedSettings') ? this.#values : RELEASE_3_LIMITS;
+  }
+
+  load(): void {
+    this.#stored.load();
+    this.#values = { ...DEFAULT_SETTINGS, ...this.#stored.value };
+  }
+
+  change(changes: SettingChanges): void {
+    const entries = Object.entries({ ...this.#stored.value, ...changes }).filter(
+      ([, value]) => value !== null,
+    );
+    this.#stored.value = Object.fromEntries(entries.toSorted(([a], [b]) => (a < b ? -1 : 1)));
+    this.#values = { ...DEFAULT_SETTINGS, ...this.#stored.value };
+  }
+
+  /** Takes the settings of a backup, except those that have been set in this cluster. */
+  restore(saved: SettingChanges): void {
+    this.change({ ...saved, ...this.#stored.value });
+  }
+}
+
+/** Decodes the entry of a backup, which is untrusted. Returns null if it is invalid. */
+export function savedSettings(bytes: Uint8Array): SettingChanges | null {
+  try {
+    const value: unknown = JSON.parse(Buffer.from(bytes).toString('latin1'));
+    return isSettingChanges(value) ? value : null;
+  } catch {
+    return null;
+  }
+}
