@@ -102,6 +102,16 @@ groups:
             Find the clients that cause the load, and reduce or batch their requests. A faster CPU helps; adding
             servers does not.
 
+      - alert: KvraftClockSkew
+        expr: abs(kvraft_clock_skew_seconds{job="kvraft"}) > 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the cluster's clock
+          description: >-
+            Synchronize the clocks of all servers, for example with NTP. If a majority of them are wrong, Redis keys
+            can expire at the wrong time.
+
       # Remove this rule if you do not use `kvraft backup`, or raise the threshold if you back up less than daily.
       - alert: KvraftBackupOld
         expr: time() - max(kvraft_backup_timestamp_seconds{job="kvraft"}) > 26 * 3600

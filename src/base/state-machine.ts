@@ -15,6 +15,16 @@ export interface Outage {
   readonly durationMs: number;
 }
 
+/** What a majority of the servers' clocks say. An epoch is the wall-clock time at log time 0. */
+export interface ClockReading {
+  /** A majority of the clocks are at or ahead of this epoch. */
+  readonly epochMsMin: number;
+  /** A majority of the clocks are at or behind this epoch. */
+  readonly epochMsMax: number;
+  /** True if log time may have stood still since the last reading. Otherwise a difference means that the clocks were set. */
+  readonly isAfterDowntime: boolean;
+}
+
 /**
  * A state machine driven by the log. It must be deterministic, with no clock, randomness or I/O of its own.
  * All its state is in its storage, or is written there by `save`.
@@ -55,4 +65,8 @@ export interface StateMachine<Result = unknown> {
    * true if commands from before the outage are not applied yet. Since release 3.
    */
   resumeCommand?(outage: Outage, isBehind: boolean): Uint8Array | null;
+  /** The wall-clock time at log time 0, or null if it is unknown. Absent if the machine has no wall clock. */
+  readonly epochMs?: number | null;
+  /** Returns the command that moves `epochMs` into the range of a reading. Since release 4. */
+  clockCommand?(reading: ClockReading): Uint8Array;
 }

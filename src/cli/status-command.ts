@@ -23,6 +23,9 @@ import { unlistedLeader, unlistedVoters } from './unlisted-voters.ts';
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);
 
+/** A clock that is off by more than this is reported, as by the alert in deploy/alerts.yaml. */
+const CLOCK_SKEW_MS_MAX = 1_000;
+
 export function registerStatus(program: Command): void {
   addClusterOptions(
     withExitCodes(program.command('status'), {
@@ -45,6 +48,7 @@ export function registerStatus(program: Command): void {
             formatStatus(rows),
             ...formatReasons('server', rows),
             ...formatField(rows, 'refusal', 'rejects writes'),
+            ...formatClockSkew(rows),
             ...releaseLine(rows),
             // Under the primary-backup engine, the monitors report what the cluster is waiting for.
             ...(monitors.length > 0
@@ -109,6 +113,17 @@ const formatReasons = (what: string, rows: readonly (StatusRow | MonitorRow)[]):
 /** A line for each server whose field is not empty. */
 const formatField = (rows: readonly StatusRow[], field: 'refusal' | 'waiting', verb: string): string[] =>
   rows.flatMap((row) => (row.up && row[field] !== '' ? [`server ${row.id} ${verb}: ${row[field]}`] : []));
+
+/** Returns a warning for each server with a wrong clock. */
+const formatClockSkew = (rows: readonly StatusRow[]): string[] =>
+  rows.flatMap((row) => {
+    const skewMs = (row.up ? row.clockSkewMs : null) ?? 0;
+    if (Math.abs(skewMs) <= CLOCK_SKEW_MS_MAX) return [];
+    const skew = `${(Math.abs(skewMs) / 1_000).toFixed(1)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+    return [
+      `warning: the clock of server ${row.id} is ${skew} the cluster's clock: synchronize it, for example with NTP`,
+    ];
+  });
 
 /** Returns a warning if the servers belong to different clusters. */
 function formatClusters(rows: readonly StatusRow[]): string[] {

@@ -40,6 +40,8 @@ export interface RestoredBackup {
   /** The restored cluster issues versions above this one. See `versionAfter`. */
   readonly version: number;
   readonly logTimeMs: number;
+  /** The wall-clock time at `logTimeMs`. */
+  readonly takenAtMs: number;
 }
 
 /**
@@ -62,8 +64,8 @@ export class Restorer {
 
   /** Starts or resumes the restore, and reports the next block to send. `attempt` is a random number. */
   begin(attempt: number, done: (outcome: CallOutcome<RpcRestore>) => void): void {
-    const { id: backup, version, logTimeMs } = this.#backup;
-    this.#ask({ type: 'restore-begin', backup, attempt, version, logTimeMs }, done);
+    const { id: backup, version, logTimeMs, takenAtMs } = this.#backup;
+    this.#ask({ type: 'restore-begin', backup, attempt, version, logTimeMs, takenAtMs }, done);
   }
 
   /** Sends a block; several can be in flight. Success means that the cluster has this block and all earlier ones. */

@@ -44,6 +44,7 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
   addRequests(to, parts);
   addState(to, parts);
   addRedis(to, parts);
+  addClock(to, parts);
   addBackup(to, parts);
   addQuotas(to, parts, principal);
   addCertificate(to, parts);
@@ -155,6 +156,11 @@ function addRedis(to: PrometheusText, { redis }: MeasuredParts): void {
     'Number of Redis commands received.',
     [...statistics.commands].map(([command, { received }]) => [{ command }, received]),
   );
+}
+
+function addClock(to: PrometheusText, { replica }: MeasuredParts): void {
+  const help = "How far the clock of this server is ahead of the cluster's clock, or 0 if that is unknown.";
+  to.gauge('kvraft_clock_skew_seconds', help, (replica.clockSkewMs ?? 0) / MS_PER_S);
 }
 
 function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {

@@ -434,6 +434,7 @@ class Server implements OpenServer {
       release: status.release,
       upgrade: status.upgrade,
       migrating: machine.isMigrating,
+      clockSkewMs: replica.clockSkewMs,
       lastBackupAt: machine.lastBackupMs,
       places: this.#directory.addresses,
       arePlacesReplicated: addressBookOf(this.#open)?.isReplicated === true,

@@ -70,6 +70,11 @@ export interface ServerStatus {
   readonly upgrade?: string;
   /** Whether records of an earlier release are still being migrated to the current format. */
   readonly migrating?: boolean;
+  /**
+   * How far this server's wall clock is ahead of the cluster's clock; negative if it is behind. Null while that is unknown, as without
+   * a leader. Absent before version 0.4.0.
+   */
+  readonly clockSkewMs?: number | null;
   /** When the cluster's last backup was taken, as Unix time in milliseconds, or null. Absent before version 0.3.0. */
   readonly lastBackupAt?: number | null;
   /** The addresses of all servers, as known to this server. */

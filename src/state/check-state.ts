@@ -4,6 +4,7 @@ import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { accessEntries } from './access/access.ts';
 import { ChangeLog } from './legacy/change-log.ts';
 import { expiryKey } from './keys/expiry.ts';
+import { EXPIRY_NAMESPACES } from './keys/key-expiry.ts';
 import { checkHistory } from './history/saved-history.ts';
 import { decodeLease, leaseKey, leaseMemberKey } from './leases/leases.ts';
 import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './state-header.ts';
@@ -15,9 +16,10 @@ import {
   checkRecord,
   collectionId,
   hasHistory,
-  recordExpiresAtMs,
   recordLease,
+  recordTimeBase,
   recordVersion,
+  storedExpiryMs,
 } from './keys/records.ts';
 import { checkPages, rootPagesOf } from './redis/saved-pages.ts';
 import { redisRows, RedisState } from './redis/state.ts';
@@ -83,7 +85,7 @@ function addRecords(
 ): { readonly keyCount: number; readonly flushedCount: number } {
   let keyCount = 0;
   let flushedCount = 0;
-  let expiring = 0;
+  const expiring = new Map(EXPIRY_NAMESPACES.map((namespace) => [namespace, 0]));
   let leased = 0;
   const collections = new Map<number, readonly number[] | null>();
   for (const [storageKey, record] of storage.range(prefixRange(namespaces.record))) {
@@ -98,10 +100,11 @@ function addRecords(
       keyCount++;
       quotas.changed(key, undefined, record);
     }
-    const expiresAtMs = recordExpiresAtMs(record);
+    const expiresAtMs = storedExpiryMs(record);
     if (expiresAtMs !== 0) {
-      expiring++;
-      if (storage.get(expiryKey(expiresAtMs, key)) === undefined)
+      const namespace = EXPIRY_NAMESPACES[recordTimeBase(record)];
+      expiring.set(namespace, (expiring.get(namespace) ?? 0) + 1);
+      if (storage.get(expiryKey(expiresAtMs, key, namespace)) === undefined)
         throw damaged(`expiry of key ${show(key)} is missing`);
     }
     const lease = recordLease(record);
@@ -112,7 +115,7 @@ function addRecords(
     }
   }
   checkPages(storage, hash, collections);
-  countDown(storage, namespaces.expiry, expiring, 'expiry index');
+  for (const [namespace, count] of expiring) countDown(storage, namespace, count, 'expiry index');
   countDown(storage, namespaces.leaseKey, leased, 'index of leased keys');
   return { keyCount, flushedCount };
 }

@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr/pack';
 import { RELEASE, supports } from '../base/releases.ts';
-import type { CommandDescription, Outage } from '../base/state-machine.ts';
+import type { ClockReading, CommandDescription, Outage } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
@@ -31,6 +31,8 @@ type RestoreStep =
       readonly version: number;
       /** The log time that the expiry times in the backup are relative to. */
       readonly logTimeMs: number;
+      /** The wall-clock time at `logTimeMs`, from which the TTLs of Redis keys continue to run. From release 4. */
+      readonly takenAtMs?: number;
     }
   /** Carries one block (backup-block.ts). Blocks are numbered from 0. */
   | {
@@ -69,6 +71,8 @@ export type Command =
   | { readonly command: 'end-session'; readonly session: number; readonly user?: number }
   /** Extends the leases that clients could not renew during an outage. From release 3. */
   | ({ readonly command: 'resume' } & Outage)
+  /** Sets the cluster's wall clock. From release 4. */
+  | ({ readonly command: 'clock' } & ClockReading)
   /** Removes whatever has expired by the entry's timestamp. */
   | {
       readonly command: 'expire';
@@ -99,6 +103,9 @@ const CODE = {
   compact: 11,
   raiseVersions: 12,
   resume: 13,
+  clock: 20,
+  /** Like `restoreBegin`, with `takenAtMs`. */
+  restoreBeginAt: 21,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -139,9 +146,14 @@ export function encodeCommand(command: Command): Uint8Array {
       return packr.pack([CODE.expire, ...expireFields(command)]);
     case 'resume':
       return packr.pack([CODE.resume, command.lastStampMs, command.durationMs]);
+    case 'clock':
+      return packr.pack([CODE.clock, command.epochMsMin, command.epochMsMax, command.isAfterDowntime]);
     case 'restore-begin': {
-      const { backup, attempt, version, logTimeMs } = command;
-      return encodeManaging(command, CODE.restoreBegin, idBytes(backup), attempt, version, logTimeMs);
+      const { backup, attempt, version, logTimeMs, takenAtMs } = command;
+      const fields = [idBytes(backup), attempt, version, logTimeMs];
+      return takenAtMs === undefined
+        ? encodeManaging(command, CODE.restoreBegin, ...fields)
+        : encodeManaging(command, CODE.restoreBeginAt, ...fields, takenAtMs);
     }
     case 'restore-block':
       return encodeManaging(
@@ -212,6 +224,9 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
       ? asInRelease(decoded, clusterRelease)
       : decoded;
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
+  const needsClock =
+    command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
+  if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
   const isNewer =
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
   return isNewer && !supports(clusterRelease, 'extendedCommands') ? null : command;
@@ -247,7 +262,10 @@ function parseCommand(fields: readonly unknown[]): Command | null {
       return parseExpire(fields.slice(1));
     case CODE.resume:
       return parseResume(fields);
+    case CODE.clock:
+      return parseClock(fields);
     case CODE.restoreBegin:
+    case CODE.restoreBeginAt:
     case CODE.restoreBlock:
     case CODE.restoreEnd:
     case CODE.restoreDrop:
@@ -276,9 +294,21 @@ const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): 
     ? { command: 'resume', lastStampMs, durationMs }
     : null;
 
+function parseClock([
+  ,
+  epochMsMin,
+  epochMsMax,
+  isAfterDowntime,
+  ...more
+]: readonly unknown[]): Command | null {
+  if (!isUint(epochMsMin) || !isUint(epochMsMax) || typeof isAfterDowntime !== 'boolean') return null;
+  return more.length === 0 ? { command: 'clock', epochMsMin, epochMsMax, isAfterDowntime } : null;
+}
+
 /** The number of fields in each management command, excluding its code and `access`. */
 const managingFields: ReadonlyMap<unknown, number> = new Map([
   [CODE.restoreBegin, 4],
+  [CODE.restoreBeginAt, 5],
   [CODE.restoreBlock, 3],
   [CODE.restoreEnd, 2],
   [CODE.restoreDrop, 0],
@@ -303,11 +333,19 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
   if (!isBytes(first) || first.length !== BACKUP_ID_BYTES || !isUint(number)) return null;
   const backup = Buffer.from(first).toString('hex');
   if (code === CODE.restoreEnd) return { command: 'restore-end', backup, blocks: number };
-  const [second, third] = more;
+  const [second, third, takenAtMs] = more;
   if (code === CODE.restoreBlock)
     return isBytes(second) ? { command: 'restore-block', backup, number, block: second } : null;
   if (!isUint(second) || !isUint(third)) return null;
-  return { command: 'restore-begin', backup, attempt: number, version: second, logTimeMs: third };
+  const begin = {
+    command: 'restore-begin',
+    backup,
+    attempt: number,
+    version: second,
+    logTimeMs: third,
+  } as const;
+  if (code === CODE.restoreBegin) return begin;
+  return isUint(takenAtMs) ? { ...begin, takenAtMs } : null;
 }
 
 /** Parses a `register` command. In older logs it has no fields, because only expired sessions could be evicted then. */

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { supports, type Feature } from '../base/releases.ts';
 import type { AccessView } from './access/access.ts';
-import type { Outage, StateMachine } from '../base/state-machine.ts';
+import type { ClockReading, Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Change } from './change-event.ts';
 import {
@@ -28,7 +28,7 @@ import type { KeyPin } from './keys/pinned-keys.ts';
 import type { QuotaView } from './keys/quotas.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from './keys/range.ts';
 import type { RecordView } from './keys/records.ts';
-import { decodeRecord, decodeWithHistory, valueBytes } from './keys/records.ts';
+import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from './keys/records.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
@@ -233,7 +233,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   /** Returns the log time at which the record expires through its TTL or its lease, or 0 for never. */
-  endsAtMs({ expiresAtMs, lease }: RecordView): number {
+  endsAtMs({ expiresAtMs: storedMs, timeBase: base = timeBase.log, lease }: RecordView): number {
+    const expiresAtMs = inLogTime(storedMs, base, this.#parts.clock.offsets);
     if (lease === 0) return expiresAtMs;
     // If the lease has ended since the record was read, the key has already expired.
     const leaseEndsAtMs = this.lease(lease)?.expiresAtMs ?? 1;
@@ -247,6 +248,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The log time of the last entry that was applied since `load`. */
   get stampMs(): number {
     return this.#stampMs;
+  }
+
+  /** The wall-clock time at log time 0, or null if it is unknown. */
+  get epochMs(): number | null {
+    return this.#parts.clock.epochMs ?? (this.#parts.redis.epochMs || null);
   }
 
   get keyCount(): number {
@@ -352,7 +358,9 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#stampMs = 0;
     this.#parts.hash.restore(header.sums);
     this.#parts.leases.load(header.lastLease);
+    this.#parts.clock.load();
     this.#parts.keys.load(header);
+    this.#parts.expiryMigration.load();
     this.#parts.removal.load(header);
     this.#parts.migration.load(header.migration);
     this.#release = header.release;
@@ -388,6 +396,10 @@ export class KvStateMachine implements StateMachine<Reply> {
     return isBehind || this.#parts.leases.count > 0 ? encodeCommand({ command: 'resume', ...outage }) : null;
   }
 
+  clockCommand(reading: ClockReading): Uint8Array {
+    return encodeCommand({ command: 'clock', ...reading });
+  }
+
   #execute(command: Command, stampMs: number): Reply {
     if (command.command === 'batch') return this.#batch(command, stampMs);
     this.#parts.keys.hasNewDeadlines = true;
@@ -408,9 +420,18 @@ export class KvStateMachine implements StateMachine<Reply> {
       case 'resume':
         this.#parts.leases.resume(command, stampMs);
         return { status: 'kept-alive' };
+      case 'clock':
+        return this.#setClock(command, stampMs);
       default:
         return this.#manage(command, stampMs);
     }
+  }
+
+  #setClock(reading: ClockReading, stampMs: number): Reply {
+    const { clock, redis, expiryMigration, atomicRemoval } = this.#parts;
+    if (clock.epochMs === null && redis.isOn) expiryMigration.begin(stampMs);
+    atomicRemoval.moveClock(clock.after(reading, this.epochMs ?? 0), stampMs);
+    return { status: 'noted' };
   }
 
   #manage(command: ManagingCommand, stampMs: number): Reply {

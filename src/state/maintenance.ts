@@ -6,6 +6,7 @@ import type { ExpireCommand } from './commands.ts';
 import type { History } from './history/history.ts';
 import type { KeySpace } from './keys/key-space.ts';
 import type { KnownChanges } from './known-changes.ts';
+import type { ExpiryMigration } from './legacy/expiry-migration.ts';
 import type { Migration } from './legacy/migration.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas } from './keys/quotas.ts';
@@ -31,6 +32,7 @@ interface MaintenanceParts {
   readonly removal: Removal;
   readonly atomicRemoval: AtomicRemoval;
   readonly migration: Migration;
+  readonly expiryMigration: ExpiryMigration;
   readonly quotas: Quotas;
   readonly sessions: Sessions;
   readonly access: Access;
@@ -58,7 +60,12 @@ export class Maintenance {
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
-      const scans = [removal.nextPurgeMs, migration.nextMs, quotas.nextMs];
+      const scans = [
+        removal.nextPurgeMs,
+        migration.nextMs,
+        this.#parts.expiryMigration.nextMs,
+        quotas.nextMs,
+      ];
       this.#found = { nextMs: mayScan ? earliest(nextMs, ...scans) : nextMs, mayScan };
       keys.hasNewDeadlines = false;
     }
@@ -91,6 +98,7 @@ export class Maintenance {
     redis.removeDiscarded(stampMs);
     if (walks !== false) {
       migration.run(stampMs, options);
+      this.#parts.expiryMigration.run(stampMs, options);
       quotas.run(stampMs, options, keys);
     }
     return { status: 'expired', keys: before - keys.count, sessions: sessions.expireDue(stampMs) };

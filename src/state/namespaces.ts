@@ -4,6 +4,8 @@ import type { RangeOptions, StateKey, namespaces as all } from '../replication/s
 export const namespaces: Omit<typeof all, 'store' | 'replica' | 'file'> = {
   record: 'k',
   expiry: 'x',
+  elapsedExpiry: 'X',
+  wallExpiry: 'W',
   session: 's',
   change: 'c',
   lease: 'l',

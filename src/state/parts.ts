@@ -2,11 +2,13 @@
 import type { StateStorage } from '../replication/store/store.ts';
 import { Access } from './access/access.ts';
 import { AtomicRemoval } from './keys/atomic-removal.ts';
+import { ClusterClock } from './clock.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { KeySpace } from './keys/key-space.ts';
 import { KnownChanges } from './known-changes.ts';
 import { Leases } from './leases/leases.ts';
 import { ChangeLog } from './legacy/change-log.ts';
+import { ExpiryMigration } from './legacy/expiry-migration.ts';
 import { Migration } from './legacy/migration.ts';
 import type { KvOptions } from './options.ts';
 import { Quotas } from './keys/quotas.ts';
@@ -34,6 +36,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const hash = new StateHash();
   const changes = new ChangeLog(storage, options.changeLogBytesMax);
   const history = new History(storage, limits, options.changeLogBytesMax);
+  const clock = new ClusterClock(storage, hash, history);
   const leases = new Leases(storage, hash, history, options);
   const quotas = new Quotas(storage);
   const access = new Access(storage, hash);
@@ -51,6 +54,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     hash,
     changes,
     history,
+    clock,
     leases,
     quotas,
     access,
@@ -60,11 +64,12 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     settings,
   };
   const keys = new KeySpace(base);
-  const past = { storage, history, leases, tombstones: keys.tombstones };
+  const past = { storage, history, clock, leases, tombstones: keys.tombstones };
   const known = new KnownChanges(changes, past);
   const removal = new Removal(storage, keys, leases);
   const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
-  const state = { ...base, keys, past, known, removal, atomicRemoval };
+  const expiryMigration = new ExpiryMigration(storage, hash, keys);
+  const state = { ...base, keys, past, known, removal, atomicRemoval, expiryMigration };
   const txn: Txn = new Txn({
     ...state,
     runRedis: (request) => redisExecutor.run(request),
@@ -74,6 +79,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     storage,
     txn,
     keys,
+    clock,
     access,
     settings,
     state: redis,

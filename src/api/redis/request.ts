@@ -43,7 +43,7 @@ export interface RedisRequest {
 export interface RequestOrigin {
   /** The user whose permissions apply; empty while authentication is off. */
   readonly user: string;
-  /** The wall-clock time at log time 0, by the proposing server's clocks. */
+  /** The wall-clock time at log time 0 by the proposing server's clocks, or 0. Ignored once the log has a clock command. */
   readonly epochMs: number;
   readonly isLeader: boolean;
 }

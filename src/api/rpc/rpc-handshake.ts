@@ -29,6 +29,8 @@ export const feature = {
   bringsBack: 16,
   /** Clients can give themselves a name. */
   clientNames: 32,
+  /** A restore can name the time at which its backup was taken. */
+  backupTime: 64,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */
@@ -41,6 +43,8 @@ export const clientFeature = {
   quotas: 4,
   /** The `wrong-type` status, and the type of a Redis collection in its record. */
   collections: 8,
+  /** The cluster's wall-clock time in the reply that opens a backup. */
+  backupTime: 16,
 } as const;
 
 const allOf = (bits: Readonly<Record<string, number>>): number =>

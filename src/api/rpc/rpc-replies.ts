@@ -103,6 +103,8 @@ export interface RpcBackup {
   readonly keys: number;
   /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;
+  /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
+  readonly wallTimeMs?: number;
 }
 
 /** The progress of a restore. */
@@ -170,8 +172,8 @@ export const encodeReply = {
   access: (id: number, page: AccessPage): Buffer => ok(id, JSON.stringify(page)),
   /** A notification of the current server list. */
   servers: (servers: readonly RpcServerAddress[]): Buffer => ok(0, serverFields(servers)),
-  backup: (id: number, { backup, version, keys, logTimeMs }: RpcBackup): Buffer =>
-    ok(id, backup, version, keys, logTimeMs),
+  backup: (id: number, { backup, version, keys, logTimeMs, wallTimeMs }: RpcBackup): Buffer =>
+    ok(id, backup, version, keys, logTimeMs, ...(wallTimeMs === undefined ? [] : [wallTimeMs])),
   /** `block` is null after the last block. */
   backupBlock: (id: number, block: Uint8Array | null): Buffer => ok(id, block),
   restore: (id: number, { next, isOver }: RpcRestore): Buffer => ok(id, next, isOver),
@@ -298,6 +300,7 @@ export const parseReply = {
       version: fields.uint(),
       keys: fields.uint(),
       logTimeMs: fields.uint(),
+      ...(fields.hasMore && { wallTimeMs: fields.uint() }),
     })),
   backupBlock: (fields: Fields): Uint8Array | null =>
     whole(fields, () => fields.optional(() => fields.bytes())),

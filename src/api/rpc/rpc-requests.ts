@@ -113,6 +113,7 @@ export type RestoreRequest =
       readonly attempt: number;
       readonly version: number;
       readonly logTimeMs: number;
+      readonly takenAtMs?: number;
     }
   | {
       readonly type: 'restore-block';
@@ -327,13 +328,17 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   'restore-begin': {
     code: 21,
-    encode: ({ backup, attempt, version, logTimeMs }) => [backup, attempt, version, logTimeMs],
+    encode: ({ backup, attempt, version, logTimeMs, takenAtMs }, features) => [
+      ...[backup, attempt, version, logTimeMs],
+      ...(takenAtMs !== undefined && (features & feature.backupTime) !== 0 ? [takenAtMs] : []),
+    ],
     decode: (fields) => ({
       type: 'restore-begin',
       backup: fields.hex(32),
       attempt: fields.uint(),
       version: fields.uint(),
       logTimeMs: fields.uint(),
+      ...(fields.hasMore && { takenAtMs: fields.uint() }),
     }),
   },
   'restore-block': {

@@ -203,7 +203,7 @@ async function takeBackup(
   const writer = new BackupWriter((bytes) => target.write(bytes));
   const takenAt = new Date().toISOString();
   try {
-    const { version, keys, logTimeMs } = await promised<RpcBackup>(signal, (done) =>
+    const { version, keys, logTimeMs, wallTimeMs } = await promised<RpcBackup>(signal, (done) =>
       reader.open(stale, done),
     );
     const head = {
@@ -212,6 +212,7 @@ async function takeBackup(
       takenAt,
       version,
       logTimeMs,
+      wallTimeMs,
       program: programVersion,
     };
     await writer.begin(head);

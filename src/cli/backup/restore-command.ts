@@ -5,6 +5,7 @@ import type { Fields } from '../../base/fields.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { mayRepeat, versionAfter, Restorer } from '../../client/restorer.ts';
+import { wallTimeOf } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../../api/rpc/rpc-requests.ts';
@@ -295,7 +296,12 @@ async function restoreAll(
   const { core, clock } = KvClient.partsOf(client);
   const { id, logTimeMs, takenAt } = file.head;
   const version = versionAfter(file.head.version, Date.parse(takenAt), Date.now());
-  const restorer = new Restorer(core, clock, STEP_MS_MAX, { id, version, logTimeMs });
+  const restorer = new Restorer(core, clock, STEP_MS_MAX, {
+    id,
+    version,
+    logTimeMs,
+    takenAtMs: wallTimeOf(file.head),
+  });
   const attempt = randomInt(ATTEMPT_MAX);
   const { next: firstBlock } = await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
   const inFlight: Promise<unknown>[] = [];

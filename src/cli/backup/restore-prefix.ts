@@ -6,7 +6,8 @@ import { KvClient } from '../../client/kv-client.ts';
 import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { collectionId, decodeRecord } from '../../state/keys/records.ts';
-import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
+import { databaseOf, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { copyCollection, digestOf, redisOf } from '../client/collections.ts';
 import type { BackupFile } from './reader.ts';
 import { SavedCollections } from './saved-collections.ts';
@@ -91,7 +92,8 @@ async function* selected(file: BackupFile, prefix: string): AsyncGenerator<Saved
       const [key, record] = entry;
       if (needsPages && key.startsWith(namespaces.page)) collections.addPage(entry);
       if (!key.startsWith(namespaces.record)) continue;
-      if (key.startsWith(begin)) keys.push(savedKey(entry, file.head.logTimeMs, collections));
+      const saved = key.startsWith(begin) ? savedKey(entry, file.head, collections) : null;
+      if (saved !== null && (saved.ttl ?? Infinity) > 0) keys.push(saved);
       // The pages of a collection precede its record.
       const hasPages = collectionId(record) !== 0;
       if (keys.length === KEYS_MAX || (hasPages && keys.length > 0)) {
@@ -105,9 +107,11 @@ async function* selected(file: BackupFile, prefix: string): AsyncGenerator<Saved
   return undefined;
 }
 
-function savedKey([key, record]: BackupEntry, logTimeMs: number, collections: SavedCollections): SavedKey {
+function savedKey([key, record]: BackupEntry, head: BackupHead, collections: SavedCollections): SavedKey {
   const { value, flags, expiresAtMs, collection: type } = decodeRecord(record);
-  const ttl = expiresAtMs === 0 ? null : expiresAtMs - logTimeMs;
+  // The TTL of a Redis key continues to run after the backup.
+  const ageMs = databaseOf(key.slice(1)) === null ? 0 : Math.max(0, Date.now() - wallTimeOf(head));
+  const ttl = expiresAtMs === 0 ? null : expiresAtMs - head.logTimeMs - ageMs;
   const collection = type && {
     ...(redisKeyOf(key.slice(1)) as RedisKey),
     type,

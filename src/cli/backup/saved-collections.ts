@@ -14,6 +14,7 @@ import { setCommands } from '../../state/redis/commands/sets.ts';
 import { sortedSetCommands } from '../../state/redis/commands/sorted-sets.ts';
 import { streamInfoCommands } from '../../state/redis/commands/stream-info.ts';
 import { streamCommands } from '../../state/redis/commands/streams.ts';
+import { NO_OFFSETS } from '../../state/keys/records.ts';
 import { Database } from '../../state/redis/database.ts';
 import { Malformed } from '../../api/redis/encoding.ts';
 import { encodeReply, type Reply } from '../../api/redis/reply.ts';
@@ -76,6 +77,7 @@ export class SavedCollections implements Disposable {
     const context = {
       ...{ state: this.#state, stampMs, epochMs: Date.parse(takenAt) - stampMs, valueBytesMax: Infinity },
       ...{ release: RELEASE, permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
+      offsets: NO_OFFSETS,
       mayHaveDeletedIn: () => false,
     };
     return async (database, commands) => {

@@ -211,8 +211,23 @@ const codecs: Codecs = {
   },
   LogTime: {
     type: 21,
+    fields: (m) => [m.term, m.logTimeMs, ...(m.isContinuous === undefined ? [] : [m.isContinuous])],
+    parse: (f) => ({
+      type: 'LogTime',
+      term: f.uint(),
+      logTimeMs: f.uint(),
+      ...(f.hasMore && { isContinuous: f.bool() }),
+    }),
+  },
+  ClockRequest: {
+    type: 22,
     fields: (m) => [m.term, m.logTimeMs],
-    parse: (f) => ({ type: 'LogTime', term: f.uint(), logTimeMs: f.uint() }),
+    parse: (f) => ({ type: 'ClockRequest', term: f.uint(), logTimeMs: f.uint() }),
+  },
+  ClockResponse: {
+    type: 23,
+    fields: (m) => [m.term, m.logTimeMs, m.wallMs],
+    parse: (f) => ({ type: 'ClockResponse', term: f.uint(), logTimeMs: f.uint(), wallMs: f.uint() }),
   },
   Prepare: {
     type: 32,

@@ -57,6 +57,23 @@ export interface LogTimeNotice {
   readonly type: 'LogTime';
   readonly term: number;
   readonly logTimeMs: number;
+  /** True if the log records all downtime up to this log time. Since release 4. */
+  readonly isContinuous?: boolean;
+}
+
+/** The leader asks for a member's wall clock. Since release 4. */
+export interface ClockRequest {
+  readonly type: 'ClockRequest';
+  readonly term: number;
+  readonly logTimeMs: number;
+}
+
+/** The sender's wall clock, with the fields of the request. */
+export interface ClockResponse {
+  readonly type: 'ClockResponse';
+  readonly term: number;
+  readonly logTimeMs: number;
+  readonly wallMs: number;
 }
 
 /** Any message between servers. */
@@ -70,7 +87,9 @@ export type PeerMessage =
   | SnapshotChunk
   | SnapshotAck
   | Join
-  | LogTimeNotice;
+  | LogTimeNotice
+  | ClockRequest
+  | ClockResponse;
 
 /** Whether the message belongs to the Raft protocol. */
 export const isRaftMessage = (message: PeerMessage): message is Message =>

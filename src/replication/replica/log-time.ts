@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { supports } from '../../base/releases.ts';
 import type { StateMachine } from '../../base/state-machine.ts';
-import type { Transport } from '../net/transport.ts';
+import type { LogTimeNotice, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
@@ -31,6 +31,10 @@ export class LogTime {
   #term = 0;
   /** The last term in which this server was the leader. */
   #ledTerm = 0;
+  /** False if this time may have stood still, as during a restart, and the log does not record that yet. See `ClockKeeper`. */
+  isContinuous = false;
+  /** True once a leader has sent its current time, or this server has led. An entry's timestamp can be of any age. */
+  isCurrent = false;
 
   constructor(clock: Clock, lastStampMs: number) {
     this.#clock = clock;
@@ -43,15 +47,24 @@ export class LogTime {
     if (term < this.#term || term === this.#ledTerm) return;
     // Ignore a delayed or repeated timestamp.
     if (term === this.#term && logTimeMs <= this.#knownMs) return;
+    if (term !== this.#term) this.isContinuous = false;
     this.#term = term;
     this.#knownMs = logTimeMs;
     this.#atMs = this.#clock.monotonicMs();
+  }
+
+  onNotice({ logTimeMs, term, isContinuous = false }: LogTimeNotice): void {
+    this.observe(logTimeMs, term);
+    if (term !== this.#term) return;
+    this.isContinuous ||= isContinuous;
+    this.isCurrent = true;
   }
 
   /** Makes this server's clock the cluster's log time for this term. */
   lead(term: number): void {
     this.#term = term;
     this.#ledTerm = term;
+    this.isCurrent = true;
   }
 
   /** The current log time, in whole milliseconds. */
@@ -73,6 +86,7 @@ interface TimeBroadcasterOptions {
 export class TimeBroadcaster {
   readonly #options: TimeBroadcasterOptions;
   #broadcastMs = -Infinity;
+  #wasContinuous = false;
 
   constructor(options: TimeBroadcasterOptions) {
     this.#options = options;
@@ -89,8 +103,9 @@ export class TimeBroadcaster {
   }
 
   tick(nowMs: number): void {
-    const { node, intervalMs } = this.#options;
-    if (node.role === 'leader' && nowMs - this.#broadcastMs >= intervalMs) this.#broadcast();
+    const { node, logTime, intervalMs } = this.#options;
+    const isDue = nowMs - this.#broadcastMs >= intervalMs || logTime.isContinuous !== this.#wasContinuous;
+    if (node.role === 'leader' && isDue) this.#broadcast();
   }
 
   /** Sends the log time to a member that has just connected, since it may have been down. */
@@ -101,11 +116,14 @@ export class TimeBroadcaster {
   #sendTo(member: MemberId): void {
     const { node, transport, logTime } = this.#options;
     if (node.role !== 'leader' || member === node.id) return;
-    transport.send(member, { type: 'LogTime', term: node.term, logTimeMs: logTime.nowMs() });
+    const notice = { type: 'LogTime', term: node.term, logTimeMs: logTime.nowMs() } as const;
+    // Only a cluster at release 4 has continuous time, so older servers never get the field.
+    transport.send(member, logTime.isContinuous ? { ...notice, isContinuous: true } : notice);
   }
 
   #broadcast(): void {
     this.#broadcastMs = this.#options.clock.monotonicMs();
+    this.#wasContinuous = this.#options.logTime.isContinuous;
     for (const { member } of this.#options.node.progress()) this.#sendTo(member);
   }
 }

@@ -5,6 +5,7 @@ import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import type { ViewNotice, Ping } from '../primary-backup/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
+import type { ClockVoters } from './clock-keeper.ts';
 import { refusalOf } from './members/membership.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { mustWaitForStore } from './unapplied.ts';
@@ -39,6 +40,10 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 
   get clusterId(): string {
     return this.#parts.identity.clusterId;
+  }
+
+  get clockVoters(): ClockVoters {
+    return { members: this.members, quorum: this.node.view.backup === null ? 1 : 2 };
   }
 
   get members(): readonly MemberId[] {

@@ -11,6 +11,7 @@ import { Founding } from './members/founding.ts';
 import { Joining } from './members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from './members/membership.ts';
 import { Moving } from './members/moving.ts';
+import type { ClockVoters } from './clock-keeper.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { Replica } from './replica.ts';
 import { mustWaitForStore } from './unapplied.ts';
@@ -75,6 +76,11 @@ export class RaftEngine implements ReplicaEngine {
 
   get ownAddress(): AddressBook['own'] {
     return this.#parts.addressBook.own;
+  }
+
+  get clockVoters(): ClockVoters {
+    const { voters } = this.node.confStateAt(this.node.lastIndex);
+    return { members: voters, quorum: Math.floor(voters.length / 2) + 1 };
   }
 
   get members(): readonly MemberId[] {

@@ -9,6 +9,7 @@ import type { Entry, MemberId, Message } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
+import type { ClockVoters } from './clock-keeper.ts';
 import type { ClusterRelease } from './cluster-release.ts';
 import type { MembersRecord } from './envelope.ts';
 import type { Identity } from './members/identity.ts';
@@ -58,6 +59,7 @@ export interface ReplicaEngine {
   readonly ownAddress?: OwnAddress | undefined;
   /** All members that replicate this server's log. */
   readonly members: readonly MemberId[];
+  readonly clockVoters: ClockVoters;
   /** The interval at which peers expect a heartbeat. */
   readonly heartbeatIntervalMs: number;
   start(): void;

@@ -62,6 +62,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onLeaderChange: (leaderServer: number | null) => void = () => undefined;
   /** Called in each turn that applied entries, if set. */
   onExecuted: (() => void) | null = null;
+  /** Called about once per election timeout on a leader whose cluster version has no clock command. */
+  onClockCheck: () => void = () => undefined;
   #executedIndex = 0;
 
   constructor(parts: ReplicaParts<Result>, engineOf: (loop: Loop) => Engine) {
@@ -89,7 +91,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#traces = traces;
     const mayPropose = (): boolean => this.#mayPropose();
     const releaseNow = (): number => this.#release.current;
-    this.#requests = new Requests(parts, { logTime, traces, mayPropose, schedule, release: releaseNow });
+    this.#requests = new Requests(parts, {
+      ...{ logTime, traces, mayPropose, schedule, release: releaseNow },
+      voters: () => this.engine.clockVoters,
+      onCheckWithoutCommand: () => this.onClockCheck(),
+    });
     const save = store.beforeFreeze;
     store.beforeFreeze = (bytesMax) => {
       this.#requests.save();
@@ -180,6 +186,16 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#logTime.nowMs();
   }
 
+  /** False while `logTimeMs` may be far behind, as after a restart. */
+  get hasCurrentLogTime(): boolean {
+    return this.#logTime.isCurrent;
+  }
+
+  /** How far this server's wall clock is ahead of the cluster's, or null if that is unknown. */
+  get clockSkewMs(): number | null {
+    return this.#node.hearsLeader ? this.#requests.clockKeeper.skewMs : null;
+  }
+
   status(): ReplicaStatus {
     const { identity, machine, store, space } = this.#parts;
     const node = this.#node;
@@ -262,6 +278,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onConnected(peer: MemberId): void {
     this.#ticks.wake();
     this.#timeBroadcaster.onConnected(peer);
+    this.#requests.clockKeeper.onConnected();
     this.#snapshots.onConnected(peer);
     this.engine.onConnected(peer);
     this.#schedule();
@@ -301,7 +318,13 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       case 'InstallSnapshot':
         break; // Only the local snapshot receiver may pass this message to the core.
       case 'LogTime':
-        this.#logTime.observe(message.logTimeMs, message.term);
+        this.#logTime.onNotice(message);
+        break;
+      case 'ClockRequest':
+        this.#requests.clockKeeper.onRequest(from, message);
+        break;
+      case 'ClockResponse':
+        this.#requests.clockKeeper.onResponse(from, message);
         break;
       default:
         this.engine.onMessage(from, message);
@@ -458,7 +481,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store keeps up. */
   #mayPropose(): boolean {
-    return this.isLeader && this.engine.clusterId !== '' && !isFull(this.#parts);
+    const isReady = this.engine.clusterId !== '' && !this.#requests.clockKeeper.isHolding;
+    return this.isLeader && isReady && !isFull(this.#parts);
   }
 
   #watchLeadership(): void {
@@ -482,7 +506,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
 /** Whether this is one of the messages that idle servers exchange. */
 const isIdleTraffic = ({ type }: PeerMessage): boolean =>
-  type === 'Heartbeat' || type === 'HeartbeatResponse' || type === 'LogTime';
+  type === 'Heartbeat' ||
+  type === 'HeartbeatResponse' ||
+  type === 'LogTime' ||
+  type === 'ClockRequest' ||
+  type === 'ClockResponse';
 
 /**
  * Removes `isSilent` from a heartbeat. Release 1 servers answer every heartbeat, and close the connection on

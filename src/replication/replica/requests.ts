@@ -9,6 +9,7 @@ import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type Entry, type MemberId, type ReadState } from '../raft/types.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
+import { ClockKeeper, type ClockKeeperHooks } from './clock-keeper.ts';
 import type { Proposal, Slice } from './envelope.ts';
 import { Deadlines, type DeadlineParts, type LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
@@ -33,6 +34,9 @@ const SLICE_BYTES = 192 * 1024;
 /** How long a read waits on a server that is falling behind because its disk is full. */
 const BEHIND_MS_MAX = 1_000;
 
+/** The limit on read index requests that wait for the cluster's clock. Their senders repeat those that are dropped. */
+const HELD_READS_MAX = 1_024;
+
 /** Statistics of a server's own requests since it started, across all leaders. */
 export interface Measures {
   /** Proposed commands. Each holds the writes of this server's clients in one turn, or one client's batch. */
@@ -47,7 +51,9 @@ export interface Measures {
 }
 
 interface RequestParts<Result> extends DeadlineParts {
-  readonly node: DeadlineParts['node'] & ProposalNode & Pick<CoreNode, 'readIndex' | 'commitIndex'>;
+  readonly node: DeadlineParts['node'] &
+    ProposalNode &
+    Pick<CoreNode, 'readIndex' | 'commitIndex' | 'appliedIndex'>;
   readonly machine: StateMachine<Result>;
   readonly transport: Transport;
   readonly wal: Pick<Wal, 'segmentBytes'>;
@@ -55,7 +61,7 @@ interface RequestParts<Result> extends DeadlineParts {
   readonly options: ReplicaOptions;
 }
 
-interface RequestHooks {
+interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithoutCommand'> {
   readonly logTime: LogTime;
   readonly traces: Traces;
   /** Whether this server is the leader and accepts proposals. */
@@ -68,13 +74,16 @@ interface RequestHooks {
 
 /**
  * Handles a replica's proposals and reads from call to completion. Both are sent in batches, after an expiry
- * entry if a deadline has passed.
+ * entry if a deadline has passed, and after the entry that records a downtime.
  */
 export class Requests<Result> {
   readonly #parts: RequestParts<Result>;
   readonly #hooks: RequestHooks;
   readonly #router: ProposalRouter<Result>;
   readonly #deadlines: Deadlines;
+  readonly clockKeeper: ClockKeeper;
+  /** The read index requests that arrived while `clockKeeper` was holding. */
+  readonly #heldReads: (readonly [context: number, from: MemberId])[] = [];
   readonly #reads: Reads;
   readonly #batches: BatchScheduler;
   readonly #sliced: SlicedCommands;
@@ -104,6 +113,12 @@ export class Requests<Result> {
       traces,
     });
     this.#deadlines = new Deadlines(parts, this.#router, logTime);
+    const append = (command: Uint8Array): number | null => {
+      const index = this.#deadlines.resume() ? this.#router.appendOwn(command, logTime.nowMs()) : null;
+      if (index !== null) schedule();
+      return index;
+    };
+    this.clockKeeper = new ClockKeeper(parts, { ...hooks, append });
     this.#reads = new Reads(prng.below(2 ** 21) * 2 ** 32, clock, traces);
     const { tickMs } = options;
     this.#batches = new BatchScheduler({ router: this.#router, reads: this.#reads, clock, tickMs, schedule });
@@ -150,6 +165,9 @@ export class Requests<Result> {
   send(refusal: string): void {
     this.#router.refusal = refusal;
     this.#router.notifyCommit();
+    this.clockKeeper.poll();
+    if (this.#heldReads.length > 0 && !this.clockKeeper.isHolding)
+      for (const [context, from] of this.#heldReads.splice(0)) this.readIndex(context, from);
     const due = this.#batches.due();
     if (due.proposals) {
       this.#deadlines.take();
@@ -224,6 +242,7 @@ export class Requests<Result> {
     const { electionTimeoutMs } = this.#parts.options;
     this.#deadlines.tick(nowMs);
     this.#deadlines.take();
+    this.clockKeeper.tick(nowMs);
     this.#router.tick(nowMs, electionTimeoutMs);
     this.#reads.expire(nowMs);
     const { refusal } = this.#router;
@@ -240,6 +259,8 @@ export class Requests<Result> {
   onLeaderChange(): void {
     this.#deadlines.reset();
     this.#deadlines.resume();
+    this.clockKeeper.onLeaderChange();
+    this.#heldReads.length = 0;
     this.#router.onLeaderChange();
     this.#reads.takeBackAll();
   }
@@ -261,7 +282,11 @@ export class Requests<Result> {
   /** Asks the core for the index that the reads of `from` must include. Returns false if there is no leader to ask. */
   readIndex(context: number, from: MemberId): boolean {
     const { node } = this.#parts;
-    const minIndex = this.#deadlines.take();
+    if (this.clockKeeper.isHolding) {
+      if (this.#heldReads.length < HELD_READS_MAX) this.#heldReads.push([context, from]);
+      return true;
+    }
+    const minIndex = Math.max(this.#deadlines.take(), this.clockKeeper.downtimeIndex);
     if (from !== node.id) this.#router.awaits(from, Math.max(minIndex, node.commitIndex));
     return node.readIndex(context, { from, minIndex, stampMs: this.#hooks.logTime.nowMs() });
   }

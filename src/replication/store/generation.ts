@@ -13,7 +13,13 @@ const ORDERED_KEY_BYTES = 48;
  * Namespaces that are always kept sorted. They exist to be scanned, and the first scan may come when many
  * keys expire at once. Sorting them at that point would block the event loop.
  */
-const INDEXES = [namespaces.expiry, namespaces.leaseKey, namespaces.leaseExpiry];
+const INDEXES = [
+  namespaces.expiry,
+  namespaces.elapsedExpiry,
+  namespaces.wallExpiry,
+  namespaces.leaseKey,
+  namespaces.leaseExpiry,
+];
 
 /** The number of generations for which a namespace stays sorted after a scan. */
 const KEPT_GENERATIONS = 8;

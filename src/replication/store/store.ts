@@ -18,6 +18,8 @@ export const namespaces = {
   /** Written by the key-value state machine. */
   record: 'k',
   expiry: 'x',
+  elapsedExpiry: 'X',
+  wallExpiry: 'W',
   session: 's',
   change: 'c',
   lease: 'l',

@@ -6,7 +6,7 @@ import type { KeyRange } from '../../api/access-change.ts';
 import type { KeyChange } from '../../state/history/changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
-import type { RecordView } from '../../state/keys/records.ts';
+import { timeBase, type RecordView } from '../../state/keys/records.ts';
 import { describeRedis } from './refusals.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
@@ -51,7 +51,7 @@ export class ReadView {
     this.stampMs = stampMs;
   }
 
-  /** The current record of a key. Its `expiresAtMs` takes its lease into account. */
+  /** The current record of a key. Its `expiresAtMs` is in log time, and takes its lease into account. */
   get(key: string, options?: AccessOptions): RecordView | undefined {
     if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'keys', keys: [key] });
     return this.#current(key);
@@ -178,8 +178,8 @@ export class ReadView {
   #current(key: string, options?: ReadOptions): RecordView | undefined {
     const { machine } = this.#source;
     const record = machine.get(key, options);
-    if (record === undefined || record.lease === 0) return record;
-    return { ...record, expiresAtMs: machine.endsAtMs(record) };
+    if (record === undefined || (record.lease === 0 && record.timeBase === undefined)) return record;
+    return { ...record, expiresAtMs: machine.endsAtMs(record), timeBase: timeBase.log };
   }
 
   #admit(request: AccessRequest): void {

@@ -22,7 +22,8 @@ import { RequestRates } from './access/request-rates.ts';
 import { callOf, fail, type Call } from './calls.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
-import { RedisService } from './redis/redis-service.ts';
+import { RedisService, type WriteAlone } from './redis/redis-service.ts';
+import { RequestClock, type ClockSource } from './redis/request-clock.ts';
 import {
   AUTHENTICATED,
   type AccessRequest,
@@ -37,18 +38,15 @@ import { Watches } from './watch/watches.ts';
 export interface ServiceSetup
   extends Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>, Pick<PolicySetup, 'whyClosed'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
-    StateHolder & {
-      readonly logTimeMs: number;
-      readonly isLeader: boolean;
-      readonly leaderContact: LeaderView;
-    };
+    StateHolder &
+    ClockSource & { readonly leaderContact: LeaderView };
   readonly machine: KvStateMachine;
   /** This server's configured id. Default: 0. */
   readonly serverId?: number;
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
-export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' }>;
+export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' | 'clock' }>;
 
 export type CommandOutcome = ProposeOutcome<Reply> & {
   /**
@@ -85,6 +83,7 @@ export class Service {
   readonly #policy: Policy;
   readonly #source: ReadSource;
   readonly #session: ServerSession;
+  readonly #requestClock: RequestClock;
 
   constructor(setup: ServiceSetup) {
     const { replica, machine, clock } = setup;
@@ -100,9 +99,10 @@ export class Service {
     this.leader = replica.leaderContact;
     const hub = new WatchHub(machine, clock);
     this.watch = new Watches(hub, this, clock);
-    this.redis = new RedisService(hub, clock, setup.serverId ?? 0, (op, deadlineMs, done) =>
-      this.write([op], deadlineMs, done, this.self, {}),
-    );
+    const writeAlone: WriteAlone = (op, deadlineMs, done) =>
+      this.write([op], deadlineMs, done, this.self, {});
+    this.redis = new RedisService(hub, clock, setup.serverId ?? 0, writeAlone);
+    this.#requestClock = new RequestClock(replica, machine, clock, writeAlone);
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);
     const policy = new Policy({
@@ -417,7 +417,7 @@ export class Service {
 
   readonly #originOf = ({ user }: Principal): RequestOrigin => ({
     user,
-    epochMs: Math.max(0, Math.floor(this.#clock.wallMs()) - this.logTimeMs),
+    epochMs: this.#requestClock.epochMs,
     isLeader: this.#replica.isLeader,
   });
 

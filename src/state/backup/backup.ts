@@ -1,12 +1,21 @@
 import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
+import { savedOffsets } from '../clock.ts';
 import { encodeBlock, entryBytes, type BackupEntry } from './backup-block.ts';
 import { decodeLease, leaseKey } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY } from '../settings.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
-import { changeRecord, recordExpiresAtMs, recordLease, recordVersion } from '../keys/records.ts';
+import {
+  changeRecord,
+  recordExpiresAtMs,
+  recordLease,
+  recordTimeBase,
+  recordVersion,
+  timeBase,
+  type TimeOffsets,
+} from '../keys/records.ts';
 import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from '../state-header.ts';
@@ -27,6 +36,8 @@ export interface BackupFacts {
   readonly keys: number;
   /** The log time that the expiry times in the backup are relative to. */
   readonly logTimeMs: number;
+  /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
+  readonly wallTimeMs?: number;
 }
 
 /** Reads the user data of a saved state block by block, as of the moment when the state was saved. */
@@ -41,7 +52,13 @@ export class StateBackup {
     const state = held.read(withValues);
     if (held.read(() => isHalfRestored(state))) throw halfRestored();
     const { version, keyCount } = held.read(() => loadHeader(state));
-    this.facts = { version, keys: keyCount, logTimeMs: stampMs };
+    const epochMs = held.read(() => savedOffsets(state))[timeBase.wall];
+    this.facts = {
+      version,
+      keys: keyCount,
+      logTimeMs: stampMs,
+      ...(epochMs !== 0 && { wallTimeMs: stampMs + epochMs }),
+    };
     this.#entries = takenEntries(state, stampMs);
   }
 
@@ -76,9 +93,10 @@ export class StateBackup {
 function* takenEntries(state: SavedState, stampMs: number): Generator<Step, undefined> {
   const { flushedThrough } = loadHeader(state);
   const tombstones = savedTombstones(state);
+  const offsets = savedOffsets(state);
   for (const entry of state.range(prefixRange(namespaces.record))) {
     const isDeleted = isHiddenBy(tombstones, entry[0].slice(1), entry[1]);
-    const live = isDeleted ? null : liveRecord(state, entry, flushedThrough, stampMs);
+    const live = isDeleted ? null : liveRecord(state, entry, flushedThrough, stampMs, offsets);
     if (live === null) {
       yield entry[1].length;
       continue;
@@ -93,19 +111,24 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
   return undefined;
 }
 
-/** Returns null for a key that is flushed or expired but still stored. A leased key expires no later than its lease. */
+/**
+ * Returns null for a key that is flushed or expired but still stored. A leased key expires no later than its lease. All expiry times
+ * in a backup are in log time.
+ */
 function liveRecord(
   state: SavedState,
   [key, record]: readonly [StateKey, Uint8Array],
   flushedThrough: number,
   stampMs: number,
+  offsets: TimeOffsets,
 ): BackupEntry | null {
   if (recordVersion(record) < flushedThrough) return null;
-  const ownEndMs = recordExpiresAtMs(record) || Infinity;
+  const ownEndMs = recordExpiresAtMs(record, offsets) || Infinity;
   const lease = recordLease(record);
   const endMs = lease === 0 ? ownEndMs : Math.min(ownEndMs, leaseEndMs(state, lease));
   if (endMs <= stampMs) return null;
-  return [key, lease === 0 ? record : changeRecord(record, { expiresAtMs: endMs })];
+  const isUnchanged = lease === 0 && recordTimeBase(record) === timeBase.log;
+  return [key, isUnchanged ? record : changeRecord(record, { expiresAtMs: endMs })];
 }
 
 function leaseEndMs(state: SavedState, lease: number): number {

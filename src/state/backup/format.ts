@@ -53,9 +53,14 @@ export interface BackupHead {
   readonly version: number;
   /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;
+  /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
+  readonly wallTimeMs?: number | undefined;
   /** The kvraft version that wrote the backup. */
   readonly program: string;
 }
+
+/** The wall-clock time from which the TTLs of the backup's Redis keys continue to run. */
+export const wallTimeOf = ({ wallTimeMs, takenAt }: BackupHead): number => wallTimeMs ?? Date.parse(takenAt);
 
 const compressed = promisify(brotliCompress);
 const decompressed = promisify(brotliDecompress);

@@ -18,9 +18,9 @@ import {
   encodeRecord,
   hasHistory,
   isWhole,
-  recordExpiresAtMs,
   recordLease,
   recordVersion,
+  storedExpiryMs,
 } from '../keys/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
@@ -28,6 +28,7 @@ import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../redis/pages.ts
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
 import type { Reply, RestoreReply } from '../../api/replies.ts';
+import { databaseOf } from '../../api/redis/request.ts';
 import type { StateHash } from '../state-hash.ts';
 
 /** The error for reads and writes during a restore. */
@@ -57,6 +58,8 @@ interface RestoreState {
   readonly next: number;
   /** How far this cluster's log time is ahead of the backup's. */
   readonly shiftMs: number;
+  /** The age of the backup, which counts against the TTLs of Redis keys. From release 4. */
+  readonly ageMs?: number;
   /** Whether users and roles are restored. A cluster that has its own keeps them. */
   readonly takesAccess: boolean;
   /** Whether quotas are restored. A cluster that has its own keeps them. */
@@ -140,7 +143,7 @@ export class Restore {
   }
 
   #begin(
-    { backup, attempt, version, logTimeMs }: Extract<RestoreCommand, { command: 'restore-begin' }>,
+    { backup, attempt, version, logTimeMs, takenAtMs }: Extract<RestoreCommand, { command: 'restore-begin' }>,
     stampMs: number,
   ): RestoreReply {
     const { keys, removal, access, quotas, redis, raiseIds } = this.#parts;
@@ -162,9 +165,11 @@ export class Restore {
     keys.restart(version);
     if (redis.isOn) redis.turnOn(keys.state, []);
     raiseIds(version);
+    const nowMs = stampMs + (keys.clock.epochMs ?? 0);
     this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
       ...{ takesAccess: access.isEmpty, takesQuotas: quotas.isEmpty, access: null },
+      ...(takenAtMs !== undefined && { ageMs: Math.max(0, nowMs - takenAtMs) }),
     };
     return this.#reply();
   }
@@ -259,14 +264,21 @@ export class Restore {
     if (takesQuotas && quota !== null) this.#parts.quotas.change(quota, stampMs);
   }
 
-  #restoreRecord(key: string, stored: Uint8Array, { shiftMs }: RestoreState, stampMs: number): void {
+  #restoreRecord(
+    key: string,
+    stored: Uint8Array,
+    { shiftMs, ageMs = 0 }: RestoreState,
+    stampMs: number,
+  ): void {
     const { keys } = this.#parts;
-    const storedEndMs = recordExpiresAtMs(stored);
-    const endMs = storedEndMs === 0 ? 0 : storedEndMs + shiftMs;
+    const storedEndMs = storedExpiryMs(stored);
+    const lostMs = databaseOf(key) === null ? 0 : ageMs;
+    const endMs = storedEndMs === 0 ? 0 : storedEndMs + shiftMs - lostMs;
     const id = collectionId(stored);
     const pages = id === 0 ? null : this.#pages(id);
-    // The key has expired during the restore.
-    if (endMs !== 0 && endMs <= stampMs) return pages?.discard(id, Infinity);
+    // The key has expired since the backup, or during the restore.
+    if ((endMs !== 0 || (storedEndMs !== 0 && lostMs > 0)) && endMs <= stampMs)
+      return pages?.discard(id, Infinity);
     const isReady = endMs === 0 && hasHistory(stored);
     const record = isReady ? stored : changeRecord(stored, { expiresAtMs: endMs });
     if (recordLease(record) === 0) return keys.restore(key, record);

@@ -24,7 +24,7 @@ export const entryType = {
   announcement: 7,
   announcedDelete: 8,
   announcedExpire: 9,
-  /** The range tombstones changed. */
+  /** The range tombstones or the cluster's clock changed. */
   note: 10,
 } as const;
 

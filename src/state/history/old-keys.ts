@@ -1,11 +1,12 @@
 import { KvraftError } from '../../base/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
+import type { ClusterClock } from '../clock.ts';
 import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases/leases.ts';
 import { namespaces } from '../namespaces.ts';
 import { type RangePage, type RangeQuery, takePage } from '../keys/range.ts';
 import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../keys/range-tombstones.ts';
-import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from '../keys/records.ts';
+import { isExpiredAt, recordKey, recordLease, recordVersion, type TimeOffsets } from '../keys/records.ts';
 import type { LazyValues } from '../values/value-storage.ts';
 import type { History } from './history.ts';
 import type { Moment } from './moment.ts';
@@ -14,6 +15,7 @@ export interface HistoryParts {
   readonly storage: LazyValues;
   readonly history: History;
   readonly leases: Pick<Leases, 'endsAtMs'>;
+  readonly clock: Pick<ClusterClock, 'at'>;
   readonly tombstones: Pick<RangeTombstones, 'at'>;
 }
 
@@ -47,6 +49,7 @@ export class OldKeys {
   readonly #parts: HistoryParts;
   readonly #moment: Moment;
   #tombstones: readonly RangeTombstone[] | null = null;
+  #offsets: TimeOffsets | null = null;
   /** Caches the last lease, because neighbouring keys often share one. */
   #lease = { id: 0, isAlive: true };
 
@@ -102,8 +105,8 @@ export class OldKeys {
   }
 
   #isVisible(record: Uint8Array, key: string): boolean {
-    const expiresAtMs = recordExpiresAtMs(record);
-    return (expiresAtMs === 0 || expiresAtMs > this.#moment.goneThroughMs) && !this.#isDeleted(record, key);
+    this.#offsets ??= this.#parts.clock.at(this.#moment);
+    return !isExpiredAt(record, this.#moment.goneThroughMs, this.#offsets) && !this.#isDeleted(record, key);
   }
 
   /** True if a flush, a range tombstone or the end of its lease had hidden the record. */

@@ -8,6 +8,7 @@
 import { assert } from '../../base/assert.ts';
 import { supports } from '../../base/releases.ts';
 import type { KeySpace } from './key-space.ts';
+import { timeBase, type TimeOffsets } from './records.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { KvOptions } from '../options.ts';
 import { removedBytes } from '../redis/pages.ts';
@@ -86,6 +87,22 @@ export class AtomicRemoval {
     const expired = keys.expiry.dueAfter(goneThroughMs, stampMs, limit).map(({ key }) => key);
     keys.expire(stampMs);
     this.#remove(leases, expired, canAnnounce);
+  }
+
+  /**
+   * Changes the cluster's clock, and makes the keys disappear that have expired by the new time. The wall clock is not set back while
+   * expired keys with an absolute time are still stored, because they would reappear. The leader then tries again.
+   */
+  moveClock(offsets: TimeOffsets, stampMs: number): void {
+    const keys = this.#keys;
+    this.expire(stampMs);
+    const isBack = offsets[timeBase.wall] < keys.clock.offsets[timeBase.wall];
+    if (isBack && keys.expiry.hasWallClockBacklog(stampMs)) return;
+    const limit = this.#options.eagerKeysMax + 1;
+    const expired = keys.expiry.dueAfter(stampMs, stampMs, limit, offsets).map(({ key }) => key);
+    keys.clock.set(offsets);
+    if (isBack) keys.expiry.reset();
+    if (expired.length > 0) this.#remove([], expired, false);
   }
 
   /** Call before a write at `stampMs`, which would otherwise remove only the expired lease's keys that it meets. */

@@ -93,7 +93,7 @@ const timeOf = (entry: StateKey | null): number | null =>
 export const expiryKey = (atMs: number, key: string, namespace: StateKey = namespaces.expiry): StateKey =>
   namespace + sortableNumber(atMs) + key;
 
-const parseExpiryKey = (entry: StateKey): Due => ({
+export const parseExpiryKey = (entry: StateKey): Due => ({
   atMs: parseSortableNumber(entry, 1),
   key: entry.slice(SUBJECT_AT),
 });

@@ -5,9 +5,10 @@ import type { StateKey } from '../../replication/store/store.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { ChangeLog } from '../legacy/change-log.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../change-event.ts';
+import type { ClusterClock } from '../clock.ts';
 import type { History } from '../history/history.ts';
-import { ExpiryIndex } from './expiry.ts';
 import { HiddenRanges, type ScannedKey } from './hidden-ranges.ts';
+import { KeyExpiry } from './key-expiry.ts';
 import { member, type Leases } from '../leases/leases.ts';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
@@ -16,11 +17,12 @@ import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import {
   hasHistory,
+  isExpiredAt,
   nameTransaction,
-  recordExpiresAtMs,
   recordKey,
   recordLease,
   recordVersion,
+  storedExpiryMs,
 } from './records.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { RedisState } from '../redis/state.ts';
@@ -58,6 +60,7 @@ interface KeySpaceParts {
   readonly hash: StateHash;
   readonly changes: ChangeLog;
   readonly history: History;
+  readonly clock: ClusterClock;
   readonly leases: Leases;
   readonly quotas: Quotas;
   readonly redis: RedisState;
@@ -86,7 +89,8 @@ export class KeySpace {
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   readonly #hidden = new HiddenRanges();
-  readonly expiry: ExpiryIndex;
+  readonly clock: ClusterClock;
+  readonly expiry: KeyExpiry;
   readonly tombstones: RangeTombstones;
   #version = 0;
   #count = 0;
@@ -106,7 +110,18 @@ export class KeySpace {
   #lastKey = '';
   #lastRecordKey = recordKey('');
 
-  constructor({ storage, hash, changes, history, leases, quotas, redis, release, onChange }: KeySpaceParts) {
+  constructor({
+    storage,
+    hash,
+    changes,
+    history,
+    clock,
+    leases,
+    quotas,
+    redis,
+    release,
+    onChange,
+  }: KeySpaceParts) {
     this.#storage = storage;
     this.#hash = hash;
     this.#changes = changes;
@@ -119,7 +134,8 @@ export class KeySpace {
     this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax, (version) =>
       version === this.#version && this.#skipsHidden ? this.#hidden : null,
     );
-    this.expiry = new ExpiryIndex(storage);
+    this.clock = clock;
+    this.expiry = new KeyExpiry(storage, clock);
     this.tombstones = new RangeTombstones(storage, hash, history);
   }
 
@@ -281,10 +297,10 @@ export class KeySpace {
     const goneThroughMs = this.#goneThroughMs;
     const endedLeases = this.#leases.endedBy(goneThroughMs);
     const tombstones = this.tombstones.list;
+    const { offsets } = this.clock;
     return this.#pinned.pin(this.#version, (record, key) => {
       if (recordVersion(record) < flushedThrough || isHiddenBy(tombstones, key, record)) return false;
-      const expiresAtMs = recordExpiresAtMs(record);
-      return (expiresAtMs === 0 || expiresAtMs > goneThroughMs) && !endedLeases.has(recordLease(record));
+      return !isExpiredAt(record, goneThroughMs, offsets) && !endedLeases.has(recordLease(record));
     });
   }
 
@@ -447,8 +463,7 @@ export class KeySpace {
 
   /** True if the record or its lease has expired by `stampMs`, or the lease was revoked. */
   #isDue(record: Uint8Array, stampMs: number): boolean {
-    const expiresAtMs = recordExpiresAtMs(record);
-    if (expiresAtMs !== 0 && expiresAtMs <= stampMs) return true;
+    if (isExpiredAt(record, stampMs, this.clock.offsets)) return true;
     const lease = recordLease(record);
     return lease !== 0 && !this.#leases.isAlive(lease, stampMs);
   }
@@ -479,15 +494,10 @@ export class KeySpace {
 
   #replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined, isLock = false): void {
     if (this.#pinned.count > 0) this.#pinned.changes(key, old);
-    const fromMs = old === undefined ? 0 : recordExpiresAtMs(old);
-    const toMs = record === undefined ? 0 : recordExpiresAtMs(record);
-    if (fromMs !== toMs) {
-      this.hasNewDeadlines = true;
-      if (fromMs !== 0) this.expiry.remove(fromMs, key);
-      if (toMs !== 0) this.expiry.add(toMs, key);
-    }
+    if (record !== undefined) this.expiry.chooseBase(key, record);
+    if (this.expiry.replace(key, old, record)) this.hasNewDeadlines = true;
     const lease = record === undefined ? 0 : recordLease(record);
-    if (toMs !== 0 || lease !== 0) this.expiringWrites++;
+    if (lease !== 0 || (record !== undefined && storedExpiryMs(record) !== 0)) this.expiringWrites++;
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);

@@ -4,7 +4,8 @@
  *
  *            short               long
  *     0      version             version            u64   (to 2^53 − 1)
- *     8      created             expiresAtMs        u64   log time, 0: never
+ *     8      created             expiresAtMs        u56   0: never
+ *    15                          time base          u8    of `expiresAtMs`: see `timeBase`
  *    16      changes             lease              u56   0: none
  *    23      marks               marks              u8    see `mark`; the highest two bits: see `FORM`
  *    24      flags               flags              u32
@@ -39,7 +40,7 @@ const VALUE_CRC = 28;
 const SHORT_HEADER_BYTES = 32;
 const LONG_HEADER_BYTES = 56;
 const SHORT = { created: 8, changes: 16 } as const;
-const LONG = { expiresAtMs: 8, lease: 16, created: 32, changes: 40, modified: 48 } as const;
+const LONG = { expiresAtMs: 8, timeBase: 15, lease: 16, created: 32, changes: 40, modified: 48 } as const;
 
 /** The bits in the marks byte that give the header format. A release 1 record has neither. */
 const FORM = { short: 0x40, long: 0x80 } as const;
@@ -58,6 +59,23 @@ export const mark = {
   won: 2,
 } as const;
 
+/** The clocks that an expiry time can refer to. See docs/adr/0041-one-clock.md. */
+export const timeBase = {
+  /** Log time, which stands still while the cluster is down. */
+  log: 0,
+  /** Log time plus all downtime. For the relative TTLs of Redis keys. */
+  elapsed: 1,
+  /** The cluster's wall clock. For the absolute expiry times of Redis keys. */
+  wall: 2,
+} as const;
+
+export type TimeBase = (typeof timeBase)[keyof typeof timeBase];
+
+/** How far each time base is ahead of log time. */
+export type TimeOffsets = readonly [log: 0, elapsedMs: number, wallMs: number];
+
+export const NO_OFFSETS: TimeOffsets = [0, 0, 0];
+
 /** The position of a record in the history of its key and of the store. */
 export interface KeyHistory {
   /** The version of the transaction that created the key. */
@@ -72,8 +90,10 @@ export interface KeyHistory {
 export interface RecordView {
   readonly version: number;
   readonly flags: number;
-  /** The log time at which the key expires, or 0 for never. */
+  /** The time at which the key expires, or 0 for never. */
   readonly expiresAtMs: number;
+  /** The clock of `expiresAtMs`. Absent for log time. */
+  readonly timeBase?: TimeBase;
   /** The lease id, or 0 for none. */
   readonly lease: number;
   /** Bits of `mark`. Absent if none is set. */
@@ -153,13 +173,14 @@ export function appendToRecord(
   return longer;
 }
 
-/** Returns the record with the same value and the given fields changed. */
+/** Returns the record with the same value and the given fields changed. A new `expiresAtMs` is in log time by default. */
 export function changeRecord(
   record: Uint8Array,
   changes: Partial<Omit<RecordView, 'value'>>,
   recordOptions = ALONE,
 ): Uint8Array {
-  const view = { ...decodeRecord(record), ...changes };
+  const base = changes.expiresAtMs === undefined ? recordTimeBase(record) : timeBase.log;
+  const view = { ...decodeRecord(record), timeBase: base, ...changes };
   const value = rawValue(record);
   const changed = makeRecord(view, value.length, readUint32(record, VALUE_CRC), record, recordOptions);
   changed.set(value, changed.length - value.length);
@@ -173,7 +194,7 @@ function addMarks(record: Uint8Array, bits: number): void {
 
 /** Allocates a record with space for its value, and writes the header. */
 function makeRecord(
-  { version, flags, expiresAtMs, lease, marks = 0 }: RecordView,
+  { version, flags, expiresAtMs, timeBase: base = timeBase.log, lease, marks = 0 }: RecordView,
   length: number,
   valueCrc: number,
   old: Uint8Array | undefined,
@@ -193,6 +214,7 @@ function makeRecord(
   writeUint32(record, FLAGS, flags);
   writeUint32(record, VALUE_CRC, valueCrc);
   if (isLong) {
+    record[LONG.timeBase] = base;
     writeUint53(record, LONG.created, created);
     writeUint53(record, LONG.changes, changes);
     writeUint53(record, LONG.modified, modified);
@@ -209,6 +231,13 @@ export function nameTransaction(record: Uint8Array, after: number, version: numb
   if (readUint53(record, LONG.created) > after) writeUint53(record, LONG.created, version);
 }
 
+/** Converts the expiry of a new record from log time to another time base, in place. */
+export function rebaseExpiry(record: Uint8Array, base: TimeBase, offsets: TimeOffsets): void {
+  const atMs = Math.min(storedExpiryMs(record) + offsets[base], Number.MAX_SAFE_INTEGER);
+  writeUint53(record, LONG.expiresAtMs, atMs);
+  record[LONG.timeBase] = base;
+}
+
 const NO_VALUE = new Uint8Array(0);
 
 /** With `keysOnly`, the value is empty and is not read. */
@@ -216,7 +245,7 @@ export function decodeRecord(record: Uint8Array, keysOnly = false): RecordView {
   const view = {
     version: recordVersion(record),
     flags: recordFlags(record),
-    expiresAtMs: recordExpiresAtMs(record),
+    expiresAtMs: storedExpiryMs(record),
     lease: recordLease(record),
     value: keysOnly ? NO_VALUE : recordValue(record),
   };
@@ -224,10 +253,16 @@ export function decodeRecord(record: Uint8Array, keysOnly = false): RecordView {
 }
 
 function withMarks(view: RecordView, record: Uint8Array): RecordView {
-  if (((record[MARKS] ?? 0) & ~FORM_BITS) === 0) return view;
+  const base = recordTimeBase(record);
+  if (((record[MARKS] ?? 0) & ~FORM_BITS) === 0 && base === timeBase.log) return view;
   const marks = recordMarks(record);
   const collection = collectionType(record);
-  return { ...view, ...(marks !== 0 && { marks }), ...(collection !== undefined && { collection }) };
+  return {
+    ...view,
+    ...(marks !== 0 && { marks }),
+    ...(collection !== undefined && { collection }),
+    ...(base !== timeBase.log && { timeBase: base }),
+  };
 }
 
 export function decodeWithHistory(record: Uint8Array, keysOnly = false): RecordView {
@@ -243,8 +278,26 @@ export const headerBytes = (record: Uint8Array): number =>
 
 export const recordVersion = (record: Uint8Array): number => readUint53(record, 0);
 
-export const recordExpiresAtMs = (record: Uint8Array): number =>
-  formOf(record) === FORM.short ? 0 : readUint53(record, LONG.expiresAtMs);
+/** The time at which the key expires, in the record's own time base, or 0 for never. */
+export const storedExpiryMs = (record: Uint8Array): number =>
+  formOf(record) === FORM.short ? 0 : readSevenBytes(record, LONG.expiresAtMs);
+
+export const recordTimeBase = (record: Uint8Array): TimeBase =>
+  formOf(record) === FORM.long ? (record[LONG.timeBase] as TimeBase) : timeBase.log;
+
+/** Converts an expiry time to log time. A time before log time began becomes 1, because 0 means never. */
+export const inLogTime = (atMs: number, base: TimeBase, offsets: TimeOffsets): number =>
+  atMs === 0 ? 0 : Math.max(1, atMs - offsets[base]);
+
+/** The log time at which the key expires, or 0 for never. */
+export const recordExpiresAtMs = (record: Uint8Array, offsets: TimeOffsets): number =>
+  inLogTime(storedExpiryMs(record), recordTimeBase(record), offsets);
+
+/** True if the key's own TTL has ended by this log time. */
+export function isExpiredAt(record: Uint8Array, stampMs: number, offsets: TimeOffsets): boolean {
+  const atMs = storedExpiryMs(record);
+  return atMs !== 0 && atMs <= stampMs + offsets[recordTimeBase(record)];
+}
 
 export const recordLease = (record: Uint8Array): number =>
   formOf(record) === FORM.short ? 0 : readSevenBytes(record, LONG.lease);
@@ -314,7 +367,7 @@ function changesOf(record: Uint8Array): number {
 const modifiedBy = (record: Uint8Array): number =>
   formOf(record) === FORM.long ? readUint53(record, LONG.modified) : recordVersion(record);
 
-/** Reads a u56. The eighth byte holds the marks. */
+/** Reads a u56. The eighth byte belongs to another field. */
 const readSevenBytes = (record: Uint8Array, at: number): number =>
   readUint32(record, at) + (readUint32(record, at + 4) & 0xff_ffff) * 2 ** 32;
 

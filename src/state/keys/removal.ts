@@ -4,7 +4,7 @@ import type { Leases } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
-import { recordExpiresAtMs, recordKey, recordLease, recordVersion } from './records.ts';
+import { recordKey, recordLease, recordVersion, storedExpiryMs } from './records.ts';
 import { removedBytes } from '../redis/pages.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
@@ -132,10 +132,7 @@ export class Removal {
     for (const { atMs, key } of this.#keys.expiry.due(this.#keys.goneThroughMs, budget.keys)) {
       if (isUsedUp(budget)) return;
       const record = this.#keys.stored(key);
-      assert(
-        record !== undefined && recordExpiresAtMs(record) === atMs,
-        'the expiry index matches the records',
-      );
+      assert(record !== undefined && storedExpiryMs(record) === atMs, 'the expiry index matches the records');
       this.#end(key, record, budget);
     }
   }

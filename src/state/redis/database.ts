@@ -7,7 +7,7 @@ import { createPrng, type Prng } from '../../base/prng.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
-import type { CollectionType } from '../keys/records.ts';
+import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
@@ -37,6 +37,8 @@ export interface Slot {
   cached: Collection | undefined;
   /** In log time; 0 for never. */
   expiresAtMs: number;
+  /** True if the expiry was given as a wall-clock time, and so follows the wall clock when that is set. */
+  isAbsolute: boolean;
   /** Set through other protocols, and kept until the key is overwritten. */
   flags: number;
   lease: number;
@@ -58,6 +60,7 @@ export interface Context {
   readonly stampMs: number;
   /** The wall-clock time at log time 0. */
   readonly epochMs: number;
+  readonly offsets: TimeOffsets;
   readonly valueBytesMax: number;
   /** Null if everything is allowed. */
   readonly permissions: Permissions | null;
@@ -283,13 +286,19 @@ export class Database {
     return expiresAtMs === 0 ? null : expiresAtMs + this.context.epochMs;
   }
 
+  /** See `Slot.isAbsolute`. */
+  hasAbsoluteExpiry(key: string): boolean {
+    return this.#slot(key).isAbsolute;
+  }
+
   /** Sets the wall-clock time at which an existing key expires. */
-  setExpiry(key: string, atMs: number | null): void {
+  setExpiry(key: string, atMs: number | null, isAbsolute = false): void {
     const { epochMs } = this.context;
     const slot = this.#slot(key);
     // The record is rewritten from the decoded value.
     this.#decoded(slot);
     slot.expiresAtMs = atMs === null ? 0 : Math.max(1, Math.min(atMs, Number.MAX_SAFE_INTEGER) - epochMs);
+    slot.isAbsolute = isAbsolute;
     slot.isChanged = true;
   }
 
@@ -440,7 +449,11 @@ export class Database {
       const stored = this.prefix + key;
       known.set(
         key,
-        (slot = slotOf(stored, this.isFlushed(stored) ? undefined : this.context.record(stored))),
+        (slot = slotOf(
+          stored,
+          this.isFlushed(stored) ? undefined : this.context.record(stored),
+          this.context.offsets,
+        )),
       );
     }
     this.work.hold(OVERHEAD_BYTES.key + key.length);
@@ -459,14 +472,15 @@ export class Database {
   }
 }
 
-const slotOf = (key: string, record: Uint8Array | undefined): Slot => ({
+const slotOf = (key: string, record: Uint8Array | undefined, offsets: TimeOffsets): Slot => ({
   key,
   usedBy: null,
   record,
   type: record === undefined ? null : (collectionType(record) ?? 'string'),
   value: undefined,
   cached: undefined,
-  expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record),
+  expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record, offsets),
+  isAbsolute: record !== undefined && recordTimeBase(record) === timeBase.wall,
   flags: record === undefined ? 0 : recordFlags(record),
   lease: record === undefined ? 0 : recordLease(record),
   isChanged: false,

@@ -406,8 +406,8 @@ test('keys that were stored before the first Redis request are counted', () => {
   assert.equal(redis.call('dbsize'), 2);
 });
 
-test('wall-clock time follows the leader, and a follower only after an outage', () => {
-  const redis = new Redis();
+test('at release 3, wall-clock time follows the leader, and a follower only if it differs much', () => {
+  const redis = new Redis({}, 3);
   const timeFrom = (aheadMs: number, isLeader: boolean): number => {
     const origin = { user: '', epochMs: EPOCH_MS + aheadMs, isLeader };
     const [seconds, micros] = replyOf(redis.send({ commands: [['time']], origin })) as string[];

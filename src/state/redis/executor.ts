@@ -4,6 +4,7 @@ import { supports } from '../../base/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
+import type { ClusterClock } from '../clock.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
@@ -14,7 +15,9 @@ import {
   collectionId,
   collectionType,
   encodeRecord,
+  rebaseExpiry,
   recordVersion,
+  timeBase,
   type CollectionType,
 } from '../keys/records.ts';
 import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts';
@@ -53,6 +56,7 @@ interface ExecutorParts {
   readonly txn: Txn;
   readonly keys: KeySpace;
   readonly state: RedisState;
+  readonly clock: ClusterClock;
   readonly access: AccessView;
   readonly settings: Settings;
   readonly storage: StateStorage;
@@ -114,7 +118,7 @@ export class RedisExecutor {
    * - `quota-exceeded` or `deferred`, without a reply: nothing was changed.
    */
   run(request: RedisRequest): OpResult {
-    const { txn, keys, state, access } = this.#parts;
+    const { txn, keys, state, clock, access } = this.#parts;
     const work = this.#work;
     if (work.isEntryFull) return failed('deferred');
     keys.turnOnRedis();
@@ -123,7 +127,7 @@ export class RedisExecutor {
       return runServerCommand(state.pubsub, commands[0], txn.stampMs, this.#parts.release())
         ? { status: 'ok', version: 0 }
         : failed('not-applied');
-    const epochMs = state.adoptEpoch(origin);
+    const epochMs = clock.epochMs ?? state.adoptEpoch(origin);
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
     const hasShortcuts = txn.options.hasRedisShortcuts || !work.ignoresCaches;
     work.begin(this.#parts.settings.values, commands);
@@ -138,6 +142,7 @@ export class RedisExecutor {
       hasQuotaWaivers: supports(this.#parts.release(), 'quotaWaivers'),
       stampMs: txn.stampMs,
       epochMs,
+      offsets: clock.offsets,
       release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
@@ -183,14 +188,15 @@ export class RedisExecutor {
     stampMs: number,
     permissions: Permissions | null,
   ): RedisAnswer {
-    const { state, txn } = this.#parts;
+    const { state, clock, txn } = this.#parts;
     const work = this.#newWork();
     work.begin(this.#parts.settings.values, request.commands);
     const context: Context = {
       state,
       work,
       stampMs,
-      epochMs: state.epochFor(origin),
+      epochMs: clock.epochMs ?? state.epochFor(origin),
+      offsets: clock.offsets,
       release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
@@ -288,7 +294,7 @@ export class RedisExecutor {
 
   /** Writes each changed key once, and then the pages, which nothing refers to before that. */
   #commit(db: Database | null, success: OpResult): OpResult {
-    const { txn, state } = this.#parts;
+    const { txn, state, clock } = this.#parts;
     const changed = db?.slots.filter(needsWrite) ?? [];
     const flushed = db?.flushed ?? [];
     txn.begin('steps', [], changed.length + flushed.length > 1);
@@ -299,6 +305,8 @@ export class RedisExecutor {
     for (const slot of changed) {
       const old = db?.isFlushed(slot.key) === true ? undefined : slot.record;
       slot.record = this.#recordOf(slot, old);
+      if (slot.isAbsolute && slot.expiresAtMs !== 0 && slot.record !== undefined && clock.epochMs !== null)
+        rebaseExpiry(slot.record, timeBase.wall, clock.offsets);
       if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
     const result = txn.commit(success, db?.context.hasQuotaWaivers === true ? db.quota.rule : 'enforced');

@@ -6,6 +6,7 @@ import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/access-change.ts';
 import { rangeOf } from '../access/permissions.ts';
+import { epochOfRequest } from '../legacy/request-clock.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
 import type { StateHash } from '../state-hash.ts';
@@ -21,19 +22,13 @@ const BUCKETS = 4_096;
 /** The pause between batches of discarded pages, in log time. */
 const REMOVAL_INTERVAL_MS = 20;
 
-/**
- * How far a server's idea of the epoch must be from the replicated one to replace it. A follower's is off by the delay of the leader's
- * messages, so it counts only after an outage, during which log time stood still.
- */
-const EPOCH_TOLERANCE_MS = { leader: 20, follower: 1_000 } as const;
-
 export class RedisState {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly pages: PageStore;
   /** True once the state is maintained. */
   isOn = false;
-  /** The wall-clock time at log time 0. It is replicated, so that TIME, EXPIREAT and stream ids are the same everywhere. */
+  /** The wall-clock time at log time 0 according to the requests, or 0. It counts only until the first clock command. */
   #epochMs = 0;
   #removalDueMs = 0;
   /** Records up to version `flushedThrough` may still be stored, but are not among the `keys`. */
@@ -71,10 +66,13 @@ export class RedisState {
     for (const [key, record] of records) this.#count(key, undefined, record);
   }
 
-  /** The epoch for a request from this origin. */
-  epochFor({ epochMs, isLeader }: RequestOrigin): number {
-    const toleranceMs = EPOCH_TOLERANCE_MS[isLeader ? 'leader' : 'follower'];
-    return epochMs !== 0 && Math.abs(epochMs - this.#epochMs) > toleranceMs ? epochMs : this.#epochMs;
+  get epochMs(): number {
+    return this.#epochMs;
+  }
+
+  /** The epoch for a request from this origin, before the first clock command. */
+  epochFor(origin: RequestOrigin): number {
+    return epochOfRequest(origin, this.#epochMs);
   }
 
   adoptEpoch(origin: RequestOrigin): number {

@@ -13,11 +13,12 @@ import {
   encodeRecord,
   isCollection,
   mark,
-  recordExpiresAtMs,
   recordFlags,
   recordMarks,
   recordValue,
+  recordTimeBase,
   recordVersion,
+  timeBase,
   typeMarks,
   valueBytes,
   type RecordView,
@@ -43,7 +44,7 @@ export function runCas(txn: Txn, op: ops.CasOp): OpResult {
   if (currentVersion === op.version) return put(txn, op.key, op);
   if (op.orOlder !== true || op.version > currentVersion) return failed('version-mismatch', currentVersion);
   const marks = recordMarks(current) | mark.stale;
-  return put(txn, op.key, { ...op, expiresAtMs: recordExpiresAtMs(current), marks });
+  return put(txn, op.key, { ...op, expiresAtMs: txn.expiresAtMs(current), marks });
 }
 
 export function runDelete(txn: Txn, op: ops.DeleteOp): OpResult {
@@ -163,11 +164,11 @@ export function runVisit(txn: Txn, op: ops.VisitOp): OpResult {
   return marks === 0 ? result : { ...result, marks };
 }
 
-function mayWin({ stampMs }: Txn, { recacheMs }: ops.VisitOp, current: Uint8Array): boolean {
+function mayWin(txn: Txn, { recacheMs }: ops.VisitOp, current: Uint8Array): boolean {
   if (recacheMs === null) return false;
   if ((recordMarks(current) & mark.stale) !== 0) return true;
-  const expiresAtMs = recordExpiresAtMs(current);
-  return expiresAtMs !== 0 && expiresAtMs - stampMs < recacheMs;
+  const expiresAtMs = txn.expiresAtMs(current);
+  return expiresAtMs !== 0 && expiresAtMs - txn.stampMs < recacheMs;
 }
 
 export function runInvalidate(txn: Txn, op: ops.InvalidateOp): OpResult {
@@ -236,11 +237,18 @@ const carrying = (result: OpResult, fields: Pick<OpResult, 'value' | 'flags' | '
   result.status === 'ok' ? { status: 'ok', version: result.version, ...fields } : result;
 
 /** The record with these changes and without marks. */
-const replaceValue = (
+function replaceValue(
   { recordOptions }: Txn,
   current: Uint8Array,
   changes: Pick<RecordView, 'version' | 'value'> & Partial<RecordView>,
-): Uint8Array => encodeRecord({ ...decodeRecord(current), marks: 0, ...changes }, current, recordOptions);
+): Uint8Array {
+  const base = changes.expiresAtMs === undefined ? recordTimeBase(current) : timeBase.log;
+  return encodeRecord(
+    { ...decodeRecord(current), marks: 0, timeBase: base, ...changes },
+    current,
+    recordOptions,
+  );
+}
 
 interface NewRecord {
   readonly value: Uint8Array;
@@ -277,4 +285,4 @@ function expiryOf({ stampMs }: Txn, ttlMs: number): number {
 
 /** A time to live of null keeps the record's expiry. */
 const nextExpiry = (txn: Txn, current: Uint8Array, ttlMs: number | null): number =>
-  ttlMs === null ? recordExpiresAtMs(current) : expiryOf(txn, ttlMs);
+  ttlMs === null ? txn.expiresAtMs(current) : expiryOf(txn, ttlMs);

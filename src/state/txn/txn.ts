@@ -16,7 +16,7 @@ import type { BatchCommand, KeyOp } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
 import type { QuotaRule, Quotas, RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
-import { permanentRecord, transientRecords, type RecordOptions } from '../keys/records.ts';
+import { permanentRecord, recordExpiresAtMs, transientRecords, type RecordOptions } from '../keys/records.ts';
 import { removedBytes } from '../redis/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
@@ -300,6 +300,11 @@ export class Txn {
       version,
       step: this.#steps - 1,
     });
+  }
+
+  /** The log time at which a record expires, or 0 for never. */
+  expiresAtMs(record: Uint8Array): number {
+    return recordExpiresAtMs(record, this.#keys.clock.offsets);
   }
 
   leaseName(lease: number): bigint {

@@ -15,6 +15,10 @@ export function describePeerMessage(from: number, to: number, message: PeerMessa
       return `${from}->${to} SnapshotAck ${message.failed ? 'failed' : message.next}`;
     case 'LogTime':
       return `${from}->${to} LogTime ${message.logTimeMs}`;
+    case 'ClockRequest':
+      return `${from}->${to} ClockRequest`;
+    case 'ClockResponse':
+      return `${from}->${to} ClockResponse ${message.wallMs}`;
     case 'Join':
       return `${from}->${to} Join`;
     case 'Ping':

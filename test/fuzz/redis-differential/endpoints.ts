@@ -227,6 +227,8 @@ export class MachineEndpoint implements Endpoint {
     this.#storage = new MemoryStorage();
     this.#open();
     this.#machine.upgrade(RELEASE, 0);
+    const reading = { epochMsMin: this.#epochMs, epochMsMax: this.#epochMs, isAfterDowntime: false };
+    this.#machine.apply(this.#machine.clockCommand(reading), this.#stampMs);
     const reply = this.#machine.apply(encodeCommand({ command: 'register' }), this.#stampMs);
     assert(reply.status === 'registered');
     this.#session = reply.session;

@@ -50,6 +50,15 @@ export const run = (machine: KvStateMachine, command: Command, stampMs: number):
 export const expire = (machine: KvStateMachine, stampMs: number): Reply =>
   machine.apply(machine.deadlineCommand(stampMs), stampMs);
 
+/** Applies the clock command of a leader whose voters all agree on this epoch. */
+export const setClock = (
+  machine: KvStateMachine,
+  epochMs: number,
+  stampMs: number,
+  isAfterDowntime = false,
+): Reply =>
+  run(machine, { command: 'clock', epochMsMin: epochMs, epochMsMax: epochMs, isAfterDowntime }, stampMs);
+
 export function register(machine: KvStateMachine, stampMs = 0): number {
   const reply = run(machine, { command: 'register' }, stampMs);
   assert(reply.status === 'registered');

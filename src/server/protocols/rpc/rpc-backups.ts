@@ -1,5 +1,6 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
+import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
@@ -74,7 +75,9 @@ export class RpcBackups {
       return call.fail(backup);
     }
     this.#open = { id: call.id, backup };
-    call.answer(encodeReply.backup(call.id, { backup: call.id, ...backup.facts }));
+    const { wallTimeMs: _wallTimeMs, ...olderFacts } = backup.facts;
+    const facts = this.#host.canRead(clientFeature.backupTime) ? backup.facts : olderFacts;
+    call.answer(encodeReply.backup(call.id, { backup: call.id, ...facts }));
   }
 
   #answer({ call, backup: id }: Next): void {

@@ -23,7 +23,7 @@ export function restore(service: KvService, principal: Principal, call: RpcCall,
     const message = `version ${version} is too high: the limit is ${limits.restoredVersionMax}`;
     return call.fail(new KvraftError('INVALID_ARGUMENT', message));
   }
-  service.submit(principal, commandOf(request), call.deadlineMs, (outcome) => {
+  service.submit(principal, commandOf(request, service.store.release), call.deadlineMs, (outcome) => {
     if (!outcome.ok) return call.fail(outcome.error);
     const reply = outcome.result;
     if (reply.status === 'restoring') call.answer(encodeReply.restore(call.id, reply));
@@ -32,15 +32,16 @@ export function restore(service: KvService, principal: Principal, call: RpcCall,
   });
 }
 
-function commandOf(request: Request): ManagingCommand {
+function commandOf(request: Request, release: number): ManagingCommand {
   switch (request.type) {
     case 'backup-taken':
       return { command: 'note-backup', takenAtMs: request.takenAtMs };
     case 'raise-versions':
       return { command: 'raise-versions', above: request.above };
     case 'restore-begin': {
-      const { type: command, ...fields } = request;
-      return { command, ...fields };
+      const { type: command, takenAtMs, ...fields } = request;
+      const hasTime = takenAtMs !== undefined && supports(release, 'clusterClock');
+      return hasTime ? { command, ...fields, takenAtMs } : { command, ...fields };
     }
     case 'restore-block': {
       const { type: command, ...fields } = request;

@@ -81,11 +81,12 @@ function dbsize(db: Database): Reply {
 function transfer(db: Database, from: string, index: number, to: string, isCopy: boolean): void {
   const value = db.value(from) ?? '';
   const expiry = db.expiry(from);
+  const isAbsolute = db.hasAbsoluteExpiry(from);
   if (!isCopy) db.delete(from, null);
   db.within(index, () => {
     db.delete(to, null);
     db.set(to, isCopy && typeof value !== 'string' ? value.copy() : value);
-    db.setExpiry(to, expiry);
+    db.setExpiry(to, expiry, isAbsolute);
   });
 }
 
@@ -161,15 +162,15 @@ function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply
     lt: capped < current,
   };
   if (!flags.every((flag) => holds[flag as keyof typeof holds])) return 0;
-  expireAt(db, key, atMs);
+  expireAt(db, key, atMs, baseMs === 0);
   return 1;
 }
 
 /** Sets the expiry of an existing key, or deletes it if the time has passed. */
-export function expireAt(db: Database, key: string, atMs: number): void {
+export function expireAt(db: Database, key: string, atMs: number, isAbsolute: boolean): void {
   if (atMs <= db.nowMs) db.delete(key, 'del');
   else {
-    db.setExpiry(key, atMs);
+    db.setExpiry(key, atMs, isAbsolute);
     db.notify('g', 'expire', key);
   }
 }

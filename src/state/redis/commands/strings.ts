@@ -74,6 +74,8 @@ interface SetOptions {
   readonly returnsOld: boolean;
   /** `keepttl`, `persist`, a wall-clock time, or empty. */
   readonly expiry: string | number;
+  /** True for EXAT and PXAT. */
+  readonly isAbsolute?: boolean;
 }
 
 const PLAIN: SetOptions = { when: '', returnsOld: false, expiry: '' };
@@ -95,7 +97,8 @@ function optionsOf(db: Database, args: Args, from: number, beforeExpiry = (): bo
     else syntaxError();
   }
   const isTimed = beforeExpiry() && amount !== undefined;
-  return { when, returnsOld, expiry: isTimed ? expiring(db, args[0], unit, amount).expiry : unit };
+  const expiry = isTimed ? expiring(db, args[0], unit, amount).expiry : unit;
+  return { when, returnsOld, expiry, isAbsolute: unit.endsWith('at') };
 }
 
 function expiring(db: Database, name: string, unit: string, text: string | undefined): SetOptions {
@@ -105,12 +108,13 @@ function expiring(db: Database, name: string, unit: string, text: string | undef
   return { when: '', returnsOld: false, expiry: atMs };
 }
 
-function set(db: Database, key: string, value: string, { when, returnsOld, expiry }: SetOptions): Reply {
+function set(db: Database, key: string, value: string, options: SetOptions): Reply {
+  const { when, returnsOld, expiry, isAbsolute = false } = options;
   const old = returnsOld ? (db.string(key) ?? null) : null;
   if (when !== '' && (db.typeOf(key) === null) !== (when === 'nx')) return old;
   db.set(key, value, expiry === 'keepttl');
   db.notify('$', 'set', key);
-  if (typeof expiry === 'number') expireAt(db, key, expiry);
+  if (typeof expiry === 'number') expireAt(db, key, expiry, isAbsolute);
   return returnsOld ? old : OK;
 }
 
@@ -140,9 +144,9 @@ function getdel(db: Database, [, key]: Args): Reply {
 
 function getex(db: Database, args: Args): Reply {
   const [, key] = args;
-  const { expiry } = optionsOf(db, args, 2, () => db.string(key) !== undefined);
+  const { expiry, isAbsolute = false } = optionsOf(db, args, 2, () => db.string(key) !== undefined);
   const value = db.string(key) ?? null;
-  if (typeof expiry === 'number') expireAt(db, key, expiry);
+  if (typeof expiry === 'number') expireAt(db, key, expiry, isAbsolute);
   else if (expiry === 'persist') persist(db, key);
   return value;
 }

@@ -235,7 +235,7 @@ function fill(
   prng: Prng,
   { ending, ended }: Filling,
 ): void {
-  const backup = { id, version: versionAfter(version, takenAtMs, nowMs), logTimeMs };
+  const backup = { id, version: versionAfter(version, takenAtMs, nowMs), logTimeMs, takenAtMs };
   const restorer = new Restorer(core, clock, STEP_MS_MAX, backup);
   restorer.begin(prng.uint32(), (begun) => {
     // Another client may have completed the restore and died before it got the response.

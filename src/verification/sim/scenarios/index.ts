@@ -1,3 +1,4 @@
+import { clockScenarios } from './clock-scenarios.ts';
 import { damageScenarios } from './damage-scenarios.ts';
 import { replicaRegressions } from './replica-regressions.ts';
 import { sessionTraps } from './session-traps.ts';
@@ -34,6 +35,7 @@ export const scenarios: readonly Scenario[] = [
   ...sessionTraps,
   ...replicaRegressions,
   ...redisScenarios,
+  ...clockScenarios,
 ];
 
 export { runScenario, type Scenario, type ScenarioResult } from './scenario.ts';

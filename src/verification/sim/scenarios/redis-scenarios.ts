@@ -16,7 +16,7 @@ const CLOSED = 'closed';
 const WAIT_MS_MAX = 20_000;
 
 /** A connection that a scenario controls. */
-class Connection {
+export class Connection {
   readonly #stage: Stage;
   readonly #client: RespClient;
   /** The replies and messages that have not been checked yet. */

@@ -132,7 +132,9 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     detail: fc.string({ maxLength: 1_000 }),
   }),
   Join: of<Of<'Join'>>('Join', {}),
-  LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint }),
+  LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint, isContinuous: bool }),
+  ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
+  ClockResponse: of<Of<'ClockResponse'>>('ClockResponse', { term: uint, logTimeMs: uint, wallMs: uint }),
   SnapshotChunk: of<Of<'SnapshotChunk'>>('SnapshotChunk', {
     transfer: uint,
     seq: uint,

@@ -29,6 +29,8 @@ export class TestService extends Service {
       replica: {
         leaderContact,
         isLeader: true,
+        hasCurrentLogTime: true,
+        onClockCheck: () => undefined,
         propose: (...proposal) =>
           replica.propose === undefined ? refuse(proposal[2]) : replica.propose(...proposal),
         holdState: (...hold) =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { textOf } from '#dist/base/byte-strings.js';
 import { RELEASE } from '#dist/base/releases.js';
-import { checkSaved, Client, expire, open, type Opened } from '../kv.ts';
+import { checkSaved, Client, expire, open, setClock, type Opened } from '../kv.ts';
 import { namespaces, prefixRange } from '#dist/state/namespaces.js';
 import type { Op } from '#dist/api/ops.js';
 import type { KvOptions } from '#dist/state/options.js';
@@ -23,6 +23,7 @@ export class Redis {
   constructor(options: Partial<KvOptions> = {}, release = RELEASE) {
     this.opened = open(options);
     this.opened.machine.upgrade(release, 0);
+    setClock(this.opened.machine, EPOCH_MS, 0);
     this.client = new Client(this.opened.machine);
   }
 

@@ -64,7 +64,7 @@ export class SnapshotStream implements Receiver<unknown> {
     if (backup instanceof KvraftError) return this.#stream.fail(backup);
     const { clock, cluster, service } = this.#backend;
     try {
-      const { version, logTimeMs } = backup.facts;
+      const { version, logTimeMs, wallTimeMs } = backup.facts;
       const takenAtMs = Math.floor(clock.wallMs());
       const writer = new BackupWriter((bytes) => this.#write(bytes), compressSerially);
       await writer.begin({
@@ -72,7 +72,7 @@ export class SnapshotStream implements Receiver<unknown> {
         clusterId: cluster.clusterId(),
         // oxlint-disable-next-line no-restricted-globals -- the clock has said the time
         takenAt: new Date(takenAtMs).toISOString(),
-        ...{ version, logTimeMs, program: cluster.program },
+        ...{ version, logTimeMs, wallTimeMs, program: cluster.program },
       });
       for (;;) {
         const refusal = service.check(this.#stream.principal, {

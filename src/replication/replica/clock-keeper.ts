@@ -1,0 +1,206 @@
+import type { Clock } from '../../base/clock.ts';
+import { supports } from '../../base/releases.ts';
+import type { StateMachine } from '../../base/state-machine.ts';
+import type { ClockRequest, ClockResponse, Transport } from '../net/transport.ts';
+import type { CoreNode } from '../raft/core-node.ts';
+import { serverOf, type MemberId } from '../raft/types.ts';
+import type { LogTime } from './log-time.ts';
+
+/** The cluster's clock is corrected once it is off by more than this. */
+const TOLERANCE_MS = 20;
+/** While requests wait, a quorum whose clocks are this close decides without the other voters. */
+const AGREEMENT_MS = 1_000;
+
+/** The members whose clocks count. */
+export interface ClockVoters {
+  readonly members: readonly MemberId[];
+  /** How many of them must be up for an entry to commit. */
+  readonly quorum: number;
+}
+
+export interface ClockKeeperParts {
+  readonly node: Pick<CoreNode, 'id' | 'role' | 'term' | 'appliedIndex'>;
+  readonly machine: Pick<StateMachine, 'epochMs' | 'clockCommand'>;
+  readonly transport: Pick<Transport, 'send' | 'connected'>;
+  readonly clock: Clock;
+  readonly identity: { readonly needs: { readonly release: number } };
+  readonly options: { readonly electionTimeoutMs: number };
+}
+
+export interface ClockKeeperHooks {
+  readonly logTime: LogTime;
+  readonly voters: () => ClockVoters;
+  /** Appends a command. Returns its index, or null if it was rejected. */
+  readonly append: (command: Uint8Array) => number | null;
+  /** Called at each check of a leader whose cluster version has no clock command. */
+  readonly onCheckWithoutCommand: () => void;
+}
+
+/** The range in which an epoch, the wall-clock time at log time 0, lies. A member's range is as wide as its round trip. */
+interface Epochs {
+  readonly epochMsMin: number;
+  readonly epochMsMax: number;
+}
+
+/** One survey of the voters' clocks. */
+interface Round {
+  /** In log time. */
+  readonly beganMs: number;
+  readonly answers: Map<MemberId, Epochs>;
+}
+
+/**
+ * Keeps the cluster's wall clock. The leader moves it with a clock command, but only as far as a majority of the voters' clocks
+ * confirm, so a minority of wrong clocks has no effect. See docs/adr/0041-one-clock.md.
+ *
+ * A leader whose log time may have stood still serves no request until it has appended such a command. The command counts the lost
+ * time as downtime, which shortens TTLs, so it must precede every TTL that this leader sets.
+ */
+export class ClockKeeper {
+  readonly #parts: ClockKeeperParts;
+  readonly #hooks: ClockKeeperHooks;
+  #round: Round | null = null;
+  /** The last check, on the monotonic clock. */
+  #checkedMs = -Infinity;
+  /** True if a member has connected since the last round began. Its clock may change the majority. */
+  #hasNewVoter = false;
+  /** The index of this leader's command that records the downtime, or 0. Reads must include it. */
+  downtimeIndex = 0;
+
+  constructor(parts: ClockKeeperParts, hooks: ClockKeeperHooks) {
+    this.#parts = parts;
+    this.#hooks = hooks;
+  }
+
+  /** True while this server leads, but must not serve requests yet. */
+  get isHolding(): boolean {
+    if (this.#hooks.logTime.isContinuous || this.downtimeIndex !== 0) return false;
+    return this.#parts.node.role === 'leader' && this.#hasCommand;
+  }
+
+  /** How far this server's wall clock is ahead of the cluster's, or null if that is unknown. */
+  get skewMs(): number | null {
+    const { epochMs = null } = this.#parts.machine;
+    return epochMs === null || !this.#hooks.logTime.isCurrent ? null : this.#ownEpochMs - epochMs;
+  }
+
+  onLeaderChange(): void {
+    this.#round = null;
+    this.#checkedMs = -Infinity;
+    this.downtimeIndex = 0;
+  }
+
+  onConnected(): void {
+    this.#hasNewVoter = true;
+    if (this.#round !== null) this.#ask(this.#round);
+  }
+
+  /** Starts the round for which requests are waiting. Call this in each turn. */
+  poll(): void {
+    if (this.#round === null && this.isHolding) this.#begin();
+  }
+
+  tick(nowMs: number): void {
+    const { node, options } = this.#parts;
+    if (node.role !== 'leader') return;
+    if (this.downtimeIndex !== 0 && node.appliedIndex >= this.downtimeIndex)
+      this.#hooks.logTime.isContinuous = true;
+    const isDue = nowMs - this.#checkedMs >= options.electionTimeoutMs;
+    if (isDue) this.#checkedMs = nowMs;
+    const round = this.#round;
+    if (round !== null) {
+      if (isDue || this.isHolding) this.#ask(round);
+      this.#decide(round);
+    } else if (!isDue) return;
+    else if (!this.#hasCommand) this.#hooks.onCheckWithoutCommand();
+    else if (this.#hasNewVoter || Math.abs(this.skewMs ?? 0) > TOLERANCE_MS) this.#begin();
+  }
+
+  onRequest(from: MemberId, { term, logTimeMs }: ClockRequest): void {
+    const wallMs = Math.max(0, Math.floor(this.#parts.clock.wallMs()));
+    this.#parts.transport.send(from, { type: 'ClockResponse', term, logTimeMs, wallMs });
+  }
+
+  onResponse(from: MemberId, { term, logTimeMs, wallMs }: ClockResponse): void {
+    const round = this.#round;
+    if (round === null || term !== this.#parts.node.term || logTimeMs < round.beganMs) return;
+    // The member read its clock at some time between the request and now.
+    round.answers.set(from, {
+      epochMsMin: wallMs - this.#hooks.logTime.nowMs(),
+      epochMsMax: wallMs - logTimeMs,
+    });
+    this.#decide(round);
+  }
+
+  get #hasCommand(): boolean {
+    const { machine, identity } = this.#parts;
+    return machine.clockCommand !== undefined && supports(identity.needs.release, 'clusterClock');
+  }
+
+  get #ownEpochMs(): number {
+    return Math.floor(this.#parts.clock.wallMs()) - this.#hooks.logTime.nowMs();
+  }
+
+  #begin(): void {
+    const round = { beganMs: this.#hooks.logTime.nowMs(), answers: new Map() };
+    this.#round = round;
+    this.#hasNewVoter = false;
+    this.#ask(round);
+    this.#decide(round);
+  }
+
+  #ask(round: Round): void {
+    const { node, transport } = this.#parts;
+    if (node.role !== 'leader') return;
+    const request = {
+      type: 'ClockRequest',
+      term: node.term,
+      logTimeMs: this.#hooks.logTime.nowMs(),
+    } as const;
+    for (const member of this.#silentIn(round)) transport.send(member, request);
+  }
+
+  #silentIn({ answers }: Round): MemberId[] {
+    return this.#hooks
+      .voters()
+      .members.filter((member) => member !== this.#parts.node.id && !answers.has(member));
+  }
+
+  /** Ends the round if it has enough answers, and appends a command if one is needed. */
+  #decide(round: Round): void {
+    const { node, machine, transport, options } = this.#parts;
+    const { members, quorum } = this.#hooks.voters();
+    const ownMs = this.#ownEpochMs;
+    round.answers.set(node.id, { epochMsMin: ownMs, epochMsMax: ownMs });
+    const answers = members.flatMap((member) => round.answers.get(member) ?? []);
+    if (node.role !== 'leader' || answers.length < quorum) return;
+    const epochs = majorityOf(answers, quorum, ownMs);
+    const { isHolding } = this;
+    const isAgreed = isHolding && answers.length > 1 && epochs.epochMsMax - epochs.epochMsMin <= AGREEMENT_MS;
+    const isLate = this.#hooks.logTime.nowMs() - round.beganMs >= options.electionTimeoutMs;
+    const expectsMore = this.#silentIn(round).some((member) => transport.connected(serverOf(member)));
+    if (expectsMore && !isAgreed && !isLate) return;
+    const currentMs = machine.epochMs ?? 0;
+    const isOff =
+      currentMs < epochs.epochMsMin - TOLERANCE_MS || currentMs > epochs.epochMsMax + TOLERANCE_MS;
+    const command =
+      isHolding || isOff ? machine.clockCommand?.({ ...epochs, isAfterDowntime: isHolding }) : undefined;
+    const index = command === undefined ? 0 : this.#hooks.append(command);
+    if (index === null) return;
+    this.#round = null;
+    if (isHolding) this.downtimeIndex = index;
+  }
+}
+
+/**
+ * The latest epoch that a majority of the clocks have reached, and the earliest that a majority have not passed. A bound that is near
+ * the leader's own epoch is replaced by it, because that has no network delay.
+ */
+function majorityOf(answers: readonly Epochs[], quorum: number, ownMs: number): Epochs {
+  const at = Math.max(quorum - 1, Math.floor(answers.length / 2));
+  const bound = (ms = ownMs): number => Math.max(0, Math.abs(ms - ownMs) <= TOLERANCE_MS ? ownMs : ms);
+  return {
+    epochMsMin: bound(answers.map(({ epochMsMin }) => epochMsMin).sort((a, b) => b - a)[at]),
+    epochMsMax: bound(answers.map(({ epochMsMax }) => epochMsMax).sort((a, b) => a - b)[at]),
+  };
+}

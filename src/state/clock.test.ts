@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { checkSaved, Client, expire, open, run, setClock } from '#test/support/state/kv.js';
+import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
+import { RELEASE } from '../base/releases.ts';
+import { encodeBlock } from './backup/backup-block.ts';
+import { encodeRecord, recordKey } from './keys/records.ts';
+
+const HOUR_MS = 3_600_000;
+const value = Buffer.from('x');
+
+const put = (key: string, ttlMs: number) =>
+  ({ op: 'set', when: 'always', key, value, flags: 0, ttlMs }) as const;
+
+/** Keys that expire in 10 seconds, in each time base. */
+function withKeys(options: ConstructorParameters<typeof Redis>[0] = {}): Redis {
+  const redis = new Redis(options);
+  redis.call('set', 'relative', 'x', 'px', 10_000);
+  redis.call('set', 'renamed', 'x', 'pxat', EPOCH_MS + 10_001);
+  redis.call('rename', 'renamed', 'absolute');
+  redis.client.do(1, put('config', 10_000));
+  redis.client.do(1, put('redis/0/put', 10_000));
+  return redis;
+}
+
+const ttls = (redis: Redis): unknown[] =>
+  ['relative', 'absolute', 'put'].map((key) => redis.call('pttl', key));
+
+test('downtime counts against the TTLs of Redis keys only, and earlier versions keep them', () => {
+  for (const eagerKeysMax of [1, 100]) {
+    const redis = withKeys({ eagerKeysMax });
+    const { machine } = redis.opened;
+    setClock(machine, EPOCH_MS + 4_000, 1, true);
+    assert.deepEqual(ttls(redis), [6_000, 6_000, 6_000]);
+    const { version } = machine;
+    setClock(machine, EPOCH_MS + HOUR_MS, 1, true);
+    assert(machine.version > version);
+    assert.equal(machine.get('redis/0/relative'), undefined);
+    assert.notEqual(machine.get('redis/0/relative', { at: version }), undefined);
+    assert.equal(machine.get('config')?.expiresAtMs, 10_001);
+    checkSaved(redis.opened);
+    redis.settle();
+    assert.equal(machine.keyCount, 1);
+  }
+});
+
+test('setting the clock moves absolute expiry times only, and requests cannot set it', () => {
+  const redis = withKeys();
+  const { machine } = redis.opened;
+  setClock(machine, EPOCH_MS - HOUR_MS, 1);
+  assert.deepEqual(ttls(redis), [10_000, HOUR_MS + 10_000, 10_000]);
+  assert.equal(redis.call('pexpiretime', 'absolute'), EPOCH_MS + 10_001);
+  setClock(machine, EPOCH_MS + HOUR_MS, 1);
+  assert.deepEqual(ttls(redis), [10_000, -2, 10_000]);
+  checkSaved(redis.opened);
+});
+
+test('setting the clock back revives no key', () => {
+  const redis = new Redis({ eagerKeysMax: 1 });
+  const { machine } = redis.opened;
+  for (const key of 'abcd') redis.call('set', key, 'x', 'pxat', EPOCH_MS + 1_000);
+  setClock(machine, EPOCH_MS + HOUR_MS, 1);
+  setClock(machine, EPOCH_MS, 1);
+  assert.equal(redis.call('exists', ...'abcd'), 0);
+  redis.settle();
+  setClock(machine, EPOCH_MS, redis.nowMs);
+  assert.equal(machine.epochMs, EPOCH_MS);
+});
+
+test('Redis keys from release 3 count downtime after the upgrade', () => {
+  const opened = open({ purgedRecordsMax: 2 });
+  const { machine } = opened;
+  machine.upgrade(3, 0);
+  const client = new Client(machine);
+  for (const key of ['config', ...[...'abcde'].map((name) => `redis/0/${name}`)])
+    client.do(1, put(key, 10_000));
+  assert.equal(setClock(machine, EPOCH_MS, 1).status, 'malformed');
+  machine.upgrade(RELEASE, 1);
+  setClock(machine, EPOCH_MS, 1, true);
+  expire(machine, 1);
+  assert.equal(machine.keyCount, 6);
+  setClock(machine, EPOCH_MS + HOUR_MS, 1, true);
+  for (let nowMs = 100; nowMs < 500; nowMs += 100) expire(machine, nowMs);
+  assert.equal(machine.keyCount, 1);
+  checkSaved(opened);
+});
+
+test('the age of a backup counts against the TTLs of its Redis keys only', () => {
+  const redis = new Redis();
+  const { machine } = redis.opened;
+  const backup = '0'.repeat(32);
+  const entry = (key: string, expiresAtMs: number) =>
+    [recordKey(key), encodeRecord({ version: 1, flags: 0, expiresAtMs, lease: 0, value })] as const;
+  const block = encodeBlock([entry('config', 5_000), entry('redis/0/a', 5_000), entry('redis/0/b', 9_000)]);
+  const takenAtMs = EPOCH_MS + 1 - 5_001;
+  run(machine, { command: 'restore-begin', backup, attempt: 1, version: 100, logTimeMs: 0, takenAtMs }, 1);
+  run(machine, { command: 'restore-block', backup, number: 0, block }, 1);
+  run(machine, { command: 'restore-end', backup, blocks: 1 }, 1);
+  assert.equal(machine.get('config')?.expiresAtMs, 5_001);
+  assert.deepEqual([redis.call('pttl', 'a'), redis.call('pexpiretime', 'b')], [-2, takenAtMs + 9_000]);
+});

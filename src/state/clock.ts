@@ -1,0 +1,78 @@
+import type { ClockReading } from '../base/state-machine.ts';
+import type { StateKey, StateStorage } from '../replication/store/store.ts';
+import type { History } from './history/history.ts';
+import type { Moment } from './history/moment.ts';
+import { NO_OFFSETS, type TimeOffsets } from './keys/records.ts';
+import { MetadataEntry, readMetadata } from './metadata.ts';
+import { namespaces } from './namespaces.ts';
+import type { StateHash } from './state-hash.ts';
+
+interface Saved {
+  /** The wall-clock time at log time 0. */
+  readonly epochMs: number;
+  /** The total time for which log time has stood still. */
+  readonly downtimeMs: number;
+  /** The store's version at the last change. */
+  readonly changedAt: number;
+}
+
+const NAME = 'clock';
+const STORAGE_KEY: StateKey = namespaces.machine + NAME;
+
+const offsetsOf = (saved: Saved | null): TimeOffsets =>
+  saved === null ? NO_OFFSETS : [0, saved.downtimeMs, saved.epochMs];
+
+export const savedOffsets = (state: Pick<StateStorage, 'get'>): TimeOffsets =>
+  offsetsOf(readMetadata<Saved>(state, NAME));
+
+/**
+ * The cluster's wall clock and its total downtime, both as offsets from log time. Only clock commands change them. From release 4;
+ * see docs/adr/0041-one-clock.md.
+ */
+export class ClusterClock {
+  readonly #storage: StateStorage;
+  readonly #history: History;
+  readonly #metadata: MetadataEntry<Saved>;
+  /** The tuple is replaced on every change, so a caller can keep it. */
+  offsets = NO_OFFSETS;
+
+  constructor(storage: StateStorage, hash: StateHash, history: History) {
+    this.#storage = storage;
+    this.#history = history;
+    this.#metadata = new MetadataEntry(storage, hash, NAME);
+  }
+
+  load(): void {
+    this.#metadata.load();
+    this.offsets = offsetsOf(this.#metadata.value);
+  }
+
+  /** The wall-clock time at log time 0, or null before the first clock command. */
+  get epochMs(): number | null {
+    return this.#metadata.value?.epochMs ?? null;
+  }
+
+  /** The offsets at a moment in the history. */
+  at(moment: Moment): TimeOffsets {
+    const isCurrent = moment.version > (this.#metadata.value?.changedAt ?? -1);
+    const before = isCurrent ? null : this.#history.find(STORAGE_KEY, moment);
+    return before === null
+      ? this.offsets
+      : savedOffsets({ get: () => (before.length === 0 ? undefined : before) });
+  }
+
+  /** The offsets after the smallest move from `fromMs`, the epoch so far, into the range of a reading. */
+  after({ epochMsMin, epochMsMax, isAfterDowntime }: ClockReading, fromMs: number): TimeOffsets {
+    const epochMs = Math.min(Math.max(fromMs, epochMsMin), epochMsMax);
+    // An epoch from before the first clock command may be that of one wrong clock, so it cannot measure downtime.
+    const lostMs = isAfterDowntime && this.epochMs !== null ? Math.max(0, epochMs - fromMs) : 0;
+    return [0, this.offsets[1] + lostMs, epochMs];
+  }
+
+  set(offsets: TimeOffsets): void {
+    const [, downtimeMs, epochMs] = offsets;
+    this.#history.append('note', STORAGE_KEY, this.#storage.get(STORAGE_KEY));
+    this.#metadata.value = { epochMs, downtimeMs, changedAt: this.#history.present.version };
+    this.offsets = offsets;
+  }
+}

@@ -1,0 +1,107 @@
+/** The clock that Redis commands see, while servers have wrong clocks. See docs/adr/0041-one-clock.md. */
+import { ClockClients } from '../redis/clock-clients.ts';
+import type { SimServer } from '../sim-server.ts';
+import { Connection } from './redis-scenarios.ts';
+import type { Scenario } from './scenario.ts';
+import type { Stage, StageOptions } from './stage.ts';
+
+const options: StageOptions = { servers: 3, mixesReleases: false };
+
+const HOUR_MS = 3_600_000;
+/** The offset of a correct wall clock from the scheduler's time. */
+const TRUE_OFFSET_MS = 1_000 * HOUR_MS;
+
+function setClocks(stage: Stage, servers: readonly SimServer[], offMs: () => number): void {
+  for (const { skew } of servers) skew.wallOffsetMs = TRUE_OFFSET_MS + offMs();
+  stage.say('clocks are set');
+}
+
+const anyError =
+  ({ prng }: Stage) =>
+  (): number =>
+    Math.round((prng.float() - 0.5) * 20 * HOUR_MS);
+
+function correctClocks(stage: Stage): void {
+  setClocks(stage, stage.servers, () => 0);
+  stage.until('the cluster has the time of its clocks', () =>
+    stage.servers.every(({ open }) => Math.abs(open?.replica.clockSkewMs ?? Infinity) < 50),
+  );
+}
+
+function stopAll(stage: Stage, downMs: number): void {
+  for (const server of stage.servers) server.crash();
+  stage.run(downMs);
+}
+
+/** Servers restart or are rebuilt, and the whole cluster stops, while the clock of one server jumps. */
+function oneWrongClock(stage: Stage): void {
+  const { prng, scheduler, servers, network, world } = stage;
+  const pick = (): SimServer => servers[prng.below(servers.length)] as SimServer;
+  correctClocks(stage);
+  const trueMs = (): number => scheduler.nowMs + TRUE_OFFSET_MS;
+  const clients = new ClockClients({ network, scheduler, world, servers, prng, trueMs });
+  const wrong = pick();
+  for (const fault of ['restart', 'rebuild', 'leader', 'all']) {
+    setClocks(stage, [wrong], anyError(stage));
+    const leader = stage.leader();
+    const server = fault === 'leader' ? leader : (stage.others(leader)[prng.below(2)] as SimServer);
+    if (fault === 'all') stopAll(stage, 100);
+    else server.crash();
+    stage.run(fault === 'all' ? 0 : 600);
+    if (fault === 'rebuild') stage.rebuild(server);
+    else for (const each of servers) if (!each.isUp) each.start();
+    stage.run(1_000);
+  }
+  clients.stop();
+  stage.expect(clients.locksTaken > 8, 'the locks expire and are taken again');
+}
+
+/** Every clock is wrong and jumps, and the leader changes. */
+function allClocksJump(stage: Stage): void {
+  const { prng, scheduler, servers, network, world } = stage;
+  stage.leader();
+  stage.run(500);
+  const clients = new ClockClients({ network, scheduler, world, servers, prng, trueMs: null });
+  for (let round = 0; round < 8; round++) {
+    setClocks(stage, servers, anyError(stage));
+    if (round % 2 === 0) stage.leader().open?.replica.handOver();
+    stage.run(350);
+  }
+  clients.stop();
+  stage.expect(clients.locksTaken > 3, 'the lock expires and is taken again');
+}
+
+function downtime(stage: Stage): void {
+  correctClocks(stage);
+  const atMs = Math.round(stage.scheduler.nowMs + TRUE_OFFSET_MS + 5_000);
+  new Connection(stage, stage.leader())
+    .send('set relative x ex 5', `set absolute x pxat ${atMs}`, 'set lasting x ex 60')
+    .gets('+OK', '+OK', '+OK');
+  stopAll(stage, 6_000);
+  setClocks(stage, [stage.server(stage.prng.below(3))], anyError(stage));
+  stage.startAll();
+  for (const server of stage.servers)
+    new Connection(stage, server).send('mget relative absolute lasting').gets([null, null, 'x']);
+}
+
+export const clockScenarios: readonly Scenario[] = [
+  {
+    name: 'RedisOneWrongClock',
+    about:
+      'Redis time is never in the future, and a lock has one holder, while one clock jumps and servers return',
+    options,
+    play: oneWrongClock,
+  },
+  {
+    name: 'RedisAllClocksJump',
+    about: 'no step of a clock and no change of leader shortens the TTL of a Redis lock',
+    options,
+    play: allClocksJump,
+  },
+  {
+    name: 'RedisDowntime',
+    about: 'downtime counts against the TTLs of Redis keys, but one wrong clock at start-up does not',
+    options,
+    play: downtime,
+  },
+];
