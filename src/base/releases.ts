@@ -73,6 +73,8 @@ const FEATURES = {
   quotaWaivers: 4,
   /** Replicated settings can be changed, and are part of a backup. */
   replicatedSettings: 4,
+  /** A server notifies its peers while a long entry or read stalls it. */
+  stallNotices: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -5,7 +5,8 @@ import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { clientFiles } from '../server/config-security.ts';
-import { readConfig } from '../server/config.ts';
+import { readConfig, serverDirectory } from '../server/config.ts';
+import { hasProgressedSince } from '../server/progress-mark.ts';
 import { openTls } from '../base/tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 import { configOption, parseServerId } from './options.ts';
@@ -31,13 +32,18 @@ export function registerProbe(program: Command): void {
     .description("check through a server's HttpPort whether it is ready to serve requests")
     .argument('[id]', 'ID of the server (default: the server that runs on this machine)', parseServerId)
     .addOption(configOption())
-    .option('--live', 'check only that the process responds, even without a quorum', false)
+    .option(
+      '--live',
+      'check only that the process responds or is busy with a long request, even without a quorum',
+      false,
+    )
     .option('--local', 'connect on this machine, without looking up the host name of the server', false)
     .action(probe);
 }
 
 async function probe(given: number | undefined, { config: file, live, local }: ProbeOptions): Promise<void> {
-  const { servers, tls } = readConfig(file, { environment: process.env });
+  const config = readConfig(file, { environment: process.env });
+  const { servers, tls } = config;
   const id = given ?? ownId('server', servers);
   const server = servers.find((each) => each.id === id);
   const port = server?.listeners.find(({ protocol }) => protocol === 'http')?.port;
@@ -56,12 +62,16 @@ async function probe(given: number | undefined, { config: file, live, local }: P
   };
   const fault = (reason: string): KvraftError =>
     new KvraftError('UNREACHABLE', `server ${id} at ${address.host}:${port}: ${reason}`);
+  const askedMs = Date.now();
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get(options, resolve).once('error', (error) => reject(fault(messageOf(error))));
   }).catch(async (error: unknown) => {
+    if (live && options.signal.aborted && hasProgressedSince(serverDirectory(config, id), askedMs))
+      return null;
     const tlsAdvice = 'use the tls setting of the configuration';
     throw await explainRefusal(error, { addresses: [address], usesTls: secure !== null, tlsAdvice });
   });
+  if (response === null) return console.log('live');
   const answer = await text(response);
   if (response.statusCode !== 200) throw fault(answer.trim());
   console.log(live ? 'live' : 'ready');

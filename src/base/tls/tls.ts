@@ -17,6 +17,7 @@ import { KeyFiles, type Keys } from './key-files.ts';
 import { createMixedServer } from './mixed-server.ts';
 import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
 import type { TlsMode, TlsSettings } from './tls-mode.ts';
+import { unbufferedStream } from './unbuffered-tls.ts';
 
 /** Server options. `ALPNProtocols` lists the protocols advertised to clients. */
 export type TlsServerOpts = ServerOpts & Pick<TlsOptions, 'ALPNProtocols'>;
@@ -51,13 +52,20 @@ export class Tls {
 
   /**
    * Like `connect` in `node:net`. Data written before the handshake is sent after it, and only if the
-   * server's certificate is trusted and matches the host.
+   * server's certificate is trusted and matches the host. For `isUnbuffered`, see `unbuffered-tls.ts`.
    */
-  connect(options: TcpNetConnectOpts): Socket {
+  connect(options: TcpNetConnectOpts, isUnbuffered = false): Socket {
     const { host = 'localhost', noDelay, keepAlive, keepAliveInitialDelay } = options;
     const { context: secureContext } = this.#files.current();
     const servername = isIP(host) === 0 ? { servername: host } : {};
-    const socket = connect({ ...options, ...servername, secureContext, checkServerIdentity: identityFault });
+    const stream = isUnbuffered ? { socket: unbufferedStream(options, () => socket.emit('connect')) } : {};
+    const socket: TLSSocket = connect({
+      ...options,
+      ...servername,
+      ...stream,
+      secureContext,
+      checkServerIdentity: identityFault,
+    });
     // Node applies these two options only to plain sockets.
     socket.once('connect', () => {
       socket.setNoDelay(noDelay === true);

@@ -229,6 +229,11 @@ const codecs: Codecs = {
     fields: (m) => [m.term, m.logTimeMs, m.wallMs],
     parse: (f) => ({ type: 'ClockResponse', term: f.uint(), logTimeMs: f.uint(), wallMs: f.uint() }),
   },
+  Stalled: {
+    type: 24,
+    fields: (m) => [m.elapsedMs],
+    parse: (f) => ({ type: 'Stalled', elapsedMs: f.uint() }),
+  },
   Prepare: {
     type: 32,
     // The operations follow these fields and are encoded separately, like the entries of AppendEntries.

@@ -20,6 +20,7 @@ function greet(error: Error): unknown[] {
     onAdmin: null,
     onException: (exception) => caught.push(exception),
     secret: null,
+    onBlocked: () => undefined,
     onPeer: () => assert.fail('the peer is not admitted'),
   });
   const socket = new Socket();

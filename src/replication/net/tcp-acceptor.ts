@@ -32,6 +32,8 @@ export interface AcceptorOptions {
   readonly secret: ClusterSecret | null;
   /** Called when a server has completed the handshake, which shows that it is up. */
   readonly onPeer: (serverId: number) => void;
+  /** Called when a server shows that it is working, although its event loop is blocked. */
+  readonly onBlocked: (serverId: number) => void;
 }
 
 interface IncomingConnection {
@@ -212,7 +214,7 @@ export class Acceptor {
   }
 
   #admitPeer(incoming: IncomingConnection, hello: PeerHello, serverId: number): void {
-    const { context, onPeer } = this.#options;
+    const { context, onPeer, onBlocked } = this.#options;
     const { member } = hello.identity;
     const key = keyOf(member, hello.kind);
     // The peer uses the newer connection. The older one was left behind by a crash or a network failure.
@@ -226,7 +228,11 @@ export class Acceptor {
     const deliver = (payload: Buffer): void => conversation.onFrame(payload);
     const standby =
       hello.kind === 'standby' ? new StandbyConversation(context.clock, incoming.socket, deliver) : null;
-    incoming.onFrame = standby === null ? deliver : (payload) => standby.onFrame(payload);
+    const repeat = (payload: Buffer): void => {
+      onBlocked(serverId);
+      standby?.onFrame(payload);
+    };
+    incoming.onFrame = standby === null ? deliver : repeat;
     incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
     context.reasons.settle(`from server ${serverId}`);
     onPeer(serverId);

@@ -41,8 +41,8 @@ export interface TcpContext {
   readonly reasons: ReasonLog;
   readonly counters: TransportCounters;
   readonly handler: TransportHandler;
-  /** Starts connecting and returns the socket. */
-  readonly dial: (address: Address) => Socket;
+  /** Starts connecting and returns the socket. `isUnbuffered` prepares it for `FramedSocket.sendUnbuffered`. */
+  readonly dial: (address: Address, isUnbuffered: boolean) => Socket;
   /** Whether the server id is in the configuration. */
   readonly knows: (serverId: number) => boolean;
 }

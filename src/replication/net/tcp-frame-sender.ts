@@ -86,6 +86,11 @@ export class FrameSender {
     }
   }
 
+  /** Restarts the timeout of the outstanding heartbeat, because the peer is known to be alive. */
+  excuseSilence(): void {
+    this.#silentTicks = 0;
+  }
+
   onFrame(payload: Buffer): void {
     if (payload.length > 0 || this.#askedAtByte === null) {
       return this.#socket.destroy(protocolError('unexpected frame on a send-only connection'));

@@ -3,6 +3,7 @@ import { descriptorOf, writeDirectly } from '../../base/direct-socket.ts';
 import { decoded, type KvraftError } from '../../base/errors.ts';
 import { FrameDecoder, type FrameSeal } from '../../base/frame.ts';
 import { remainder } from '../../base/remainder.ts';
+import { finishWrite } from '../../base/tls/unbuffered-tls.ts';
 
 export interface FramedSocketEvents {
   /** Receives the payload of a frame. The buffer is never reused. */
@@ -79,6 +80,12 @@ export class FramedSocket {
       else this.#socket.write(buffer, (error) => (error ? undefined : done()));
     }
     this.#socket.uncork();
+  }
+
+  /** Like `send` for several frames, but also works repeatedly while the event loop is blocked, if the socket was dialed for that. */
+  sendUnbuffered(frames: readonly Buffer[]): void {
+    this.write(frames.flatMap((frame) => this.sealed([frame])));
+    finishWrite(this.#socket);
   }
 
   /** Sends a final frame and then closes the connection. Further input is discarded. */

@@ -119,7 +119,7 @@ export class OutgoingLink {
   }
 
   #call(): Calling {
-    const connection = this.#context.dial(this.#target.address);
+    const connection = this.#context.dial(this.#target.address, this.#target.channel === 'standby');
     const socket: FramedSocket = new FramedSocket(connection, netLimits.helloBytesMax, {
       onFrame: (payload) => this.#onFrame(socket, payload),
       onClose: (error) => this.#onClose(socket, error),

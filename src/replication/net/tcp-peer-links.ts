@@ -1,5 +1,4 @@
 import type { MemberId } from '../raft/types.ts';
-import { outgoingTls } from '../../base/tls/tls-mode.ts';
 import type { QueuedChannel } from './transport.ts';
 import type { TcpContext } from './tcp-context.ts';
 import type { FrameSender } from './tcp-frame-sender.ts';
@@ -14,7 +13,7 @@ import { STANDBY_RELEASE, StandbyLink } from './tcp-standby.ts';
 export class PeerLinks {
   readonly address: Address;
   readonly #links: Readonly<Record<QueuedChannel, OutgoingLink>>;
-  /** Exists while the control link is connected with TLS. */
+  /** Exists while the control link is connected. */
   standby: StandbyLink | null = null;
   /** True from the loss of a connection until it is re-established or a refused reconnect has been reported. */
   #lost = false;
@@ -34,8 +33,7 @@ export class PeerLinks {
       {
         onEstablished: ({ member, release }) => {
           this.#lost = false;
-          if (outgoingTls(address.tls ?? null) !== null && release >= STANDBY_RELEASE)
-            this.standby = new StandbyLink(context, serverId, address);
+          if (release >= STANDBY_RELEASE) this.standby = new StandbyLink(context, serverId, address);
           handler.onConnected(member);
         },
         onLost: () => {
@@ -80,6 +78,12 @@ export class PeerLinks {
     this.#links.control.hurry();
     this.#links.bulk.hurry();
     this.standby?.hurry();
+  }
+
+  /** Keeps the connections open although the peer does not answer their keepalives. */
+  excuseSilence(): void {
+    this.#links.control.sender?.excuseSilence();
+    this.#links.bulk.sender?.excuseSilence();
   }
 
   tick(): void {

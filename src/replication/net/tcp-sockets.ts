@@ -27,9 +27,9 @@ export interface Address extends Partial<ClusterKeys> {
 export const addressText = ({ host, port }: Address): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 
-export function dial({ host, port, tls = null }: Address): Socket {
+export function dial({ host, port, tls = null }: Address, isUnbuffered = false): Socket {
   const options = { host, port, ...socketOptions, ...hostOptions };
-  return outgoingTls(tls)?.connect(options) ?? connect(options);
+  return outgoingTls(tls)?.connect(options, isUnbuffered) ?? connect(options);
 }
 
 export function openServer(onSocket: (socket: Socket) => void): Server {

@@ -40,62 +40,68 @@ async function startPeer(
   return peer;
 }
 
-/** Server 0 in a thread. It uses its connection, sends a heartbeat and blocks until the test lets it continue. */
+/** Server 0 in a thread. It sends heartbeats 1 to 3 without letting its event loop run, each when the test lets it. */
 const BLOCKED_SERVER = `
   const { workerData: { base, files, address, secretText, flag } } = require('node:worker_threads');
   (async () => {
     const load = (path) => import(new URL(path, base));
     const { startServer, establishedCount, heartbeat, until } = await load('../../test/support/replication/net/transport.js');
-    const { nodeClock: clock } = await load('../../base/node-clock.js');
+    const { nodeClock } = await load('../../base/node-clock.js');
     const { secretKey } = await load('./cluster-secret.js');
-    const tls = await (await load('../../base/tls/open-tls.js')).openTls(files);
+    const tls = files && await (await load('../../base/tls/open-tls.js')).openTls(files);
     const secret = { current: () => [secretKey(secretText)], isRequired: true };
+    let aheadMs = 0;
+    const clock = { ...nodeClock, monotonicMs: () => nodeClock.monotonicMs() + aheadMs };
     const server = await startServer({ after() {} }, { serverId: 0, clock }, [[1, { ...address, tls, secret }]]);
     await until(() => establishedCount(server) >= 3);
-    for (const round of [1, 2]) {
-      await new Promise(setImmediate).then(() => new Promise(setImmediate));
-      server.send(1, heartbeat(0, 1));
-      // Server 2 does not exist, so this only flushes the queue.
-      server.transport.sendWhileBlocked(2, heartbeat(0, 2), {});
-      server.transport.sendWhileBlocked(1, heartbeat(0, 1, round), { intervalMs: 1, forMs: 600000 });
+    for (const round of [1, 2, 3]) {
+      const messages = [{ type: 'Stalled', elapsedMs: round }, heartbeat(0, 1, round)];
+      server.transport.sendWhileBlocked(1, messages, { intervalMs: 1, forMs: 600000 });
       Atomics.wait(flag, 0, round - 1);
+      aheadMs += 100;
     }
     await new Promise(setImmediate).then(() => new Promise(setImmediate));
-    server.send(1, heartbeat(0, 1, 3));
+    server.send(1, heartbeat(0, 1, 4));
   })();`;
 
-test(
-  'heartbeats keep arriving over TLS while the sender is blocked, and stop afterwards',
-  options,
-  async (t) => {
+for (const hasTls of [true, false]) {
+  const name = `a blocked server renews its heartbeat ${hasTls ? 'with' : 'without'} TLS, and ends the repetition afterwards`;
+  test(name, options, async (t) => {
     const secretText = 's'.repeat(32);
     const secret = { current: () => [secretKey(secretText)], isRequired: true };
     const clock = new ManualClock();
-    const peer = await startPeer(t, { clock, tls, secret });
+    const peer = await startPeer(t, { clock, secret, ...(hasTls && { tls }) });
     const flag = new Int32Array(new SharedArrayBuffer(4));
     const { host, port } = peer.address;
-    const workerData = { base: import.meta.url, files, address: { host, port }, secretText, flag };
+    const workerData = {
+      base: import.meta.url,
+      files: hasTls ? files : null,
+      address: { host, port },
+      secretText,
+      flag,
+    };
     const worker = new Worker(BLOCKED_SERVER, { eval: true, execArgv: [], workerData });
     t.after(() => worker.terminate());
     const count = (round: number): number =>
       orderOf(peer, 0, 'Heartbeat').filter((each) => each === round).length;
-    for (const round of [1, 2]) {
+    for (const round of [1, 2, 3]) {
       await until(() => count(round) > 0);
       clock.advance(10);
       assert.equal(count(round), 11);
+      assert.equal(peer.received.length, 12 * round, 'only the last message is repeated');
       Atomics.store(flag, 0, round);
       Atomics.notify(flag, 0);
     }
     // The end of the request travels on another connection than the last heartbeat.
-    await until(() => count(3) > 0);
+    await until(() => count(4) > 0);
     await until(() => {
       const before = peer.received.length;
       clock.advance(1);
       return peer.received.length === before;
     });
-    assert.ok(count(2) < 1_000, 'the repetition ended long before its time limit');
-  },
-);
+    assert.ok(count(3) < 1_000, 'the repetition ended long before its time limit');
+  });
+}
 
 test('a repetition ends at its time limit, or when the connection closes', options, async (t) => {
   const clock = new ManualClock();
@@ -129,20 +135,11 @@ test('an invalid repeat request closes the connection', options, async (t) => {
   assert.deepEqual(peer.received, []);
 });
 
-test('there is no standby connection without TLS, or to a server of release 2', options, async (t) => {
-  for (const [keys, release] of [
-    [{}, 3],
-    [{ tls }, 2],
-  ] as const) {
-    const peer = await startPeer(t, { clock: nodeClock, ...keys }, release);
-    const clock = new ManualClock();
-    const connect = t.mock.method(tls, 'connect');
-    const server = await startServer(t, { serverId: 0, clock }, [[1, peer.address]]);
-    await until(() => establishedCount(server) >= 2);
-    server.transport.sendWhileBlocked(1, heartbeat(0, 1), { intervalMs: 1, forMs: 1_000 });
-    await until(() => peer.received.length === 1);
-    assert.equal(establishedCount(server), 2);
-    assert.equal(connect.mock.callCount(), 'tls' in keys ? 2 : 0);
-    connect.mock.restore();
-  }
+test('there is no standby connection to a server of release 2', options, async (t) => {
+  const peer = await startPeer(t, { clock: nodeClock }, 2);
+  const server = await startServer(t, { serverId: 0, clock: new ManualClock() }, [[1, peer.address]]);
+  await until(() => establishedCount(server) >= 2);
+  server.transport.sendWhileBlocked(1, [heartbeat(0, 1)], { intervalMs: 1, forMs: 1_000 });
+  await until(() => peer.received.length === 1);
+  assert.equal(establishedCount(server), 2);
 });

@@ -1,9 +1,7 @@
 /*
- * Heartbeats over TLS from a server whose event loop is blocked. Node.js passes only one write of a TLS socket
- * to the kernel per event-loop iteration: `TLSWrap::EncOut` completes even a finished write in a later callback,
- * and holds back all further data until then. A blocked server therefore cannot send a series of heartbeats,
- * and not even one on a connection that it has just used. Instead, it keeps a standby connection idle, and uses
- * its one write to ask the peer to repeat the heartbeat locally.
+ * Heartbeats from a server whose event loop is blocked. Its other connections may be stuck behind data that only the event
+ * loop can send, so it keeps a standby connection idle for this. It asks the peer to repeat each heartbeat for a while, which
+ * bridges the parts of the work that report no progress, such as a garbage collection.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError, decoded, protocolError } from '../../base/errors.ts';
@@ -12,24 +10,27 @@ import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts'
 import { unpack } from '../../base/msgpack.ts';
 import type { MemberId } from '../raft/types.ts';
 import { netLimits } from './net-limits.ts';
+import type { MessageEncoder } from './peer-codec.ts';
 import type { TcpContext } from './tcp-context.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import type { Address } from './tcp-sockets.ts';
-import type { Repetition } from './transport.ts';
+import { RENEWAL_INTERVALS, type PeerMessage, type Repetition } from './transport.ts';
 
 /** The first release that accepts standby connections. */
 export const STANDBY_RELEASE = 3;
 
 const nothing = (): void => undefined;
 
-/** The outgoing standby connection to one address. It sends no keepalives, because they would use up its write. */
+/** The outgoing standby connection to one address. It sends no keepalives. */
 export class StandbyLink {
+  readonly #clock: Clock;
   readonly #link: OutgoingLink;
-  /** The socket on which a request is in effect. */
-  #repeating: FramedSocket | null = null;
+  /** When the request in effect is due for renewal, or null if there is none. */
+  #renewAtMs: number | null = null;
 
   constructor(context: TcpContext, serverId: number, address: Address) {
+    this.#clock = context.clock;
     this.#link = new OutgoingLink(
       context,
       { serverId, channel: 'standby', address },
@@ -37,18 +38,28 @@ export class StandbyLink {
     );
   }
 
-  /** Asks the peer to repeat the message in `frame` until this event loop runs again, unless it is already doing so. */
-  repeat(to: MemberId, frame: readonly Buffer[], { intervalMs, forMs }: Repetition): void {
-    const { socket, member } = this.#link;
-    if (socket === null || member !== to || socket === this.#repeating) return;
-    this.#repeating = socket;
-    const payload = Buffer.concat(frame).subarray(FRAME_HEADER_BYTES);
-    const request = packFrame([Math.ceil(intervalMs), Math.ceil(forMs), payload]);
-    socket.write(socket.sealed([request]), () => {
-      this.#repeating = null;
-      socket.send(EMPTY_FRAME);
-    });
+  /** The connected member, or `NO_MEMBER` while disconnected. */
+  get member(): MemberId {
+    return this.#link.member;
   }
+
+  /** Sends the messages, and asks the peer to repeat the last one until this event loop runs again. Skips a call that comes too early. */
+  repeat(messages: readonly PeerMessage[], encoder: MessageEncoder, { intervalMs, forMs }: Repetition): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#renewAtMs === null) this.#clock.nextTurn(this.#endRequest);
+    else if (nowMs < this.#renewAtMs) return;
+    this.#renewAtMs = nowMs + RENEWAL_INTERVALS * intervalMs;
+    const requests = messages.map((message) => {
+      const payload = Buffer.concat(encoder.encode(message)).subarray(FRAME_HEADER_BYTES);
+      return packFrame([Math.ceil(intervalMs), Math.ceil(forMs), payload]);
+    });
+    this.#link.socket?.sendUnbuffered(requests);
+  }
+
+  readonly #endRequest = (): void => {
+    this.#renewAtMs = null;
+    this.#link.socket?.sendUnbuffered([EMPTY_FRAME]);
+  };
 
   hurry(): void {
     this.#link.hurry();

@@ -127,6 +127,7 @@ export class TcpTransport implements Transport {
       onAdmin: onAdmin ?? null,
       secret: listen.secret ?? null,
       onPeer: (serverId) => this.#linksTo(serverId).forEach((links) => links.hurry()),
+      onBlocked: (serverId) => this.#linksTo(serverId).forEach((links) => links.excuseSilence()),
     });
     this.setPeers(this.#configured);
     this.#tickTimer = clock.setTimer(netLimits.tickMs, this.#tick);
@@ -199,10 +200,10 @@ export class TcpTransport implements Transport {
     return false;
   }
 
-  sendWhileBlocked(to: MemberId, message: PeerMessage, repetition: Repetition): void {
-    for (const { standby } of this.#linksTo(serverOf(to)))
-      standby?.repeat(to, this.#encoder.encode(message), repetition);
-    this.send(to, message);
+  sendWhileBlocked(to: MemberId, messages: readonly PeerMessage[], repetition: Repetition): void {
+    const standby = this.#linksTo(serverOf(to)).find(({ standby }) => standby?.member === to)?.standby;
+    if (standby) standby.repeat(messages, this.#encoder, repetition);
+    else for (const message of messages) this.send(to, message);
     this.#sendWaiting();
   }
 

@@ -76,6 +76,13 @@ export interface ClockResponse {
   readonly wallMs: number;
 }
 
+/** Reports that a long entry or read keeps the sender from serving its clients. It is repeated while that lasts. Since release 4. */
+export interface StallNotice {
+  readonly type: 'Stalled';
+  /** How long the sender's event loop has been blocked. */
+  readonly elapsedMs: number;
+}
+
 /** Any message between servers. */
 export type PeerMessage =
   | Message
@@ -89,7 +96,8 @@ export type PeerMessage =
   | Join
   | LogTimeNotice
   | ClockRequest
-  | ClockResponse;
+  | ClockResponse
+  | StallNotice;
 
 /** Whether the message belongs to the Raft protocol. */
 export const isRaftMessage = (message: PeerMessage): message is Message =>
@@ -131,11 +139,14 @@ export interface TransportHandler {
   onDisconnected(serverId: number, refused: boolean): void;
 }
 
-/** How often, and for how much longer at most, a blocked server will send a heartbeat. */
+/** How often, and for how long, a peer repeats the heartbeat of a blocked server. */
 export interface Repetition {
   readonly intervalMs: number;
   readonly forMs: number;
 }
+
+/** A repetition is renewed after this many intervals. A blocked peer reads nothing, so more requests would fill the socket. */
+export const RENEWAL_INTERVALS = 4;
 
 /**
  * Carries messages between servers. Delivery is unreliable: a message may be lost, but is never altered. Each
@@ -149,11 +160,10 @@ export interface Transport {
   /** Queues a message to be sent at the end of this event-loop iteration. Returns false if it was dropped. */
   send(to: MemberId, message: PeerMessage): boolean;
   /**
-   * Sends a heartbeat, and the queued messages as far as possible, while the event loop is blocked. The peer may
-   * receive it repeatedly and out of order. The caller must then not block again for a whole event-loop
-   * iteration. Absent in transports whose event-loop iterations take no time.
+   * Sends messages, and the queued ones as far as possible, while the event loop is blocked. Call it once per interval. Calls
+   * between two renewals can be skipped, because the peer repeats the last message. Absent in transports that send every message at once.
    */
-  sendWhileBlocked?(to: MemberId, message: PeerMessage, repetition: Repetition): void;
+  sendWhileBlocked?(to: MemberId, messages: readonly PeerMessage[], repetition: Repetition): void;
   /** Whether an outgoing connection to the server is established. */
   connected(serverId: number): boolean;
   /** Disconnects a server, forcing a new handshake. */
@@ -163,7 +173,7 @@ export interface Transport {
 
 /**
  * The connections that a server opens to each peer. Small messages have their own, so that heartbeats and
- * votes never wait behind log entries. `standby` exists only with TLS (see `tcp-standby.ts`).
+ * votes never wait behind log entries. `standby` serves a blocked server (see `tcp-standby.ts`).
  */
 export type Channel = 'control' | 'bulk' | 'standby';
 

@@ -74,13 +74,13 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   }
 
   /**
-   * Messages that only show that this server is alive. They commit nothing and confirm no read, so they can
-   * be sent at any time.
+   * Messages that show that this server is alive. They change nothing here and confirm no read, so they can be sent at any
+   * time. The primary's carry the commit index, so that the others apply a long entry at the same time.
    */
   applyHeartbeats(): ServerMessage[] {
-    const { id: from, term: view, leads, leaderId, others, config } = this.#server;
+    const { id: from, term: view, leads, leaderId, others, config, commitIndex: committed } = this.#server;
     const common = { from, view, round: 0 };
-    if (leads) return [...others.keys()].map((to) => ({ ...common, type: 'Commit', to, committed: 0 }));
+    if (leads) return [...others.keys()].map((to) => ({ ...common, type: 'Commit', to, committed }));
     const { folder, boot } = config.incarnation;
     return this.viewRole === 'backup' && leaderId !== NO_MEMBER
       ? [{ ...common, type: 'CommitOk', to: leaderId, folder, boot }]

@@ -106,18 +106,18 @@ export class RawNode extends CoreNode<Message> {
   }
 
   /**
-   * Returns messages that only show that this member is alive. They commit nothing and confirm no read, so
-   * they are safe to send at any time.
+   * Returns messages that show that this member is alive. They change nothing here and confirm no read, so they are safe to
+   * send at any time. The leader's carry the commit index, so that followers apply a long entry at the same time.
    */
   applyHeartbeats(): Message[] {
-    const { id: from, role, term, leaderId, tracker } = this.#raft;
+    const { id: from, role, term, leaderId, tracker, commitIndex } = this.#raft;
     const common = { from, term, readRound: 0 };
     if (role === 'leader')
-      return [...tracker.peers].map(({ member: to }) => ({
+      return [...tracker.peers].map(({ member: to, matchIndex }) => ({
         ...common,
         type: 'Heartbeat',
         to,
-        leaderCommit: 0,
+        leaderCommit: Math.min(matchIndex, commitIndex),
       }));
     const mayAnswer = leaderId !== NO_MEMBER && isVoteDurable(this.#raft);
     return mayAnswer ? [{ ...common, type: 'HeartbeatResponse', to: leaderId }] : [];

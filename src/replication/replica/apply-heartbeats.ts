@@ -1,5 +1,4 @@
 import type { Clock } from '../../base/clock.ts';
-import type { Repetition } from '../net/transport.ts';
 
 /** Reading the clock at every step would add about 1% to the cost of a write. */
 const STEPS_PER_CLOCK_READ = 16;
@@ -7,60 +6,53 @@ const STEPS_PER_CLOCK_READ = 16;
 interface HeartbeatParts {
   readonly clock: Clock;
   readonly intervalMs: number;
-  /** No more heartbeats are sent once a single apply has taken this long. */
-  readonly durationMsMax: number;
-  /** Called when `mustYield` has become false again. */
-  readonly resume: () => void;
+  /** Must send a heartbeat immediately. `elapsedMs` is how long the work has taken so far. */
+  readonly send: (elapsedMs: number) => void;
+  /** Called at the end of work that has sent a heartbeat. */
+  readonly ended: (elapsedMs: number) => void;
 }
 
 /**
- * Sends heartbeats while the server applies entries and timers cannot run. An entry is applied synchronously
- * and can touch thousands of keys; reading those from disk can take longer than an election timeout. After
- * the disk stall limit the heartbeats stop, so that another server takes over.
+ * Sends heartbeats while the server applies an entry or answers a read, and timers cannot run. Both are synchronous, and
+ * one Redis script can take a minute. Only progress sends a heartbeat, so a server that hangs is still replaced.
  */
 export class ApplyHeartbeats {
-  /**
-   * True from a heartbeat until the event loop has completed an iteration. No further entry may be applied in
-   * that time, so that several long entries do not add up to the disk stall limit.
-   */
-  mustYield = false;
   readonly #parts: HeartbeatParts;
-  readonly #send: (repetition: Repetition) => void;
-  /** The number of steps in the current apply, or null outside of one. */
+  /** The number of steps of the current work, or null outside of `during`. */
   #steps: number | null = null;
   #beganMs = 0;
   #sentMs = 0;
+  /** Whether the current work has sent a heartbeat. */
+  #isLong = false;
 
-  /** `send` must send a heartbeat immediately. */
-  constructor(parts: HeartbeatParts, send: (repetition: Repetition) => void) {
+  constructor(parts: HeartbeatParts) {
     this.#parts = parts;
-    this.#send = send;
   }
 
-  /** Runs `execute`, during which `step` may send heartbeats. */
-  during(execute: () => void): void {
+  /** Runs `work`, during which `step` may send heartbeats. A nested call is part of the outer one. */
+  during<T>(work: () => T): T {
+    if (this.#steps !== null) return work();
     this.#steps = 0;
-    execute();
-    this.#steps = null;
+    try {
+      return work();
+    } finally {
+      this.#steps = null;
+      if (this.#isLong) {
+        this.#isLong = false;
+        this.#parts.ended(this.#parts.clock.monotonicMs() - this.#beganMs);
+      }
+    }
   }
 
-  /** Reports progress of the current apply, and sends a heartbeat if one is due. Does nothing outside of `during`. */
+  /** Reports progress of the current work, and sends a heartbeat if one is due. Does nothing outside of `during`. */
   step(): void {
     if (this.#steps === null || this.#steps++ % STEPS_PER_CLOCK_READ !== 0) return;
-    const { clock, intervalMs, durationMsMax } = this.#parts;
+    const { clock, intervalMs, send } = this.#parts;
     const nowMs = clock.monotonicMs();
     if (this.#steps === 1) this.#beganMs = this.#sentMs = nowMs;
-    if (nowMs - this.#sentMs < intervalMs || nowMs - this.#beganMs > durationMsMax) return;
+    if (nowMs - this.#sentMs < intervalMs) return;
     this.#sentMs = nowMs;
-    this.#send({ intervalMs, forMs: durationMsMax - (nowMs - this.#beganMs) });
-    if (this.mustYield) return;
-    this.mustYield = true;
-    // The first callback can run in this iteration, before any timer or input.
-    clock.nextTurn(() => clock.nextTurn(this.#resume));
+    this.#isLong = true;
+    send(nowMs - this.#beganMs);
   }
-
-  readonly #resume = (): void => {
-    this.mustYield = false;
-    this.#parts.resume();
-  };
 }

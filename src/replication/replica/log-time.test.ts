@@ -98,7 +98,9 @@ function afterLoss(release = 3) {
     appended.push(Number(Buffer.from(command).toString()));
     return ++node.lastIndex;
   };
-  const deadlines = new Deadlines(parts as unknown as DeadlineParts, { appendOwn }, new LogTime(clock, 0));
+  const deadlines = new Deadlines(parts as unknown as DeadlineParts, { appendOwn }, new LogTime(clock, 0), {
+    unreportedMs: 0,
+  });
   const tickAt = (nowMs: number): void => deadlines.tick((time.nowMs = nowMs));
   const elect = (): void =>
     void Object.assign(node, { role: 'leader', term: node.term + 1, hearsLeader: true });

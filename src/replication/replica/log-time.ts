@@ -5,6 +5,7 @@ import type { LogTimeNotice, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
+import type { Stalls } from './stalls.ts';
 
 /**
  * The cluster's own clock: the timestamp of the last entry plus the monotonic time since this server received
@@ -151,25 +152,32 @@ interface Appender {
  * it accepts a write or confirms a read, so that neither sees expired state. An idle leader does it when the
  * deadline passes.
  *
- * After an outage, the leader first appends an entry that reports it, so that the outage expires no lease.
+ * After an outage or a stall, the leader first appends an entry that reports it, so that it expires no lease.
  */
 export class Deadlines {
   readonly #parts: DeadlineParts;
   readonly #router: Appender;
   readonly #logTime: LogTime;
+  readonly #stalls: Pick<Stalls, 'unreportedMs'>;
   /** The last expiry entry that was appended. It covers all deadlines up to its timestamp. */
   #appended = { index: 0, stampMs: -1 };
   /** The last tick at which this server knew a leader, on the monotonic clock. */
   #servedMs: number;
   /** The last term in which this server reported an outage, or found that unnecessary. */
   #resumedTerm = 0;
-  /** The index of the entry with that report, until it is applied. */
-  #reportIndex = Infinity;
+  /** The indexes of the reports that are not applied yet, in ascending order. */
+  #reportIndexes: number[] = [];
 
-  constructor(parts: DeadlineParts, router: Appender, logTime: LogTime) {
+  constructor(
+    parts: DeadlineParts,
+    router: Appender,
+    logTime: LogTime,
+    stalls: Pick<Stalls, 'unreportedMs'>,
+  ) {
     this.#parts = parts;
     this.#router = router;
     this.#logTime = logTime;
+    this.#stalls = stalls;
     this.#servedMs = parts.clock.monotonicMs();
   }
 
@@ -178,32 +186,47 @@ export class Deadlines {
     if (this.resume(nowMs) && this.#parts.node.hearsLeader) this.#servedMs = nowMs;
   }
 
+  /** Call this after long work. Applying a report can take long too, and must not cause another report. */
+  afterLongWork(): void {
+    if (this.#reportIndexes.includes(this.#parts.store.position.index)) this.#stalls.unreportedMs = 0;
+    this.resume();
+  }
+
   /**
-   * On a leader that was just elected or paused, appends the entry that reports the outage. Returns false if the entry
-   * was rejected.
+   * On a leader that was just elected or paused, or that knows of a stall, appends the entry that reports the outage. Returns
+   * false if the entry was rejected.
    */
   resume(nowMs = this.#parts.clock.monotonicMs()): boolean {
     const { node, machine, store, identity, options } = this.#parts;
-    if (node.role !== 'leader') return true;
+    const stalls = this.#stalls;
+    if (node.role !== 'leader') {
+      stalls.unreportedMs = 0;
+      return true;
+    }
     const isElected = node.term !== this.#resumedTerm;
-    if (!isElected && store.position.index >= this.#reportIndex) {
-      // Applying a report can take long. If that counted as a pause, each report would cause another.
-      this.#reportIndex = Infinity;
+    if (!isElected && store.position.index >= (this.#reportIndexes[0] ?? Infinity)) {
+      // The time that a report took is no pause.
+      this.#reportIndexes = this.#reportIndexes.filter((index) => index > store.position.index);
       this.#servedMs = nowMs;
     }
     const awayMs = Math.floor(nowMs - this.#servedMs);
-    if (!isElected && awayMs < PAUSED_AFTER_TIMEOUTS * options.electionTimeoutMs) return true;
+    const wasAway = isElected || awayMs >= PAUSED_AFTER_TIMEOUTS * options.electionTimeoutMs;
+    if (!wasAway && stalls.unreportedMs === 0) return true;
     const { lastStampMs } = node;
     const stampMs = this.#logTime.nowMs();
-    const outage = { lastStampMs, durationMs: Math.max(0, Math.min(awayMs, stampMs - lastStampMs)) };
+    const outageMs = wasAway ? Math.min(awayMs, stampMs - lastStampMs) : 0;
+    const outage = { lastStampMs, durationMs: Math.max(outageMs, Math.ceil(stalls.unreportedMs)) };
     // The term's first entry is empty.
-    const isBehind = node.lastIndex - store.position.index > 1;
+    const isBehind = node.lastIndex - store.position.index > (isElected ? 1 : 0);
     const command = supports(identity.needs.release, 'resumeCommand')
       ? machine.resumeCommand?.(outage, isBehind)
       : null;
-    const index = command ? this.#router.appendOwn(command, stampMs) : Infinity;
-    if (index === null) return false;
-    this.#reportIndex = index;
+    if (command) {
+      const index = this.#router.appendOwn(command, stampMs);
+      if (index === null) return false;
+      this.#reportIndexes.push(index);
+    }
+    stalls.unreportedMs = 0;
     this.#resumedTerm = node.term;
     this.#servedMs = nowMs;
     return true;
@@ -212,6 +235,7 @@ export class Deadlines {
   /** Call this on a leader change, which may have discarded the appended entry. */
   reset(): void {
     this.#appended = { index: 0, stampMs: -1 };
+    this.#reportIndexes = [];
   }
 
   /** Milliseconds until the next deadline, or 0 if one has passed. */

@@ -13,7 +13,7 @@ export interface ReplicaOptions {
    * election timeout.
    */
   readonly restTicks?: number;
-  /** A leader steps down if a disk write has been in flight for longer than this. */
+  /** A leader is replaced if a disk write has been in flight, or a long entry has made no progress, for longer than this. */
   readonly diskStallMsMax: number;
   /** The size limit of the log that is kept in memory and on disk for lagging followers. */
   readonly logBytesMax: number;

@@ -35,7 +35,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     this.node = parts.node;
     this.#parts = parts;
     this.#loop = loop;
-    this.#pinger = new Pinger(parts);
+    this.#pinger = new Pinger(parts, loop.diskStalledMs);
   }
 
   get clusterId(): string {
@@ -178,6 +178,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
  */
 class Pinger {
   readonly #parts: PrimaryBackupParts;
+  readonly #diskStalledMs: () => number;
   #timer: Timer | null = null;
   /** The member id with which each monitor last connected. It changes when a monitor is rebuilt. */
   readonly #viewServers: Map<number, MemberId>;
@@ -188,8 +189,9 @@ class Pinger {
   /** Why the next view cannot start, as last reported by the view service. Empty if nothing is blocking. */
   waiting = '';
 
-  constructor(parts: PrimaryBackupParts) {
+  constructor(parts: PrimaryBackupParts, diskStalledMs: () => number) {
     this.#parts = parts;
+    this.#diskStalledMs = diskStalledMs;
     this.#viewServers = new Map(parts.viewServers.map((viewServer) => [serverOf(viewServer), viewServer]));
   }
 
@@ -244,9 +246,9 @@ class Pinger {
   }
 
   ping(send = (to: MemberId, ping: Ping): void => void this.#parts.transport.send(to, ping)): void {
-    const { node, wal, options } = this.#parts;
+    const { node, options } = this.#parts;
     // A server with a stalled disk stops pinging, so that it counts as dead and is replaced.
-    if (wal.stalledMs > options.diskStallMsMax) return;
+    if (this.#diskStalledMs() > options.diskStallMsMax) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);

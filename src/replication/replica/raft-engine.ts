@@ -99,10 +99,11 @@ export class RaftEngine implements ReplicaEngine {
 
   poll(nowMs: number): void {
     const { node } = this;
-    const { wal, space, options, logger } = this.#parts;
-    if (node.role === 'leader' && wal.stalledMs > options.diskStallMsMax) {
+    const { space, options, logger } = this.#parts;
+    const stalledMs = node.role === 'leader' ? this.#loop.diskStalledMs() : 0;
+    if (stalledMs > options.diskStallMsMax) {
       logger.warn(
-        { stalledMs: wal.stalledMs },
+        { stalledMs },
         'stepping down as leader: a log write is taking too long, because the disk has stalled or this process was paused',
       );
       node.stepDown();

@@ -9,11 +9,10 @@ import type { ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
 import type { AnsweredReads, Traces } from './traces/traces.ts';
 
 /**
- * The time budget for answering reads in one turn, checked every few reads. Hundreds of clients may each have
+ * The time budget for answering reads in one turn. Hundreds of clients may each have
  * asked for a megabyte, and a leader that answered them all in one turn would miss its heartbeats.
  */
 const TURN_MS_MAX = 5;
-const READS_PER_CLOCK_READ = 8;
 
 interface Waiting {
   /** When the read was added. All times here are on the monotonic clock. */
@@ -149,7 +148,7 @@ export class Reads {
       const nowMs = this.#clock.monotonicMs();
       endMs ??= nowMs + TURN_MS_MAX;
       for (const [at, read] of next.reads.entries()) {
-        if (answered > 0 && answered % READS_PER_CLOCK_READ === 0 && this.#clock.monotonicMs() >= endMs) {
+        if (answered > 0 && this.#clock.monotonicMs() >= endMs) {
           this.#confirmed.unshift({ ...next, reads: next.reads.slice(at) });
           return true;
         }

@@ -40,6 +40,8 @@ export interface Loop {
   readonly requests: Pick<Requests<unknown>, 'readBarrier' | 'readIndex'>;
   readonly logTime: LogTime;
   readonly release: ClusterRelease;
+  /** See `LongWork.diskStalledMs`. */
+  readonly diskStalledMs: () => number;
   /**
    * Schedules a turn after the core was given input. The loop already does this after each of its own calls
    * to the engine.

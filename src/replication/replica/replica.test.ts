@@ -72,7 +72,7 @@ test('entries that are committed together are applied in separate turns if each 
   const advance = store.advance.bind(store);
   t.mock.method(store, 'advance', (...position: Parameters<typeof advance>) => {
     turns.push(turn);
-    for (let step = 0; step < 100; step++, busyMs++) store.onGet();
+    for (let step = 0; step < 100; step++, busyMs++) store.onAccess();
     advance(...position);
   });
   // A follower answers only once it has stored the term.

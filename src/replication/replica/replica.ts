@@ -12,14 +12,15 @@ import { LeaderContact } from './leader-contact.ts';
 import { LogCompaction } from './log-compaction.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
+import { LongWork } from './long-work.ts';
 import { membersOf } from './members/membership.ts';
 import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { ReplicaStatus } from './replica-status.ts';
 import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Sender } from './replicator.ts';
 import { Requests, stoppedError, type Measures } from './requests.ts';
-import { ApplyHeartbeats } from './apply-heartbeats.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
 import type { StateMachine } from '../../base/state-machine.ts';
+import { Stalls } from './stalls.ts';
 import { StateHolds } from './state-holds.ts';
 import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
@@ -41,13 +42,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 {
   readonly engine: Engine;
   readonly leaderContact: LeaderContact;
+  readonly stalls: Stalls;
   readonly #parts: ReplicaParts<Result>;
   readonly #node: Core;
   readonly #logTime: LogTime;
   readonly #requests: Requests<Result>;
   readonly #snapshots: SnapshotTraffic;
   readonly #unapplied: Unapplied;
-  readonly #heartbeats: ApplyHeartbeats;
+  readonly #longWork: LongWork;
   readonly #holds: StateHolds;
   readonly #writer: LogWriter;
   readonly #compaction: LogCompaction;
@@ -64,6 +66,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onExecuted: (() => void) | null = null;
   /** Called about once per election timeout on a leader whose cluster version has no clock command. */
   onClockCheck: () => void = () => undefined;
+  /** Called repeatedly while an entry or a read blocks the event loop, as long as it makes progress. */
+  onProgress: () => void = () => undefined;
   #executedIndex = 0;
 
   constructor(parts: ReplicaParts<Result>, engineOf: (loop: Loop) => Engine) {
@@ -91,8 +95,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#traces = traces;
     const mayPropose = (): boolean => this.#mayPropose();
     const releaseNow = (): number => this.#release.current;
+    const stalls = new Stalls(parts);
+    this.stalls = stalls;
     this.#requests = new Requests(parts, {
-      ...{ logTime, traces, mayPropose, schedule, release: releaseNow },
+      ...{ stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
       voters: () => this.engine.clockVoters,
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
@@ -108,16 +114,16 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#release = release;
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
-    this.engine = engineOf({ requests: this.#requests, logTime, release, schedule });
-    const timings = { intervalMs: this.engine.heartbeatIntervalMs, durationMsMax: options.diskStallMsMax };
-    this.#heartbeats = new ApplyHeartbeats({ clock, ...timings, resume: schedule }, (repetition) => {
-      const { transport } = parts;
-      this.engine.sendHeartbeats((to, message) => {
-        if (transport.sendWhileBlocked === undefined) transport.send(to, message);
-        else transport.sendWhileBlocked(to, message, repetition);
-      });
+    const diskStalledMs = (): number => this.#longWork.diskStalledMs;
+    this.engine = engineOf({ requests: this.#requests, logTime, release, schedule, diskStalledMs });
+    this.#longWork = new LongWork(parts, {
+      ...{ engine: this.engine, stalls, schedule, release: releaseNow },
+      logTimeMs: () => logTime.nowMs(),
+      onProgress: () => this.onProgress(),
+      onEnd: () => this.#requests.reportStall(),
     });
-    store.onGet = () => this.#heartbeats.step();
+    const { heartbeats } = this.#longWork;
+    store.onAccess = () => heartbeats.step();
     const onCheckpoint = store.onCheckpoint;
     store.onCheckpoint = () => {
       onCheckpoint();
@@ -143,6 +149,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     sender?: Sender,
   ): void {
     this.#requests.readBarrier(deadlineMs, done, refusal, sender);
+  }
+
+  /** Runs a read that can take long. The server keeps sending heartbeats as long as the read uses the store. */
+  runLong<T>(read: () => T): T {
+    return this.#longWork.heartbeats.during(read);
   }
 
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
@@ -326,6 +337,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       case 'ClockResponse':
         this.#requests.clockKeeper.onResponse(from, message);
         break;
+      case 'Stalled':
+        this.stalls.observe(message.elapsedMs, from === this.#node.leaderId);
+        break;
       default:
         this.engine.onMessage(from, message);
         if (isAcknowledgement(message) && message.isWatched === true)
@@ -354,19 +368,25 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.send(this.#parts.space.refusal);
     while (node.hasReady()) {
       this.#process(node.ready());
-      this.#heartbeats.during(this.#apply);
+      this.#apply();
       this.#watchLeadership();
     }
-    this.#heartbeats.during(this.#apply);
+    this.#apply();
     this.#logTime.observe(node.lastStampMs, node.lastTerm);
-    this.#requests.applied();
+    this.runLong(this.#answerReads);
     this.#notifyApplied();
     if (this.#holds.waiting.length > 0) this.#holds.turn();
     if (this.#compaction.isDue) this.#compaction.run(this.#snapshots.heldIndex);
     this.#requests.next();
   };
 
-  readonly #apply = (): void => this.#unapplied.apply(this.#heartbeats);
+  #apply(): void {
+    this.runLong(this.#applyEntries);
+    this.#longWork.stampMs = Infinity;
+  }
+
+  readonly #applyEntries = (): void => this.#unapplied.apply(this.#longWork);
+  readonly #answerReads = (): void => this.#requests.applied();
 
   #notifyApplied(): void {
     const { index } = this.#parts.store.position;
@@ -386,10 +406,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (this.isLeader) this.#schedule();
     space.tick();
     this.#timeBroadcaster.tick(nowMs);
+    this.#longWork.tick(nowMs, isFull(this.#parts));
     this.#requests.tick(nowMs);
     // After the requests, because an outage must be reported before the engine appends anything.
     this.engine.poll?.(nowMs);
-    this.#holds.tick(nowMs);
+    this.#holds.tick(this.stalls.timeoutClockMs(nowMs));
     this.#snapshots.tick(nowMs);
     this.#release.tick(this.engine.members, this.isLeader);
     this.#traces.tick(nowMs);

@@ -17,6 +17,7 @@ import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
 import { Reads } from './reads.ts';
 import type { ProposeOutcome, ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
 import { SlicedCommands } from './sliced-commands.ts';
+import type { Stalls } from './stalls.ts';
 import type { Traces } from './traces/traces.ts';
 
 /**
@@ -63,6 +64,7 @@ interface RequestParts<Result> extends DeadlineParts {
 
 interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithoutCommand'> {
   readonly logTime: LogTime;
+  readonly stalls: Stalls;
   readonly traces: Traces;
   /** Whether this server is the leader and accepts proposals. */
   readonly mayPropose: () => boolean;
@@ -112,7 +114,7 @@ export class Requests<Result> {
       schedule,
       traces,
     });
-    this.#deadlines = new Deadlines(parts, this.#router, logTime);
+    this.#deadlines = new Deadlines(parts, this.#router, logTime, hooks.stalls);
     const append = (command: Uint8Array): number | null => {
       const index = this.#deadlines.resume() ? this.#router.appendOwn(command, logTime.nowMs()) : null;
       if (index !== null) schedule();
@@ -243,8 +245,9 @@ export class Requests<Result> {
     this.#deadlines.tick(nowMs);
     this.#deadlines.take();
     this.clockKeeper.tick(nowMs);
-    this.#router.tick(nowMs, electionTimeoutMs);
-    this.#reads.expire(nowMs);
+    const timeoutClockMs = this.#hooks.stalls.timeoutClockMs(nowMs);
+    this.#router.tick(timeoutClockMs, electionTimeoutMs);
+    this.#reads.expire(timeoutClockMs);
     const { refusal } = this.#router;
     if (refusal !== '') {
       const message = `this server is behind the others because its disk is not accepting writes: ${refusal}; try another server`;
@@ -253,6 +256,12 @@ export class Requests<Result> {
     }
     for (const context of this.#reads.askedBefore(nowMs - electionTimeoutMs, nowMs))
       this.#askReads(nowMs, context);
+  }
+
+  /** On the leader, extends the leases after long work. */
+  reportStall(): void {
+    this.#deadlines.afterLongWork();
+    this.#hooks.schedule();
   }
 
   /** Requeues all requests in flight, after a change of the leader or the term. */

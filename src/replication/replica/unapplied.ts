@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Entry } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
+import type { LongWork } from './long-work.ts';
 import type { ReplicaOptions } from './options.ts';
 
 interface UnappliedParts {
@@ -32,13 +33,14 @@ export class Unapplied {
   }
 
   /** Applies entries until the store reaches its limit of dirty bytes, or until the event loop has to run. */
-  apply(loop: { readonly mustYield: boolean }): void {
+  apply(loop: Pick<LongWork, 'mustYield' | 'stampMs'>): void {
     const { node, store, options } = this.#parts;
     let count = 0;
     for (const entry of this.#entries) {
       if (store.dirtyBytes > options.dirtyBytesMax || loop.mustYield) break;
       if (entry.index !== store.position.index + 1)
         assert(false, `entry ${entry.index} follows the applied state`);
+      loop.stampMs = entry.stampMs;
       this.#execute(entry);
       store.advance({ index: entry.index, term: entry.term, stampMs: entry.stampMs });
       count++;

@@ -77,7 +77,7 @@ export class OverlayStore implements Store {
   readonly commitDurations = new Durations();
   beforeFreeze: (bytesMax: number) => boolean = () => true;
   onCheckpoint: () => void = () => undefined;
-  onGet: () => void = () => undefined;
+  onAccess: () => void = () => undefined;
   onFatal: (error: Error) => void = (error) => {
     throw error;
   };
@@ -177,7 +177,7 @@ export class OverlayStore implements Store {
   }
 
   get(key: StateKey, forUpdate = false): Uint8Array | undefined {
-    this.onGet();
+    this.onAccess();
     const hash = hashKey(key);
     const active = this.#active.get(key, hash, forUpdate);
     if (active !== undefined) return active ?? undefined;
@@ -192,6 +192,7 @@ export class OverlayStore implements Store {
 
   put(key: StateKey, value: Uint8Array): void {
     assertKey(key);
+    this.onAccess();
     this.#writes++;
     this.#writtenBytes += key.length + value.length;
     this.#active.put(key, value, hashKey(key));
@@ -200,6 +201,7 @@ export class OverlayStore implements Store {
 
   delete(key: StateKey): void {
     assertKey(key);
+    this.onAccess();
     const hash = hashKey(key);
     const active = this.#active.get(key, hash);
     if (active === null) return;
@@ -225,6 +227,7 @@ export class OverlayStore implements Store {
     const layers = (from: StateKey, to: StateKey): Iterable<[StateKey, Layered]> =>
       mergeLayers(this.#layers(from, to, reverse), reverse);
     for (const [key, found] of this.#gaps.scan(start, end, reverse, layers)) {
+      this.onAccess();
       if (found === null && !withDeleted) continue;
       const value = found === UNREAD && !isHidden(key) ? this.#unread(key) : found;
       yield [key, value ?? NOTHING];

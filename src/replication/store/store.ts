@@ -187,8 +187,8 @@ export interface Store extends StateStorage {
   beforeFreeze: (bytesMax: number) => boolean;
   /** Called after a checkpoint changed `durablePosition`. */
   onCheckpoint: () => void;
-  /** Called for each key lookup, since a lookup may block on the disk. The callback must not use the store. */
-  onGet: () => void;
+  /** Called for each key that is read or written, as a sign of progress. The callback must not use the store. */
+  onAccess: () => void;
   /** Called when the disk is damaged or failing. The process must exit. */
   onFatal: (error: Error) => void;
   /** Moves the state to this position, which covers all writes made so far. */

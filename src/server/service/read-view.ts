@@ -28,6 +28,8 @@ export interface ReadSource {
   readonly counts: RangeCounts;
   readonly clock: Clock;
   readonly originOf: (principal: Principal) => RequestOrigin;
+  /** See `Replica.runLong`. */
+  readonly runLong: <T>(read: () => T) => T;
 }
 
 export type ReadOutcome = ReadView | { readonly ok: false; readonly error: KvraftError };

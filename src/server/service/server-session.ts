@@ -29,6 +29,8 @@ export interface SessionHost {
     beganMs?: number,
     sender?: Call['principal'],
   ): void;
+  /** See `Stalls.timeoutClockMs`. */
+  timeoutClockMs(): number;
   /** Whether a call is still allowed after users or roles have changed. If it is not, the host takes the call back. */
   recheck(call: Call): boolean;
 }
@@ -77,7 +79,7 @@ export class ServerSession {
   readonly #send = (): void => {
     this.#sendIsDue = false;
     const waiting = this.#waiting;
-    waiting.expire(this.#clock.monotonicMs());
+    waiting.expire(this.#host.timeoutClockMs());
     if (waiting.peek() === undefined || !this.#hasCapacity()) return;
     const traffic = {
       isInFlight: this.#inFlight.size > 0,

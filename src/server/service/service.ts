@@ -15,6 +15,7 @@ import type {
   Replicator,
   StateHolder,
 } from '../../replication/replica/replicator.ts';
+import type { Stalls } from '../../replication/replica/stalls.ts';
 import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
@@ -39,7 +40,7 @@ export interface ServiceSetup
   extends Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>, Pick<PolicySetup, 'whyClosed'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
     StateHolder &
-    ClockSource & { readonly leaderContact: LeaderView };
+    ClockSource & { readonly leaderContact: LeaderView; readonly stalls: Pick<Stalls, 'timeoutClockMs'>; runLong<T>(read: () => T): T };
   readonly machine: KvStateMachine;
   /** This server's configured id. Default: 0. */
   readonly serverId?: number;
@@ -62,8 +63,8 @@ const NOT_APPLIED: WriteResult = { status: 'not-applied', version: 0 };
  * permissions, rate quotas, audit log), is refused while a restore is incomplete, and reaches the replica
  * through `#propose` or `readBarrier`, where it is measured and traced.
  *
- * Deadlines are on the monotonic clock. Each callback is called exactly once, no later than the deadline, and
- * asynchronously unless the method says otherwise. An exception in an asynchronous callback closes only the
+ * Deadlines are on the monotonic clock. Each callback is called exactly once, no later than the deadline unless a
+ * long entry stalls the cluster, and asynchronously unless the method says otherwise. An exception in an asynchronous callback closes only the
  * principal's connection.
  */
 export class Service {
@@ -120,9 +121,11 @@ export class Service {
       clock,
       counts: new RangeCounts(machine),
       originOf: this.#originOf,
+      runLong: (read) => replica.runLong(read),
     };
     this.#session = new ServerSession(machine, clock, {
       propose: (...proposal) => this.#propose(...proposal),
+      timeoutClockMs: () => replica.stalls.timeoutClockMs(clock.monotonicMs()),
       recheck: (call) => {
         const current = this.#withCurrentUser(call);
         const isAllowed = current === call && policy.denial(call.principal, call) === null;

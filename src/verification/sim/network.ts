@@ -302,7 +302,9 @@ export class SimTransport implements Transport {
   send(to: MemberId, message: PeerMessage): boolean {
     if (!this.process.alive) return false;
     this.onSend(message);
-    return this.#network.send(this, to, message);
+    if (this.process.aheadMs === 0) return this.#network.send(this, to, message);
+    this.process.emit(() => this.#network.send(this, to, message));
+    return true;
   }
 
   connected(serverId: number): boolean {

@@ -27,6 +27,8 @@ export class SimProcess {
   #pausedUntilMs = 0;
   /** The number of events that the current pause has delayed. */
   #held = 0;
+  /** The true time that the current event has reached through `work`. */
+  #workedUntilMs = 0;
 
   constructor(scheduler: Scheduling, skew: ClockSkew, run: (callback: () => void) => void) {
     this.#scheduler = scheduler;
@@ -51,6 +53,29 @@ export class SimProcess {
   pause(durationMs: number): void {
     this.#held = 0;
     this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#scheduler.nowMs + durationMs);
+  }
+
+  /**
+   * Lets the current event take this long. The process's clocks advance at once, and its other events and whatever it
+   * schedules from now on are delayed accordingly.
+   */
+  work(durationMs: number): void {
+    this.#workedUntilMs = this.#nowMs + durationMs;
+    this.pause(this.aheadMs);
+  }
+
+  /** How far `work` has taken this process ahead of the scheduler. */
+  get aheadMs(): number {
+    return Math.max(0, this.#workedUntilMs - this.#scheduler.nowMs);
+  }
+
+  get #nowMs(): number {
+    return Math.max(this.#scheduler.nowMs, this.#workedUntilMs);
+  }
+
+  /** Runs `effect` when the scheduler has caught up with the current event, even during a pause, unless the process has died by then. */
+  emit(effect: () => void): void {
+    this.#scheduler.schedule(this.aheadMs, () => this.#alive && effect());
   }
 
   /** Ends a pause early. Events that were already delayed keep their new times. */
@@ -82,14 +107,14 @@ export class SimProcess {
       if (held > 0) timer = this.#scheduler.schedule(held + HELD_APART_MS * this.#held++, run);
       else this.#run(callback);
     };
-    timer = this.#scheduler.schedule(delayMs, run);
+    timer = this.#scheduler.schedule(this.aheadMs + delayMs, run);
     return { cancel: () => timer.cancel() };
   }
 
   /** Time as this process sees it. */
   readonly clock: Clock = {
-    monotonicMs: () => (this.#scheduler.nowMs - this.#startedMs) * this.#skew.rate,
-    wallMs: () => this.#scheduler.nowMs + this.#skew.wallOffsetMs,
+    monotonicMs: () => (this.#nowMs - this.#startedMs) * this.#skew.rate,
+    wallMs: () => this.#nowMs + this.#skew.wallOffsetMs,
     setTimer: (delayMs, callback) => this.after(Math.max(delayMs / this.#skew.rate, TIMER_MS_MIN), callback),
     defer: (callback) => {
       this.after(0, callback);

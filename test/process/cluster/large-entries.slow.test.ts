@@ -10,7 +10,7 @@ process.env['NODE_OPTIONS'] = `--import=${new URL('../../support/slow-values.js'
 
 /** Each write takes 2 ms to apply, so together they exceed every failure detection timeout. */
 const WRITES = 1_200;
-/** These writes exceed the default disk stall limit. */
+/** A busy machine can pause a server for longer than the default disk stall limit. */
 const PATIENT = { diskStallMsMax: 20_000 };
 /** Both engines detect a failure within 2 s. Shorter timeouts can expire while other tests use the processors. */
 const RAFT = { ...PATIENT, electionTimeoutMs: 1_000 };

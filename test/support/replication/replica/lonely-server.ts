@@ -35,7 +35,7 @@ export function lonelyServer(logger = silentLogger) {
       transport: {
         start() {},
         send: (_to, message) => sent.push(message) > 0,
-        sendWhileBlocked: (_to, message) => void sentWhileBlocked.push(message),
+        sendWhileBlocked: (_to, messages) => void sentWhileBlocked.push(...messages),
         connected: () => false,
         dismiss() {},
         close: (done) => done(),

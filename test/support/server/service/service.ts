@@ -31,6 +31,8 @@ export class TestService extends Service {
         isLeader: true,
         hasCurrentLogTime: true,
         onClockCheck: () => undefined,
+        stalls: replica.stalls ?? { timeoutClockMs: (nowMs) => nowMs },
+        runLong: replica.runLong ?? ((read) => read()),
         propose: (...proposal) =>
           replica.propose === undefined ? refuse(proposal[2]) : replica.propose(...proposal),
         holdState: (...hold) =>
