@@ -27,6 +27,8 @@ export const limits = {
   connectionsMax: 20_000,
   /** The size of one connection's unanswered requests. Beyond it, the server stops reading from the socket. */
   connectionInFlightBytesMax: 4 * MIB,
+  /** The same for a client that sends a whole pipeline before it reads any reply. Beyond it, the connection is closed. */
+  pipelineBytesMax: 64 * MIB,
   /** The size of unanswered requests across all connections of a server. */
   serverInFlightBytesMax: 256 * MIB,
   /** The size of a leader's uncommitted entries. Beyond it, proposals are rejected. */

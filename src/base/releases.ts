@@ -75,6 +75,8 @@ const FEATURES = {
   replicatedSettings: 4,
   /** A server notifies its peers while a long entry or read stalls it. */
   stallNotices: 4,
+  /** The stored size of a collection, which quotas count, is at least one byte for each element. */
+  emptyElementsCounted: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

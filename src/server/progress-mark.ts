@@ -15,9 +15,9 @@ export function progressMarker(dataDirectory: string, clock: Clock): () => void 
     const nowMs = clock.monotonicMs();
     if (nowMs - markedMs < MARK_EVERY_MS) return;
     markedMs = nowMs;
-    const time = new Date(clock.wallMs());
+    const seconds = clock.wallMs() / 1_000;
     try {
-      utimesSync(dataDirectory, time, time);
+      utimesSync(dataDirectory, seconds, seconds);
     } catch {
       // Only the owner of a directory can set its times. The probe then fails, as it does on another machine.
     }

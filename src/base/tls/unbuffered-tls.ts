@@ -5,10 +5,10 @@
  */
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { Duplex } from 'node:stream';
+import { handleOf } from '../direct-socket.ts';
 
 /** The undocumented object through which Node.js runs TLS on a JavaScript stream. */
-interface StreamWrap {
-  readonly _handle: unknown;
+interface StreamWrap extends Socket {
   /** Does nothing if no write is pending. */
   finishWrite?(handle: unknown, errorCode: number): void;
 }
@@ -36,7 +36,7 @@ export function unbufferedStream(options: TcpNetConnectOpts, onConnect: () => vo
 
 /** Completes the last write of a TLS socket on an `unbufferedStream`, so that the next one is sent at once. Ignores other sockets. */
 export function finishWrite(socket: Socket): void {
-  const handle = Reflect.get(socket, '_handle') as { readonly _parentWrap?: StreamWrap | null } | null;
-  const wrap = handle?._parentWrap;
-  if (wrap?._handle) wrap.finishWrite?.(wrap._handle, 0);
+  const wrap = Reflect.get(handleOf(socket) ?? {}, '_parentWrap') as StreamWrap | null | undefined;
+  const handle = wrap ? handleOf(wrap) : null;
+  if (handle !== null) wrap?.finishWrite?.(handle, 0);
 }

@@ -134,8 +134,8 @@ test('slow reads are spread over several turns, each with the log time of its tu
   reads.confirm({ context: reads.ask(0), index: 1, stampMs: 0 }, 0);
   let turns = 1;
   while (reads.applied(1, turns)) turns++;
-  assert.equal(turns, 13);
-  assert.deepEqual([stamps.length, stamps[0], stamps.at(-1)], [100, 1, 13]);
+  assert.equal(turns, 20);
+  assert.deepEqual([stamps.length, stamps[0], stamps.at(-1)], [100, 1, 20]);
   assert.equal(reads.count, 0);
 });
 

@@ -114,7 +114,7 @@ export class Admission {
   constructor({ clock, connectionsMax, inFlightBytesMax, onFull, onException }: AdmissionOptions) {
     this.onException = onException ?? rethrow;
     this.#clock = clock;
-    this.longAnswers = new PacedWork(clock);
+    this.longAnswers = new PacedWork(clock, { hasLongChunks: true });
     this.#onFull = onFull ?? (() => undefined);
     this.#connectionsMax = connectionsMax ?? limits.connectionsMax;
     this.#inFlightBytesMax = inFlightBytesMax ?? limits.serverInFlightBytesMax;

@@ -1,4 +1,7 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { unguarded } from '../../base/guard.ts';
+import { limits } from '../../base/limits.ts';
 import type { Admission } from './admission.ts';
 import type { ConnectionStream } from './client-connection.ts';
 
@@ -11,6 +14,9 @@ export interface FlowLimits {
 
 /** The fraction of its reserved memory that a client must send to count as making progress. */
 const PROGRESS = 1 / 16;
+
+/** A paused client that has read nothing for this long may be unable to read before it has sent its whole pipeline. */
+const DEADLOCK_MS = 2_000;
 
 /**
  * Reports one connection's memory use to `Admission`, and tracks how long the connection has been waiting for
@@ -69,6 +75,14 @@ export class HeldBytes {
  * whether the client is stalled. The owner must call `count` after anything that can change the memory use.
  */
 export class FlowControl extends HeldBytes {
+  /**
+   * If set, a client that sends without reading can queue `limits.pipelineBytesMax`. Beyond that this is called, and must send the
+   * error and end the connection.
+   */
+  onOverflow: ((error: KvraftError) => void) | null = null;
+  #deadlockTimer: Timer | null = null;
+  /** True while the connection reads requests although the client reads no replies. */
+  #readsAhead = false;
   readonly #stream: ConnectionStream;
   readonly #clock: Clock;
   readonly #limits: FlowLimits;
@@ -105,6 +119,7 @@ export class FlowControl extends HeldBytes {
 
   gone(): void {
     this.#isGone = true;
+    this.#deadlockTimer?.cancel();
   }
 
   /** Resets the stall timer, because the client has completed a request or read replies. */
@@ -152,7 +167,9 @@ export class FlowControl extends HeldBytes {
   }
 
   pressureChanged(): void {
+    if (this.#readsAhead && this.unsentBytes === 0) this.#readsAhead = false;
     const reads = this.#wantsInput();
+    if (!reads) this.#watchForDeadlock();
     if (reads === this.#isReading || this.#isGone || this.#hasEnded) return;
     this.#isReading = reads;
     if (reads) this.#stream.resume();
@@ -171,10 +188,40 @@ export class FlowControl extends HeldBytes {
     if (!this.#isGone) this.#stream.end();
   }
 
+  /** The server waits for the client to read, and the client may be waiting for the server to read. */
+  #watchForDeadlock(): void {
+    const { onOverflow, unsentBytes } = this;
+    if (onOverflow === null || this.#deadlockTimer !== null || unsentBytes < this.#limits.unsentBytesMax)
+      return;
+    if (!this.#takesInput || this.#isGone || this.#hasEnded) return;
+    const sinceMs = this.waitsForClientSinceMs;
+    const check = (): void => {
+      this.#deadlockTimer = null;
+      if (this.#hasEnded) return;
+      if (this.waitsForClientSinceMs === sinceMs && this.unsentBytes === unsentBytes) {
+        if (this.#requestBytes > limits.pipelineBytesMax) return onOverflow(pipelineTooLong());
+        this.#readsAhead = true;
+      }
+      this.pressureChanged();
+    };
+    this.#deadlockTimer = this.#clock.setTimer(DEADLOCK_MS, () =>
+      (this.#stream.guard ?? unguarded).run(check),
+    );
+  }
+
   #wantsInput(): boolean {
     const { inFlightBytesMax, unsentBytesMax } = this.#limits;
     if (!this.#takesInput) return false;
-    if (this.#requestBytes > inFlightBytesMax || this.unsentBytes >= unsentBytesMax) return false;
+    const isFull = this.#readsAhead
+      ? this.#requestBytes > limits.pipelineBytesMax
+      : this.#requestBytes > inFlightBytesMax || this.unsentBytes >= unsentBytesMax;
+    if (isFull) return false;
     return !this.admission.underPressure || this.#isInMiddle;
   }
 }
+
+const pipelineTooLong = (): KvraftError =>
+  new KvraftError(
+    'TOO_LARGE',
+    `the pipeline exceeds ${limits.pipelineBytesMax} bytes, and the rest of it was not executed: read replies while sending`,
+  );

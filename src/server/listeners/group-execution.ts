@@ -92,6 +92,16 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#clientIsGone = true;
   }
 
+  /** Fails the read that waits for capacity, if there is one, and drops all later requests. */
+  refuseRest(error: KvraftError): void {
+    this.#queue.clear();
+    this.#host.closeInput();
+    if (!this.#readsWait) return;
+    this.#readsWait = false;
+    if (this.#current().plans[this.#next] === 'read') this.#answerRead(this.#take(), { ok: false, error });
+    this.#finish();
+  }
+
   /** Starts the next pending work, unless a group is in flight. */
   run(): void {
     if (this.#readsWait && this.#hasCapacityForRead()) {

@@ -76,6 +76,11 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     this.#parser = parser;
     this.#replies = replies;
     this.#execution = new GroupExecution(setup, this.#queue, handler, this, principal);
+    this.#flow.onOverflow = (error) => {
+      principal.refused('requestSize', { command: 'pipeline' });
+      this.#execution.refuseRest(error);
+      this.progressed();
+    };
   }
 
   received(chunk: Buffer): void {

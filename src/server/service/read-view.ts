@@ -46,6 +46,8 @@ export class ReadView {
   readonly stampMs: number;
   readonly #source: ReadSource;
   readonly #principal: Principal;
+  /** The Redis requests that were admitted and then given up. */
+  #admitted: Set<RedisRequest> | null = null;
 
   constructor(source: ReadSource, principal: Principal, stampMs: number) {
     this.#source = source;
@@ -76,18 +78,15 @@ export class ReadView {
 
   /** Runs a Redis request whose commands are all read-only. */
   redis(request: RedisRequest): RedisAnswer {
-    const { machine, policy, gate, originOf } = this.#source;
-    const principal = this.#principal;
-    if (!policy.isIdle(principal)) this.#admit({ type: 'redis', request });
-    const answer = machine.redis.read(
-      request,
-      originOf(principal),
-      this.stampMs,
-      principal.enforcedPermissions,
-    );
-    if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
-    if (answer.exceeded !== undefined) principal.refused(answer.exceeded, describeRedis(request));
-    return answer;
+    return this.#source.runLong(() => this.#redis(request, false));
+  }
+
+  /** Like `redis`, but gives up and returns null as soon as the request turns out to be long. It is not admitted a second time. */
+  redisIfShort(request: RedisRequest): RedisAnswer | null {
+    const answer = this.#redis(request, true);
+    if (!answer.isLong) return answer;
+    (this.#admitted ??= new Set()).add(request);
+    return null;
   }
 
   /** What a later MULTI block needs to detect a change of this key. */
@@ -175,6 +174,25 @@ export class ReadView {
   /** The version of the store at a log time; null if that is no longer in the history. */
   versionAt(logTimeMs: number): number | null {
     return this.#source.machine.versionAt(logTimeMs);
+  }
+
+  #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
+    const { machine, policy, gate, originOf } = this.#source;
+    const principal = this.#principal;
+    if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
+      this.#admit({ type: 'redis', request });
+    const { enforcedPermissions } = principal;
+    const answer = machine.redis.read(
+      request,
+      originOf(principal),
+      this.stampMs,
+      enforcedPermissions,
+      stopsIfLong,
+    );
+    if (stopsIfLong && answer.isLong) return answer;
+    if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
+    if (answer.exceeded !== undefined) principal.refused(answer.exceeded, describeRedis(request));
+    return answer;
   }
 
   #current(key: string, options?: ReadOptions): RecordView | undefined {

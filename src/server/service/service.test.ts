@@ -101,6 +101,7 @@ test('every method of a view that returns data requires authentication', () => {
     accessPage: (view) => view.accessPage(''),
     redis: (view) => view.redis({ database: 0, resp: 2, commands: [['keys', '*']] }),
     redisEvents: (view) => view.redisEvents,
+    redisIfShort: (view) => view.redisIfShort({ database: 0, resp: 2, commands: [['keys', '*']] }),
     redisScriptCount: (view) => view.redisScriptCount,
     redisSubscribers: (view) => view.redisSubscribers('c', []),
     redisTopics: (view) => view.redisTopics('c'),

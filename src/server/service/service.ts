@@ -7,6 +7,7 @@ import type { KvStateMachine } from '../../state/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
 import type { RequestOrigin } from '../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
+import { usesScripts } from '../../state/redis/table.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import type { LeaderView } from '../../replication/replica/leader-contact.ts';
 import type {
@@ -40,7 +41,11 @@ export interface ServiceSetup
   extends Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>, Pick<PolicySetup, 'whyClosed'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
     StateHolder &
-    ClockSource & { readonly leaderContact: LeaderView; readonly stalls: Pick<Stalls, 'timeoutClockMs'>; runLong<T>(read: () => T): T };
+    ClockSource & {
+      readonly leaderContact: LeaderView;
+      readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
+      runLong<T>(read: () => T): T;
+    };
   readonly machine: KvStateMachine;
   /** This server's configured id. Default: 0. */
   readonly serverId?: number;
@@ -193,7 +198,8 @@ export class Service {
   ): void {
     // Fast path: most writes only change keys.
     const hasRedis = ops.some(isRedis);
-    const isPlain = ops.every(isPlainWrite) && !(hasRedis && this.gate.auditor !== null);
+    const isPlain =
+      ops.every(isPlainWrite) && !(hasRedis && (this.gate.auditor !== null || !this.#machine.quotas.isEmpty));
     const answer = (outcome: WriteOutcome): void => {
       if (outcome.ok) this.gate.refusals.recordResults(ops, outcome.results, principal);
       done(isPlain ? outcome : this.#completed(ops, outcome, principal));
@@ -384,13 +390,14 @@ export class Service {
     return { ...outcome, results };
   }
 
-  /** Records who holds the leases of a write, and audits the keys that its Redis requests have used. */
+  /** Records who holds the leases of a write, and audits and counts the keys that its Redis requests have used. */
   #observe(ops: readonly Op[], results: readonly OpResult[], principal: Principal): void {
     this.gate.leaseHolders.saw(ops, results, principal);
     for (const [at, { accesses }] of results.entries()) {
       const op = ops[at];
-      if (op?.op === 'redis' && op.request !== null && accesses !== undefined)
-        this.gate.auditor?.recordAccesses(principal, op.request, accesses);
+      if (op?.op !== 'redis' || op.request === null || accesses === undefined) continue;
+      this.gate.auditor?.recordAccesses(principal, op.request, accesses);
+      this.#policy.countUndeclared(principal, op.request, accesses);
     }
   }
 
@@ -427,6 +434,9 @@ export class Service {
   #withOrigin(op: Op, principal: Principal): Op {
     if (op.op !== 'redis' || op.request === null) return op;
     const { database, resp, commands, watched } = op.request;
+    const { quotas, redis } = this.#machine;
+    // Rate quotas need to learn which keys a script uses.
+    if (!quotas.isEmpty && usesScripts(op.request)) redis.reportAccesses();
     return { op: 'redis', request: { database, resp, commands, watched, origin: this.#originOf(principal) } };
   }
 

@@ -2,7 +2,7 @@
  * A hash, list, set, sorted set or stream, decoded for the requests of one batch. The value of its record is:
  *
  *      0  length    u64   the number of elements
- *      8  bytes     u64   the size of the contents, which quotas count
+ *      8  bytes     u64   the size of the contents, which quotas count; from release 4 at least the length
  *     16  id        u64   names the pages; 0 if there have never been any
  *     24  the last page number, `meta`, and the trees (`tree.ts`)
  *
@@ -186,7 +186,11 @@ export class Collection implements Pages, PageHolder {
     for (const tree of this.trees) tree.encode(writer);
     const value = writer.written();
     writeUint53(value, COLLECTION.length, this.length);
-    writeUint53(value, COLLECTION.bytes, this.bytes);
+    writeUint53(
+      value,
+      COLLECTION.bytes,
+      Math.max(this.bytes, this.#store.countsEmptyElements ? this.length : 0),
+    );
     writeUint53(value, COLLECTION.id, this.id);
     return value;
   }

@@ -50,6 +50,11 @@ const DONE: OpResult = { status: 'ok', version: 0, value: OK_BYTES, flags: 0 };
 
 const DAMAGED = 'ERR internal error: a collection is damaged, so the request was not executed';
 
+/** Encoding more keys than this can take long enough to need heartbeats. */
+const PULSED_KEYS_MIN = 64;
+
+const STOPPED = /* @__PURE__ */ new Aborted('ERR the request was stopped');
+
 const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
 interface ExecutorParts {
@@ -66,6 +71,8 @@ interface ExecutorParts {
 
 /** The reply to a read-only request. */
 export interface RedisAnswer {
+  /** Whether the request did enough work to delay other clients. */
+  readonly isLong: boolean;
   readonly reply: Reply;
   readonly blocked: Blocked | null;
   readonly accesses: readonly KeyAccess[] | null;
@@ -181,15 +188,24 @@ export class RedisExecutor {
     this.#known = [];
   }
 
-  /** Answers a request whose commands are all read-only, at a log time that a read barrier has confirmed. */
+  /**
+   * Answers a request whose commands are all read-only, at a log time that a read barrier has confirmed. With `stopsIfLong`, a
+   * long request is abandoned early, and its reply must be discarded.
+   */
   read(
     request: RedisRequest,
     origin: RequestOrigin,
     stampMs: number,
     permissions: Permissions | null,
+    stopsIfLong = false,
   ): RedisAnswer {
     const { state, clock, txn } = this.#parts;
-    const work = this.#newWork();
+    let isLong = false;
+    const work = this.#newWork(() => {
+      isLong = true;
+      if (stopsIfLong) throw STOPPED;
+      this.#pulse();
+    });
     work.begin(this.#parts.settings.values, request.commands);
     const context: Context = {
       state,
@@ -211,8 +227,8 @@ export class RedisExecutor {
     const reply = execute(db, request, this.#abortRead);
     const { accesses, exceeded } = db;
     if (reply instanceof Aborted)
-      return { reply: new RedisError(work.describe(reply)), blocked: null, accesses, exceeded };
-    return { reply, blocked: blockedOf(db, request), accesses, exceeded };
+      return { reply: new RedisError(work.describe(reply)), blocked: null, accesses, exceeded, isLong };
+    return { reply, blocked: blockedOf(db, request), accesses, exceeded, isLong };
   }
 
   get scriptCount(): number {
@@ -229,9 +245,9 @@ export class RedisExecutor {
     return { type, length: collectionField(record, COLLECTION.length), version: recordVersion(record) };
   }
 
-  #newWork(): Work {
+  #newWork(pulse = this.#pulse): Work {
     const isGrowing = supports(this.#parts.release(), 'growingWorkBudget');
-    return isGrowing ? new Work(this.#pulse) : new Release3Work(this.#pulse);
+    return isGrowing ? new Work(pulse) : new Release3Work(pulse);
   }
 
   /** The reply is stored in the session, so it must be the one that release 3 gives, even if a bug is the cause. */
@@ -303,6 +319,8 @@ export class RedisExecutor {
       if (record !== undefined && db?.isFlushed(key) === true) txn.delete(key);
     for (const prefix of flushed) txn.hideRange(rangeOf(prefix));
     for (const slot of changed) {
+      // The transaction only buffers these writes, so the store sees no progress.
+      if (changed.length > PULSED_KEYS_MIN) this.#pulse();
       const old = db?.isFlushed(slot.key) === true ? undefined : slot.record;
       slot.record = this.#recordOf(slot, old);
       if (slot.isAbsolute && slot.expiresAtMs !== 0 && slot.record !== undefined && clock.epochMs !== null)

@@ -118,6 +118,10 @@ export class PageStore {
     this.workingSetBytes = workingSetBytes;
   }
 
+  get countsEmptyElements(): boolean {
+    return supports(this.#release(), 'emptyElementsCounted');
+  }
+
   get hasSizes(): boolean {
     return supports(this.#release(), 'sizedBranches');
   }

@@ -19,6 +19,7 @@ import { parseInteger } from '../../api/redis/numbers.ts';
 import { channelKey } from './pubsub.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from '../../api/redis/request.ts';
+import { literalPrefix } from './glob.ts';
 
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
@@ -112,6 +113,23 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
         yield { command: command.name, right: 'write', key, isPrefix: true };
     for (const [position, key] of keysOf(command, args).entries())
       yield { command: command.name, right: rightOf(command, position), key: prefix + key };
+  }
+  return undefined;
+}
+
+/** The key prefixes within which the commands of a request list keys. */
+export function* scannedPrefixes({ database, commands }: RedisRequest): Generator<string, undefined> {
+  let prefix = databasePrefix(database);
+  for (const args of commands) {
+    const name = args[0]?.toLowerCase();
+    const selected = name === 'select' ? (parseInteger(args[1] ?? '') ?? -1) : -1;
+    if (selected >= 0 && selected < DATABASES) prefix = databasePrefix(selected);
+    if (name === 'randomkey') yield prefix;
+    else if (name === 'keys') yield prefix + literalPrefix(args[1] ?? '');
+    else if (name === 'scan') {
+      const at = args.findLastIndex((arg, at) => at >= 2 && at % 2 === 0 && arg.toLowerCase() === 'match');
+      yield prefix + (at === -1 ? '' : literalPrefix(args[at + 1] ?? ''));
+    }
   }
   return undefined;
 }

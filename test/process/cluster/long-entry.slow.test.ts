@@ -99,6 +99,9 @@ for (const hasTls of [false, true]) {
     await until('another server leads', leads, 8_000);
     await cluster.kill('SIGKILL', leader);
     cluster.start(leader);
+    const hasReplayed = async (): Promise<boolean> =>
+      ((await cluster.status(leader))?.leaderId ?? null) !== null;
+    await until('the server has replayed its log', hasReplayed, 120_000);
     await cluster.converged();
     assert.deepEqual(await redis(leader, 'get', 'runs'), { replies: ['2'] });
   });

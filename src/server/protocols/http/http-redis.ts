@@ -13,7 +13,10 @@ import { encodeReply } from '../../../api/redis/reply.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
+import type { Admission } from '../../listeners/admission.ts';
+import type { ReadView } from '../../service/kv-service.ts';
 import { blockFault, isReadOnly } from '../redis-block.ts';
+import { RedisReads } from '../redis-reads.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { version } from './http-json-fields.ts';
 import { invalid } from './http-key-requests.ts';
@@ -21,6 +24,12 @@ import { route, type HttpRoute } from './http-route.ts';
 import { list, optional, record, text, whole, type Shape } from './http-shapes.ts';
 import { read, write, type HttpStore } from './http-store.ts';
 import { base64 } from './http-values.ts';
+import { repliesJson } from './redis-json.ts';
+
+type RedisStore = HttpStore & { readonly admission: Admission };
+
+/** The JSON of a larger reply is created only as fast as the client reads it. */
+const WHOLE_BYTES_MAX = 256 * 1_024;
 
 const binary = record({ base64 });
 
@@ -34,7 +43,7 @@ const argument: Shape<string> = {
 
 const argumentBytesMax = (store: HttpStore): number => store.redisValueBytesMax ?? store.valueBytesMax;
 
-export const redisRoute = (store: HttpStore): HttpRoute =>
+export const redisRoute = (store: RedisStore): HttpRoute =>
   route({
     name: 'runRedis',
     method: 'POST',
@@ -63,12 +72,10 @@ export const redisRoute = (store: HttpStore): HttpRoute =>
       const fault = blockFault(request, argumentBytesMax(store));
       if (fault !== null) throw fault;
       if (ifVersion === undefined && isReadOnly(request))
-        return read(store, exchange, false, (view) =>
-          answer(encodeReply(view.redis(request).reply, 2), exchange),
-        );
+        return read(store, exchange, false, (view) => answerRead(store, request, view, exchange));
       const op = { op: 'redis', request: guarded(request, ifVersion) } as const;
       write(store, exchange, [op], ([result]) => {
-        if (result.value !== undefined) answer(textOf(result.value), exchange);
+        if (result.value !== undefined) answer(store, textOf(result.value), exchange);
         else exchange.fail(failureOf(op, result) as KvraftError);
       });
     },
@@ -82,9 +89,52 @@ function guarded(request: RedisRequest, version: number | undefined): RedisReque
   return { ...request, watched: [{ key: first.key, version, existed: true }] };
 }
 
-function answer(encoded: string, exchange: HttpExchange): void {
+function answerRead(store: RedisStore, request: RedisRequest, view: ReadView, exchange: HttpExchange): void {
+  const { longAnswers } = store.admission;
+  const result = new RedisReads(longAnswers).run(view, request);
+  if (result !== null) return answer(store, encodeReply(result.reply, 2), exchange);
+  longAnswers.add(() => {
+    exchange.principal.guard.run(() => {
+      if (!exchange.isOver && exchange.hasCapacity(Infinity))
+        exchange.orFail(() => answerRead(store, request, view, exchange));
+    });
+    return false;
+  });
+}
+
+function answer(store: RedisStore, encoded: string, exchange: HttpExchange): void {
+  if (encoded.length > WHOLE_BYTES_MAX) return streamAnswer(store, encoded, exchange);
   const replies = parseAnswer(encoded);
   if (replies === null) exchange.fail(new KvraftError('VERSION_MISMATCH', 'the key has changed'));
   else if (replies instanceof ReplyError) exchange.fail(new KvraftError('TOO_LARGE', replies.message));
   else exchange.answerJson({ replies: answerJson(replies) });
+}
+
+function streamAnswer({ admission }: RedisStore, encoded: string, exchange: HttpExchange): void {
+  const chunks = repliesJson(encoded);
+  let isQueued = false;
+  const send = (): void => {
+    isQueued = false;
+    if (stream === null || stream.isFull || exchange.isOver) return;
+    const chunk = chunks.next().value;
+    if (chunk === undefined) return stream.end();
+    stream.write(Buffer.from(chunk));
+    queue();
+  };
+  const queue = (): void => {
+    if (isQueued) return;
+    isQueued = true;
+    admission.longAnswers.add(() => {
+      exchange.principal.guard.run(send);
+      return false;
+    });
+  };
+  const stream = exchange.stream('application/json', {
+    onCapacity: queue,
+    stopping: () => undefined,
+    ended: () => undefined,
+  });
+  if (stream === null) return;
+  stream.hold(encoded.length);
+  queue();
 }

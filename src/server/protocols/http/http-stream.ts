@@ -16,6 +16,7 @@ export class HttpStream {
   readonly #connection: HttpConnection;
   readonly #host: HttpStreamHost;
   #isFull = false;
+  #heldBytes = 0;
   /** The number of chunks flushed to the client. */
   taken = 0;
 
@@ -43,12 +44,19 @@ export class HttpStream {
     return !this.isFull && this.#connection.hasCapacityFor(0);
   }
 
+  /** Counts memory from which the response is created as unsent, until the response ends. */
+  hold(bytes: number): void {
+    this.#heldBytes = bytes;
+    this.#count();
+  }
+
   write(bytes: Buffer): void {
     this.#request.write(bytes);
     this.#count();
   }
 
   end(): void {
+    this.#heldBytes = 0;
     this.#request.end();
   }
 
@@ -67,7 +75,7 @@ export class HttpStream {
   #count(): void {
     const { unsentBytes } = this.#request;
     this.#isFull = unsentBytes >= FULL_BYTES;
-    if (unsentBytes === 0) this.#connection.received(0);
-    else this.#connection.sends(unsentBytes);
+    if (unsentBytes + this.#heldBytes === 0) this.#connection.received(0);
+    else this.#connection.sends(unsentBytes + this.#heldBytes);
   }
 }

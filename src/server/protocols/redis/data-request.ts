@@ -38,9 +38,25 @@ export class DataRequest {
   }
 
   /** What a blocking command waits for. */
-  get waitsFor(): Pick<Waiter, 'type' | 'needsKey'> {
+  get waitsFor(): Pick<Waiter, 'type' | 'needsKey' | 'group'> {
     const name = this.request.commands[0]?.[0]?.toLowerCase() ?? '';
     const type = name.startsWith('x') ? 'stream' : name.startsWith('bz') ? 'zset' : 'list';
-    return { type, needsKey: name === 'xreadgroup' };
+    if (name !== 'xreadgroup') return { type, needsKey: false };
+    const { database, commands } = this.request;
+    return { type, needsKey: true, group: { database, name: groupOf(commands[0] ?? []) } };
   }
+}
+
+/** The group of a valid XREADGROUP. Its options can come in any order, and the last one counts. */
+function groupOf(args: readonly string[]): string {
+  let group = '';
+  for (
+    let at = 1, option = '';
+    at < args.length && option !== 'streams';
+    at += option === 'group' ? 3 : option === 'noack' ? 1 : 2
+  ) {
+    option = (args[at] as string).toLowerCase();
+    if (option === 'group') group = args[at + 1] ?? '';
+  }
+  return group;
 }

@@ -17,6 +17,7 @@ import type {
 } from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
+import { RedisReads } from '../redis-reads.ts';
 import { describeClient } from './commands/connection.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { DataRequest, type Wait } from './data-request.ts';
@@ -53,6 +54,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   readonly #state: RedisClient;
   readonly #flow: FlowControl;
   readonly #parser: RespParser;
+  readonly #reads: RedisReads;
   readonly #output = new RespOutput();
   /** The planned steps, of which those before `#next` have been answered. */
   #steps: Step[] = [];
@@ -82,7 +84,13 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#stream = stream;
     this.principal = setup.service.gate.principal(stream.peer, 'redis');
     this.#state = new RedisClient(setup, this.principal, this);
+    this.#reads = new RedisReads(setup.admission.longAnswers);
     this.#flow = new FlowControl(stream, setup, FLOW_LIMITS);
+    this.#flow.onOverflow = ({ message }) => {
+      this.principal.refused('requestSize', { command: 'pipeline' });
+      this.#output.add(`-ERR ${message}\r\n`);
+      this.#end();
+    };
     this.#parser = new RespParser({
       argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
       get commandBytesMax() {
@@ -389,10 +397,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     else this.#run();
   };
 
-  readonly #onBarrier = (outcome: ReadOutcome): void => {
-    if (this.#setup.admission.longAnswers.isBusy) this.#yield(() => this.#read(outcome));
-    else this.#read(outcome);
-  };
+  readonly #onBarrier = (outcome: ReadOutcome): void => this.#read(outcome);
 
   /** Answers reads while there is time and capacity. The remaining ones take another barrier. */
   #read(outcome: ReadOutcome): void {
@@ -401,8 +406,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#isBusy = false;
     while (this.#hasDataStep()) {
       const step = this.#steps[this.#next] as DataRequest;
-      const answer = this.#flow.isGone ? null : readWith(outcome, (view) => view.redis(step.request));
-      if (answer === null) this.#answer('');
+      const answer = this.#flow.isGone
+        ? ''
+        : readWith(outcome, (view) => this.#reads.run(view, step.request));
+      if (answer === null) return this.#yield(() => this.#read(outcome));
+      if (answer === '') this.#answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
       else this.#finish(step, encodeReply(answer.reply, step.request.resp), answer.blocked);
       if (this.#next === this.#steps.length || this.#isBusy || !this.#hasCapacity(Infinity)) break;

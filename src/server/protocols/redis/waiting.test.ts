@@ -185,17 +185,48 @@ test('a timeout and CLIENT UNBLOCK end a wait, and the pipeline continues', asyn
   );
 });
 
-test('blocked keys and subscriptions share the limit on watches', async (t) => {
+test('a connection gets half of the watches that the others leave, for blocked keys and subscriptions alike', async (t) => {
   const stage = await redisStage(t);
-  const keys = Array.from({ length: limits.watchesMax }, (_, at) => `k${at}`);
-  const [blocked] = await block(stage, `BLPOP ${keys.join(' ')} 0`);
+  const names = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}`).join(' ');
+  const [blocked] = await block(stage, `BLPOP ${names(limits.watchesMax / 2)} 0`);
   const redis = await stage.open();
+  const many = names(limits.watchesMax / 4 + 1);
   await redis.expect(
-    ['BLPOP q 0', /^-TRYAGAIN too many watches/],
-    ['SUBSCRIBE c', /^-TRYAGAIN too many watches/],
+    [`BLPOP ${many} 0`, /^-TRYAGAIN too many watches: a connection/],
+    [`SUBSCRIBE ${many}`, /^-TRYAGAIN too many watches: a connection/],
+    [
+      `PSUBSCRIBE ${names(limits.redisPatternsMax / 2 + 1)}`,
+      /^-TRYAGAIN too many subscriptions: a connection/,
+    ],
+    ['BLPOP q 0.001', '*-1'],
   );
   blocked?.socket.destroy();
-  await redis.until('SUBSCRIBE c', /:1$/);
+  await redis.until(`BLPOP ${many} 0.001`, /^\*-1/);
+});
+
+test('an entry wakes one blocked consumer of each group, and no entry is left behind', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  await redis.expect(['XGROUP CREATE s g $ MKSTREAM', '+OK'], ['XGROUP CREATE s h $', '+OK']);
+  const read = (group: string, at: number): string =>
+    `XREADGROUP COUNT 1 GROUP ${group} c${at} BLOCK 0 STREAMS s >`;
+  const consumers = await block(stage, read('h', 0), ...Array.from({ length: 8 }, (_, at) => read('g', at)));
+  const run = t.mock.method(RedisExecutor.prototype, 'run');
+  await redis.expect(['XADD s 1-0 f v', '$3 1-0']);
+  for (const consumer of consumers.splice(0, 2)) assert.match(await consumer.next(), /1-0/);
+  await redis.expect(['XACK s g 1-0', ':1'], ['SET after v', '+OK']);
+  const attempts = run.mock.calls.filter(
+    ({ arguments: [{ commands }] }) => commands[0]?.[0] === 'XREADGROUP',
+  );
+  assert.equal(attempts.length, 2);
+
+  // The deletion makes the lag of the group unknown.
+  const script = "for i=2,6 do redis.call('xadd','s',i,'f','v') end return redis.call('xdel','s',3)";
+  await redis.expect([['EVAL', script, '0'], ':1']);
+  for (const [at, id] of [2, 4, 5, 6].entries())
+    assert.match((await consumers[at]?.next()) ?? '', new RegExp(`${id}-0`));
+  await redis.expect(['XGROUP DESTROY s g', ':1']);
+  for (const consumer of consumers.slice(4)) assert.match(await consumer.next(), /^-NOGROUP/);
 });
 
 test('messages and counts cover all servers', async (t) => {

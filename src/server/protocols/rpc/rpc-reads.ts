@@ -7,6 +7,7 @@ import type { PacedWork } from '../../listeners/paced-work.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-service.ts';
 import { blockFault, isReadOnly } from '../redis-block.ts';
+import { RedisReads } from '../redis-reads.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 import { fittingReply, oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
@@ -31,6 +32,7 @@ interface Read {
 export class RpcReads {
   readonly #service: KvService;
   readonly #longAnswers: PacedWork;
+  readonly #redis: RedisReads;
   readonly #host: RpcExecutionHost;
   readonly #principal: Principal;
   readonly #ranges: RpcRanges;
@@ -43,6 +45,7 @@ export class RpcReads {
   constructor({ service, admission }: RpcServiceOptions, host: RpcExecutionHost, principal: Principal) {
     this.#service = service;
     this.#longAnswers = admission.longAnswers;
+    this.#redis = new RedisReads(admission.longAnswers);
     this.#host = host;
     this.#principal = principal;
     this.#ranges = new RpcRanges(host);
@@ -122,8 +125,15 @@ export class RpcReads {
 
   /** Answers a small read immediately, and queues a large one if this iteration has already built one. */
   #answerInTurn(read: Read, view: ReadView): void {
-    const waits = this.#longAnswers.isBusy && this.#bytesOf(read.request) >= longAnswerBytes;
-    if (!waits) return this.#answer(read, view);
+    const { request } = read;
+    // The length of a Redis request shows only when it runs.
+    const waits =
+      this.#longAnswers.isBusy && request.type !== 'redis' && this.#bytesOf(request) >= longAnswerBytes;
+    if (waits) this.#queue(read, view);
+    else this.#answer(read, view);
+  }
+
+  #queue(read: Read, view: ReadView): void {
     this.#longAnswers.add(() => {
       this.#principal.guard.run(() => this.#answer(read, view));
       return false;
@@ -149,14 +159,17 @@ export class RpcReads {
       return;
     }
     try {
-      call.answer(this.#read(call.id, request, view));
+      const reply = this.#read(call.id, request, view);
+      if (reply === null) this.#queue(read, view);
+      else call.answer(reply);
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
       call.fail(error);
     }
   }
 
-  #read(id: number, request: ReadRequest, view: ReadView): Buffer {
+  /** Returns null if the read has to wait for its turn. */
+  #read(id: number, request: ReadRequest, view: ReadView): Buffer | null {
     switch (request.type) {
       case 'get':
         return this.#get(id, request, view);
@@ -170,8 +183,16 @@ export class RpcReads {
       case 'history':
         return this.#history(id, request, view);
       case 'redis':
-        return encodeReply.redis(id, readRedis(request.request, view));
+        return this.#readRedis(id, request.request, view);
     }
+  }
+
+  #readRedis(id: number, request: RedisRequest | null, view: ReadView): Buffer | null {
+    const fault = blockFault(request);
+    if (fault !== null) throw fault;
+    if (request === null || !isReadOnly(request)) return encodeReply.redis(id, null);
+    const answer = this.#redis.run(view, request);
+    return answer && encodeReply.redis(id, fittingReply(bytesOf(encodeResp(answer.reply, 2))));
   }
 
   #versionOf({ past }: Pick<GetRequest, 'past'>, view: ReadView): number | null {
@@ -228,13 +249,6 @@ export class RpcReads {
     });
     return encodeReply.get(id, records);
   }
-}
-
-function readRedis(request: RedisRequest | null, view: ReadView): Uint8Array | null {
-  const fault = blockFault(request);
-  if (fault !== null) throw fault;
-  if (request === null || !isReadOnly(request)) return null;
-  return fittingReply(bytesOf(encodeResp(view.redis(request).reply, 2)));
 }
 
 const needsBarrier = (request: ReadRequest): boolean =>

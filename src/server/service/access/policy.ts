@@ -6,8 +6,8 @@ import type { KvStateMachine } from '../../../state/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
 import { isKeyOp, SHARED_OWNER, type LeaseOp, type Op, type StateOp } from '../../../api/ops.ts';
 import { prefixEnd, onlyKeyOf, touchedBy, type Transaction } from '../../../api/transaction.ts';
-import type { RedisRequest } from '../../../api/redis/request.ts';
-import { namedKeys, usesScripts } from '../../../state/redis/table.ts';
+import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
+import { namedKeys, scannedPrefixes, usesScripts } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
 import { describeOp, describeRedis, type Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
@@ -64,10 +64,24 @@ export class Policy {
     if ('isStep' in request && request.isStep) return null;
     const tooMany = machine.quotas.isEmpty
       ? null
-      : rates.refusal(countedBy(request, principal.enforcedPermissions));
+      : ((runsScript(request) ? rates.debtRefusal(principal.peer) : null) ??
+        rates.refusal(countedBy(request, principal.enforcedPermissions)));
     if (tooMany === null) auditor?.record(principal, request, true);
     else if (isFinal) principal.refused('rateQuota', describe(request));
     return tooMany;
+  }
+
+  /** Counts the keys that a script has used without declaring them. They are known only after it has run. */
+  countUndeclared(principal: Principal, request: RedisRequest, accesses: readonly KeyAccess[]): void {
+    if (this.#setup.machine.quotas.isEmpty || !usesScripts(request)) return;
+    const keys = new Set(
+      accesses.flatMap(({ key, isPrefix, isAllowed }) => (isAllowed && !isPrefix ? key : [])),
+    );
+    for (const { key } of namedKeys(request)) keys.delete(key);
+    const ranges = accesses.flatMap(({ key, isPrefix, isAllowed }) =>
+      isAllowed && isPrefix ? { start: key, end: prefixEnd(key) } : [],
+    );
+    this.#setup.rates.charge(principal.peer, [...keys, ranges]);
   }
 
   /** Why the request is not allowed, regardless of rate quotas; null if it is. Counts and audits nothing. */
@@ -265,7 +279,7 @@ function* countedBy(
   permissions: Permissions | null,
 ): Generator<string | readonly KeyRange[]> {
   if (request.type === 'keys') yield* request.keys;
-  else if (request.type === 'redis') for (const { key } of namedKeys(request.request)) yield key;
+  else if (request.type === 'redis') yield* countedByRedis(request.request, permissions);
   else if (request.type === 'range') {
     const { range, isPartial = false } = request;
     yield (
@@ -279,8 +293,7 @@ function* countedBy(
         written ??= new Set(request.ops.flatMap((op) => (isKeyOp(op) && op.op !== 'check' ? [op.key] : [])));
         if (!written.has(op.key)) yield op.key;
       } else if (isKeyOp(op)) yield op.key;
-      else if (op.op === 'redis' && op.request !== null)
-        for (const { key } of namedKeys(op.request)) yield key;
+      else if (op.op === 'redis' && op.request !== null) yield* countedByRedis(op.request, permissions);
       else if (op.op === 'transaction' && op.transaction !== null)
         for (const { range } of touchedBy(op.transaction)) yield onlyKeyOf(range) ?? [range];
     }
@@ -293,6 +306,21 @@ function describe(request: AccessRequest): Refused {
   if (request.type === 'keys') return { command: 'get', key: request.keys[0] };
   return { command: request.type, key: request.type === 'range' ? request.range.start : undefined };
 }
+
+function* countedByRedis(
+  request: RedisRequest,
+  permissions: Permissions | null,
+): Generator<string | readonly KeyRange[]> {
+  for (const { key } of namedKeys(request)) yield key;
+  for (const start of scannedPrefixes(request)) {
+    const range = { start, end: prefixEnd(start) };
+    yield permissions?.partsOf('read', range) ?? [range];
+  }
+}
+
+const runsScript = (request: AccessRequest): boolean =>
+  request.type === 'write' &&
+  request.ops.some((op) => op.op === 'redis' && op.request !== null && usesScripts(op.request));
 
 const isAccessError = ({ code }: KvraftError): boolean =>
   code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';

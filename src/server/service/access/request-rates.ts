@@ -21,6 +21,9 @@ export class RequestRates {
   /** A quota that is changed starts with a full bucket. */
   readonly #buckets = new WeakMap<HeldQuota, Bucket>();
 
+  /** The quotas that each connection has exhausted through `charge`. */
+  readonly #debts = new WeakMap<object, Set<HeldQuota>>();
+
   constructor(quotas: () => QuotaView, clock: Pick<Clock, 'monotonicMs'>) {
     this.#quotas = quotas;
     this.#clock = clock;
@@ -40,8 +43,7 @@ export class RequestRates {
         if (perSecond === undefined) continue;
         const bucket = this.#bucketOf(quota, perSecond);
         if (bucket.left < 1) {
-          // A rate of 0 never refills, so the client can only poll for a change of the quota.
-          const waitS = perSecond === 0 ? 1 : Math.ceil((1 - bucket.left) / perSecond);
+          const waitS = waitSeconds(bucket.left, perSecond);
           if (longest === null || waitS > longest.waitS) longest = { prefix: quota.prefix, perSecond, waitS };
         }
         taken.set(bucket, (taken.get(bucket) ?? 0) + 1);
@@ -49,6 +51,33 @@ export class RequestRates {
     }
     if (longest !== null) return new RateExceeded(longest.prefix, longest.perSecond, longest.waitS);
     for (const [bucket, requests] of taken) bucket.left -= requests;
+    return null;
+  }
+
+  /** Like `refusal`, for a request of this connection that has already run. */
+  charge(connection: object, targets: Iterable<string | readonly KeyRange[]>): void {
+    const quotas = this.#quotas();
+    for (const target of targets) {
+      for (const quota of typeof target === 'string'
+        ? quotas.matching(target)
+        : overlapping(quotas, target)) {
+        const perSecond = quota.limits.requests;
+        if (perSecond === undefined || --this.#bucketOf(quota, perSecond).left >= 1) continue;
+        this.#debts.set(connection, (this.#debts.get(connection) ?? new Set<HeldQuota>()).add(quota));
+      }
+    }
+  }
+
+  /** Returns an error while a quota that the connection has exhausted through `charge` admits no request. Counts nothing. */
+  debtRefusal(connection: object): KvraftError | null {
+    const debts = this.#debts.get(connection) ?? new Set<HeldQuota>();
+    for (const quota of debts) {
+      const perSecond = quota.limits.requests ?? 0;
+      const { left } = this.#bucketOf(quota, perSecond);
+      if (left < 1 && this.#quotas().matching(quota.prefix).includes(quota))
+        return new RateExceeded(quota.prefix, perSecond, waitSeconds(left, perSecond));
+      debts.delete(quota);
+    }
     return null;
   }
 
@@ -61,6 +90,10 @@ export class RequestRates {
     return bucket;
   }
 }
+
+/** A rate of 0 never refills, so the client can only poll for a change of the quota. */
+const waitSeconds = (left: number, perSecond: number): number =>
+  perSecond === 0 ? 1 : Math.ceil((1 - left) / perSecond);
 
 /** The quotas whose prefix has keys in one of the ranges. */
 function overlapping(quotas: QuotaView, ranges: readonly KeyRange[]): Set<HeldQuota> {

@@ -40,6 +40,12 @@ export type ProposeCounts = (
   done: (result: boolean | KvraftError) => void,
 ) => void;
 
+/** The patterns of one subscriber, and the size of all its topics. */
+interface Usage {
+  readonly patterns: number;
+  readonly bytes: number;
+}
+
 type Done = (error: KvraftError | null) => void;
 
 /**
@@ -58,6 +64,7 @@ export class Subscriptions {
   #count = 0;
   #topicBytes = 0;
   #patternCount = 0;
+  readonly #usages = new WeakMap<Subscriber, Usage>();
   /** The topics and callbacks for the next update. */
   readonly #changed = new Set<string>();
   #waiting: Done[] = [];
@@ -110,8 +117,11 @@ export class Subscriptions {
    * `remove` them later, even if `done` reports an error.
    */
   add(subscriber: Subscriber, topics: readonly string[], done: Done): KvraftError | null {
-    const refusal = this.#excess(topics) ?? this.#hub.reserve(topics.length);
+    const excess = this.#excess(topics) ?? this.#excessOf(subscriber, topics);
+    if (excess !== null) subscriber.principal.refused('watches', { command: 'subscribe' });
+    const refusal = excess ?? this.#hub.reserve(subscriber.principal, topics.length);
     if (refusal !== null) return refusal;
+    this.#usages.set(subscriber, this.#usageWith(subscriber, topics, 1));
     this.#change(topics, 1, (error) => {
       for (const topic of topics) {
         const index = this.#indexOf(topic);
@@ -123,13 +133,14 @@ export class Subscriptions {
   }
 
   remove(subscriber: Subscriber, topics: readonly string[], done: Done): void {
+    this.#usages.set(subscriber, this.#usageWith(subscriber, topics, -1));
     this.#change(topics, -1, (error) => {
       for (const topic of topics) {
         const index = this.#indexOf(topic);
         index.get(topic)?.delete(subscriber);
         if (index.get(topic)?.size === 0) index.delete(topic);
       }
-      this.#hub.release(topics.length);
+      this.#hub.release(subscriber.principal, topics.length);
       subscriber.principal.guard.run(done, error);
     });
   }
@@ -153,6 +164,24 @@ export class Subscriptions {
     if (bytes <= redisTopicBytesMax && patterns <= redisPatternsMax) return null;
     const message = `too many subscriptions: a server accepts ${redisPatternsMax} patterns and ${redisTopicBytesMax} bytes of names`;
     return new KvraftError('OVERLOADED', message, { retryable: true });
+  }
+
+  /** One connection gets half of the server's patterns and of the memory for names. */
+  #excessOf(subscriber: Subscriber, topics: readonly string[]): KvraftError | null {
+    const [patternsMax, bytesMax] = [limits.redisPatternsMax / 2, limits.redisTopicBytesMax / 2];
+    const { patterns, bytes } = this.#usageWith(subscriber, topics, 1);
+    if (patterns <= patternsMax && bytes <= bytesMax) return null;
+    const message = `too many subscriptions: a connection can have ${patternsMax} patterns and ${bytesMax} bytes of names`;
+    return new KvraftError('OVERLOADED', message, { retryable: true });
+  }
+
+  #usageWith(subscriber: Subscriber, topics: readonly string[], step: 1 | -1): Usage {
+    let { patterns, bytes } = this.#usages.get(subscriber) ?? { patterns: 0, bytes: 0 };
+    for (const topic of topics) {
+      bytes += step * topic.length;
+      if (topic.startsWith(PATTERN)) patterns += step;
+    }
+    return { patterns, bytes };
   }
 
   #change(topics: readonly string[], step: 1 | -1, done: Done): void {

@@ -5,6 +5,7 @@ import { namedKeys } from '../../../state/redis/table.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WriteOp } from '../requests.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';
+import { backlogOf, type ConsumerGroup } from './stream-backlog.ts';
 
 /** The commands with which programs add to a queue. */
 const ADDING_COMMANDS = new Set(['lpush', 'rpush', 'zadd', 'eval', 'evalsha']);
@@ -17,6 +18,8 @@ export interface Waiter {
   readonly type: CollectionType;
   /** True if the command fails when its key is deleted, instead of waiting for a new one. */
   readonly needsKey: boolean;
+  /** The group of a consumer. Each entry of a stream goes to only one consumer of a group. */
+  readonly group?: ConsumerGroup | undefined;
   /**
    * Executes the command again. The caller must then call `wait` or `remove`, but not within this call. An early attempt
    * does not know what its key will hold, so it must continue to wait if it finds another type.
@@ -60,7 +63,9 @@ export class Waiters {
    * The waiter is not woken within this call.
    */
   wait(waiter: Waiter, triedAt: number): KvraftError | null {
-    const refusal = this.#triedAt.has(waiter) ? null : this.#hub.reserve(waiter.keys.length);
+    const refusal = this.#triedAt.has(waiter)
+      ? null
+      : this.#hub.reserve(waiter.principal, waiter.keys.length);
     if (refusal !== null) return refusal;
     this.#triedAt.set(waiter, triedAt);
     for (const key of waiter.keys) {
@@ -83,7 +88,7 @@ export class Waiters {
         this.#queues.delete(key);
       } else if (triedAt === null) queue.recheck();
     }
-    this.#hub.release(waiter.keys.length);
+    this.#hub.release(waiter.principal, waiter.keys.length);
   }
 
   /**
@@ -136,11 +141,18 @@ export class Waiters {
     // Reading a stream takes nothing from its other readers.
     let left = found?.type === 'stream' ? Infinity : (found?.length ?? 0);
     const available = left;
+    const backlogs = new Map<string, number>();
     for (const waiter of waiters) {
       const triedAt = this.#triedAt.get(waiter) ?? null;
       const isUsable = found?.type === waiter.type;
       if (isUsable ? left <= 0 : !waiter.needsKey) continue;
       if (isUsable && triedAt !== null && found.version <= triedAt) continue;
+      const { group } = waiter;
+      if (isUsable && group !== undefined) {
+        const backlog = backlogs.get(group.name) ?? backlogOf(this.#hub.machine, key, group);
+        backlogs.set(group.name, backlog - 1);
+        if (backlog <= 0) continue;
+      }
       if (isUsable) left--;
       if (triedAt !== null) this.#retry(waiter, false);
     }

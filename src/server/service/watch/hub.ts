@@ -4,6 +4,10 @@ import { limits } from '../../../base/limits.ts';
 import { ANY_KEY, type Change } from '../../../state/change-event.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import { PrefixIndex } from './prefix-index.ts';
+import type { Principal } from '../access/principal.ts';
+
+/** A connection can have this many watches even if few are left. */
+const SHARE_MIN = limits.rpcWatchesMax;
 
 /** The limits on changes and approximate bytes in one read of the history. */
 const CHUNK_CHANGES = 4_096;
@@ -61,6 +65,8 @@ export class WatchHub {
   /** The watchers of the next round that join a catch-up scan instead of running. */
   readonly #farBehind = new Set<Watcher>();
   #count = 0;
+  /** The part of `#count` that each connection holds. */
+  readonly #heldBy = new WeakMap<Principal['peer'], number>();
   #isTurnScheduled = false;
   #isDispatchScheduled = false;
   /** A lower bound of `resumeFrom` in the live scan. */
@@ -89,17 +95,30 @@ export class WatchHub {
   }
 
   /** Counts new watches, or returns why they exceed the limit. */
-  reserve(count: number): KvraftError | null {
+  reserve(principal: Principal, count: number): KvraftError | null {
+    const refusal = this.#reserve(principal, count);
+    if (refusal !== null) principal.refused('watches', {});
+    return refusal;
+  }
+
+  #reserve({ peer }: Principal, count: number): KvraftError | null {
     if (this.#count + count > limits.watchesMax) {
       const message = `too many watches: a server accepts ${limits.watchesMax}, including waiting locks and elections; try another server`;
       return new KvraftError('OVERLOADED', message, { retryable: true });
     }
+    const held = (this.#heldBy.get(peer) ?? 0) + count;
+    if (peer.isOwner !== true && held > Math.max(SHARE_MIN, limits.watchesMax - this.#count - count)) {
+      const message = `too many watches: a connection can have at most half of those that other connections leave of ${limits.watchesMax}; use another connection or server`;
+      return new KvraftError('OVERLOADED', message, { retryable: true });
+    }
+    this.#heldBy.set(peer, held);
     this.#count += count;
     this.machine.isWatched = true;
     return null;
   }
 
-  release(count: number): void {
+  release({ peer }: Principal, count: number): void {
+    this.#heldBy.set(peer, (this.#heldBy.get(peer) ?? 0) - count);
     this.#count -= count;
     if (this.#count > 0) return;
     this.machine.isWatched = false;

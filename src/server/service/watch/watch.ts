@@ -96,7 +96,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   /** Starts the watch. Returns an error if it can be refused without a read barrier. */
   open(): KvraftError | null {
     const { needsFullAccess = false, byTransaction = false } = this.#request;
-    const overloaded = this.hub.reserve(this.ranges.length);
+    const overloaded = this.hub.reserve(this.#request.principal, this.ranges.length);
     if (overloaded !== null) return overloaded;
     const canDecide = !this.isAdmitted && (needsFullAccess || this.scope.allowsAny);
     const refusal = (canDecide ? this.#admit() : null) ?? (byTransaction ? this.#seekTransaction() : null);
@@ -120,7 +120,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.hub.remove(this);
-    this.hub.release(this.ranges.length);
+    this.hub.release(this.#request.principal, this.ranges.length);
   }
 
   covers(key: string): boolean {

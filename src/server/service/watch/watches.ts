@@ -100,7 +100,7 @@ export class Watches {
       isCancelled = true;
       const queue = this.#locks.get(key);
       if (queue?.waiters.delete(waiter) !== true) return;
-      this.#hub.release(1);
+      this.#hub.release(principal, 1);
       if (queue.waiters.size > 0) return;
       queue.close();
       this.#locks.delete(key);
@@ -116,7 +116,7 @@ export class Watches {
       const denial = this.#policy.check(principal, { type: 'keys', keys: [key], action: 'watch', ...access });
       if (denial !== null || (!this.#locks.has(key) && this.#hub.machine.get(key) === undefined))
         return done(denial);
-      const overloaded = this.#hub.reserve(1);
+      const overloaded = this.#hub.reserve(principal, 1);
       if (overloaded !== null) return done(overloaded);
       const queue = this.#locks.get(key) ?? new LockQueue(this.#hub, this.#clock, key);
       this.#locks.set(key, queue);

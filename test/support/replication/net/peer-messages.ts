@@ -135,7 +135,6 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint, isContinuous: bool }),
   ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
   ClockResponse: of<Of<'ClockResponse'>>('ClockResponse', { term: uint, logTimeMs: uint, wallMs: uint }),
-  LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint }),
   Stalled: of<Of<'Stalled'>>('Stalled', { elapsedMs: uint }),
   SnapshotChunk: of<Of<'SnapshotChunk'>>('SnapshotChunk', {
     transfer: uint,

@@ -17,6 +17,7 @@ import { earlierRangesIn, isComplete, readModeOf, ResultReader, stateAt } from '
 import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, TxnResponder } from '../kv/transactions.ts';
 import type { RequestOp, TxnRequest, TxnResponse } from '../wire/messages/kv.ts';
 import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.ts';
+import { PacedWork } from '../../../listeners/paced-work.ts';
 
 type Reader = Asked & Pick<Call<unknown>, 'onAbandoned'>;
 
@@ -27,6 +28,7 @@ export function kvAnswers(
 ): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;
+  const paced = new PacedWork(clock);
   const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
 
   const carryOut = (op: WriteOp, call: Asked, done: (result: WriteResult) => void): void =>
@@ -62,7 +64,7 @@ export function kvAnswers(
           new EtcdError('unknown', `kvraft: the request was applied, but its response failed: ${message}`),
         );
       const complete = (view: ReadView): void => {
-        const reader = new RangeReader(clock, memory);
+        const reader = new RangeReader(clock, paced, memory);
         const reading = new ResultReader(reader, view, store).complete(request, outcome);
         reader.run(reading, call, (result) => done(result, version), failing({ fail }));
       };
@@ -103,7 +105,7 @@ export function kvAnswers(
     const evaluate = (view: ReadView, transaction: Transaction): void => {
       checkEarlier([...request.success, ...request.failure], view, call);
       const { version } = store;
-      const reader = new RangeReader(clock, memory);
+      const reader = new RangeReader(clock, paced, memory);
       const reading = new ResultReader(reader, view, store).evaluate(request, transaction, version);
       reader.run(reading, call, (result) => answerTxn(call, result, version), failing(call));
     };
@@ -169,7 +171,7 @@ export function kvAnswers(
           call.answer({ header: own, kvs: found.map(toKeyValue), more: isMore, count });
         const key = onlyKeyOf(selection.range);
         if (key !== null) return done(readKey(scan, key, selection, at));
-        const reader = new RangeReader(clock, memory);
+        const reader = new RangeReader(clock, paced, memory);
         reader.run(reader.select(scan, selection, at), call, done, failing(call));
       };
       read(backend, call, (view) => call.whenCapacity(() => attempt(call, () => answer(view))), serializable);

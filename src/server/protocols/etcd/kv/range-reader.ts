@@ -14,6 +14,7 @@ import type { Call } from '../calls.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { momentOf, visibleScan } from './hidden-keys.ts';
 import { foundKeyOf, type LeaseNames } from './key-values.ts';
+import type { PacedWork } from '../../../listeners/paced-work.ts';
 
 /** The time budget for one event-loop iteration. */
 const TURN_MS_MAX = 5;
@@ -61,13 +62,16 @@ export function readKey(scan: Scan, key: string, selection: Selection, at: numbe
  */
 export class RangeReader {
   readonly #clock: Clock;
+  readonly #paced: PacedWork;
   readonly #memory: ResponseMemory;
   /** This reader's part of `#memory`. */
   #bytes = 0;
   /** The kept keys whose values still belong to the store, and are valid only in this iteration. */
   readonly #borrowed: { value: Uint8Array }[] = [];
 
-  constructor(clock: Clock, memory: ResponseMemory) {
+  /** All readers of a server share `paced`, so that an iteration stays short however many there are. */
+  constructor(clock: Clock, paced: PacedWork, memory: ResponseMemory) {
+    this.#paced = paced;
     this.#clock = clock;
     this.#memory = memory;
   }
@@ -85,7 +89,7 @@ export class RangeReader {
     let isAbandoned = false;
     const turn = (): void => {
       if (isAbandoned) return this.#charge(-this.#bytes);
-      const endMs = this.#clock.monotonicMs() + TURN_MS_MAX;
+      const endMs = this.#clock.monotonicMs() + (this.#paced.isBusy ? TURN_MS_MAX / 10 : TURN_MS_MAX);
       let step: IteratorResult<undefined, T>;
       try {
         do step = reading.next();
@@ -101,7 +105,11 @@ export class RangeReader {
       for (const found of this.#borrowed.splice(0))
         if (found.value.length > 0) found.value = Buffer.from(found.value);
       call.onAbandoned = () => (isAbandoned = true);
-      this.#clock.nextTurn(() => call.principal.guard.run(turn));
+      this.#paced.spent();
+      this.#paced.add(() => {
+        call.principal.guard.run(turn);
+        return false;
+      });
     };
     turn();
   }
