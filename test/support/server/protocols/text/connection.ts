@@ -81,6 +81,7 @@ export class FakeService extends TestService {
     const records = new Map<string, ReadRecord>();
     const machine = new KvStateMachine(new MemoryStorage());
     machine.load();
+    machine.valueBytes = (key) => machine.stored(key)?.value.length ?? 0;
     machine.get = machine.stored = (key) => {
       const record = records.get(key);
       return record && { ...record, lease: 0 };
