@@ -19,7 +19,6 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
 import { contentBytes, recordVersion } from './records.ts';
-import type { KeySpace } from './key-space.ts';
 import type { OpStatus } from '../../api/replies.ts';
 
 /** A quota and its usage. */
@@ -48,6 +47,12 @@ export interface RecordChange {
  * they also take data from a key under that quota.
  */
 export type QuotaRule = 'enforced' | 'moving' | 'waived';
+
+/** The part of `KeySpace` that counting needs. */
+interface StoredKeys {
+  storedIn(range: KeyRange): Iterable<[key: string, record: Uint8Array]>;
+  isFlushed(record: Uint8Array): boolean;
+}
 
 /** The pause after counting each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;
@@ -210,7 +215,7 @@ export class Quotas {
   run(
     stampMs: number,
     { purgedRecordsMax, purgedBytesMax }: KvOptions,
-    keys: Pick<KeySpace, 'storedIn' | 'isFlushed'>,
+    keys: StoredKeys,
   ): void {
     if ((this.nextMs ?? Infinity) > stampMs) return;
     this.#nextMs = undefined;
