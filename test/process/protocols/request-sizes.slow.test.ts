@@ -39,14 +39,14 @@ interface Request {
 }
 
 async function deleteRange({ etcd, keys }: Subject): Promise<void> {
-  assert.equal(Number((await etcd.ask('etcdserverpb.KV', 'DeleteRange', ALL)).deleted), keys);
+  assert.equal((await etcd.ask('etcdserverpb.KV', 'DeleteRange', ALL)).deleted, keys);
 }
 
 const range =
   (options: object, found: (keys: number) => number, count = (keys: number) => keys) =>
   async ({ etcd, keys }: Subject): Promise<void> => {
     const response = await etcd.ask('etcdserverpb.KV', 'Range', { ...ALL, ...options });
-    assert.deepEqual([response.kvs.length, Number(response.count)], [found(keys), count(keys)]);
+    assert.deepEqual([response.kvs.length, response.count], [found(keys), count(keys)]);
   };
 
 const REQUESTS: Record<string, Request> = {
