@@ -212,11 +212,7 @@ export class Quotas {
   }
 
   /** Counts the next batch for one quota if it is due, within the record and byte limits of a purge. */
-  run(
-    stampMs: number,
-    { purgedRecordsMax, purgedBytesMax }: KvOptions,
-    keys: StoredKeys,
-  ): void {
+  run(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions, keys: StoredKeys): void {
     if ((this.nextMs ?? Infinity) > stampMs) return;
     this.#nextMs = undefined;
     for (const quota of this.#quotas.values()) {
