@@ -8,7 +8,7 @@ export const programNames = [
   ...['etcd', 'etcdctl'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
-  ...['chromium', 'nginx', 'redis-server'],
+  ...['chromium', 'nginx', 'redis-server', 'valkey-server'],
   ...['memcached', 'memccat', 'php', 'systemd-analyze', 'zsh', 'fish'],
 ] as const;
 

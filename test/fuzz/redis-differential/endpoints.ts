@@ -1,10 +1,6 @@
 /** What the tester sends commands to: a server process, or kvraft's state machine in this process. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
-import { join } from 'node:path';
+import type { Socket } from 'node:net';
 import { textOf } from '#dist/base/byte-strings.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { RELEASE } from '#dist/base/releases.js';
@@ -17,9 +13,9 @@ import { eventsCommand } from '#dist/state/redis/commands/pubsub.js';
 import { encodeReply, RedisError, status, type RespVersion } from '#dist/api/redis/reply.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
 import { findCommand } from '#dist/state/redis/table.js';
-import { DATA_PARENT } from '../differential/servers.ts';
-import { HOST, sleep, type FindPorts } from '../server/fuzzed-server.ts';
+import type { FindPorts } from '../server/fuzzed-server.ts';
 import { isError } from './frames.ts';
+import { startKvraft, startRedis, type ServerProcess } from './server-process.ts';
 import { parseFrame, type Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 export type Args = readonly string[];
@@ -39,7 +35,6 @@ export interface Endpoint {
 
 /** All classes except `m` (key misses), and `x` and `e`, whose timing is not defined. */
 const EVENTS = 'Eg$lshztn';
-const START_MS_MAX = 60_000;
 const REPLY_MS_MAX = 60_000;
 const MARK = '__keyevent@mark';
 
@@ -106,51 +101,17 @@ export class ServerEndpoint implements Endpoint {
   }
 
   static async startRedis(program: string, findPorts: FindPorts): Promise<ServerEndpoint> {
-    const [port = 0] = await findPorts(1);
-    const config = `bind ${HOST}\nport ${port}\nsave ""\nloglevel warning\nlocale-collate C\n`;
-    return ServerEndpoint.#start([program, 'config'], config, port, true);
+    return ServerEndpoint.#connect(await startRedis(program, findPorts), true);
   }
 
   /** `build` is the directory of a built kvraft. */
   static async startKvraft(build: string, findPorts: FindPorts): Promise<ServerEndpoint> {
-    const [logPort, clientPort, redisPort = 0] = await findPorts(3);
-    const servers = [{ id: 0, hostname: HOST, logPort, clientPort, redisPort }];
-    const command = [process.execPath, join(build, 'bin', 'kvraft.js'), 'server', '0', '--config', 'config'];
-    return ServerEndpoint.#start(command, JSON.stringify({ path: 'data', servers }), redisPort, false);
+    return ServerEndpoint.#connect(await startKvraft(build, findPorts), false);
   }
 
-  static async #start(
-    [program = '', ...args]: Args,
-    config: string,
-    port: number,
-    isRedis: boolean,
-  ): Promise<ServerEndpoint> {
-    const cwd = mkdtempSync(join(DATA_PARENT, 'kvraft-differential-'));
-    writeFileSync(join(cwd, 'config'), config);
-    const server = spawn(program, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
-    let log = '';
-    const record = (output: unknown): void => void (log = (log + String(output)).slice(-4_000));
-    for (const output of [server.on('error', record).stdout, server.stderr]) output.on('data', record);
-    const closed = new Promise((resolve) => server.once('close', resolve));
-    const kill = (): void => {
-      server.kill('SIGKILL');
-      rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
-    };
-    process.once('exit', kill);
-    const close = async (): Promise<void> => {
-      process.off('exit', kill);
-      kill();
-      await closed;
-    };
-    const deadlineMs = nodeClock.monotonicMs() + START_MS_MAX;
-    const open = async (): Promise<Connection> => {
-      while (server.exitCode === null && nodeClock.monotonicMs() < deadlineMs) {
-        const socket = connect({ host: HOST, port, noDelay: true });
-        if (await once(socket, 'connect').then(Boolean, () => false)) return new Connection(socket);
-        await sleep(50);
-      }
-      throw new Error(`${program} did not start: ${log}`);
-    };
+  static async #connect(server: ServerProcess, isRedis: boolean): Promise<ServerEndpoint> {
+    const open = async (): Promise<Connection> => new Connection(await server.connect());
+    const close = (): Promise<void> => server.close();
     try {
       const [client, subscriber] = [await open(), await open()];
       const [info] = await client.send([

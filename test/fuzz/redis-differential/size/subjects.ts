@@ -1,0 +1,147 @@
+/** What the size test measures: server processes for time and memory, and the state machine for counts that never vary. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { encodeReply } from '#dist/api/redis/reply.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { Work } from '#dist/state/redis/work.js';
+import { parseFrame, type Frame } from '#dist/verification/sim/redis/resp-frames.js';
+import { Redis } from '../../../support/state/redis/redis.ts';
+import { sleep } from '../../server/fuzzed-server.ts';
+import type { Args } from '../endpoints.ts';
+import type { ServerProcess } from '../server-process.ts';
+
+const END = 'end of the reply';
+const END_REPLY = encodeReply(END, 2);
+const SAMPLE_MS = 5;
+/** Linux counts processor time in hundredths of a second. */
+const TICK_MS = 10;
+
+/** Returns the unparsed reply. An ECHO marks its end, so that a large reply is not parsed again with each chunk. */
+function exchange(socket: Socket, args: Args): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const chunks: string[] = [];
+    let tail = '';
+    const onClose = (): void => reject(new Error(`the server closed the connection during ${args[0]}`));
+    const onData = (chunk: string): void => {
+      chunks.push(chunk);
+      tail = (tail + chunk).slice(-END_REPLY.length);
+      if (tail !== END_REPLY) return;
+      socket.off('data', onData).off('close', onClose);
+      resolve(chunks.join(''));
+    };
+    socket.on('data', onData).on('close', onClose);
+    socket.write(encodeReply(args, 2) + encodeReply(['ECHO', END], 2), 'latin1');
+  });
+}
+
+const frameOf = (text: string): Frame => parseFrame(text)?.[0] ?? assert.fail('the reply is incomplete');
+
+export interface Measurement {
+  readonly reply: Frame;
+  readonly processorMs: number;
+  /** The highest anonymous memory of the process. */
+  readonly memoryBytes: number;
+  /** The longest time that another client waited for a GET. */
+  readonly pauseMs: number;
+}
+
+export class MeasuredServer {
+  readonly #pid: number;
+  readonly #client: Socket;
+  readonly #bystander: Socket;
+
+  private constructor(pid: number, client: Socket, bystander: Socket) {
+    this.#pid = pid;
+    this.#client = client;
+    this.#bystander = bystander;
+  }
+
+  static async connect(server: ServerProcess): Promise<MeasuredServer> {
+    const open = async (): Promise<Socket> => (await server.connect()).setEncoding('latin1').on('error', () => undefined);
+    return new MeasuredServer(server.pid, await open(), await open());
+  }
+
+  async call(args: Args): Promise<Frame> {
+    return frameOf(await exchange(this.#client, args));
+  }
+
+  async measure(args: Args): Promise<Measurement> {
+    const before = this.#processorMs;
+    const run = { isOver: false, memoryBytes: 0, pauseMs: 0 };
+    const repeat = async (action: () => unknown): Promise<void> => {
+      for (; !run.isOver; await sleep(SAMPLE_MS)) await action();
+    };
+    const [text] = await Promise.all([
+      exchange(this.#client, args).finally(() => (run.isOver = true)),
+      repeat(() => (run.memoryBytes = Math.max(run.memoryBytes, this.#memoryBytes))),
+      repeat(async () => {
+        const startMs = nodeClock.monotonicMs();
+        await exchange(this.#bystander, ['GET', 'bystander']);
+        run.pauseMs = Math.max(run.pauseMs, nodeClock.monotonicMs() - startMs);
+      }),
+    ]);
+    return { processorMs: this.#processorMs - before, memoryBytes: run.memoryBytes, pauseMs: run.pauseMs, reply: frameOf(text) };
+  }
+
+  get #processorMs(): number {
+    const stat = readFileSync(`/proc/${this.#pid}/stat`, 'latin1');
+    const [user, system] = stat.slice(stat.lastIndexOf(')')).split(' ').slice(12, 14);
+    return TICK_MS * (Number(user) + Number(system));
+  }
+
+  get #memoryBytes(): number {
+    return 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${this.#pid}/status`, 'latin1'))?.[1]);
+  }
+}
+
+export interface Counts {
+  work: number;
+  /** The entries of the storage that were looked up or scanned. */
+  reads: number;
+  writtenBytes: number;
+}
+
+/** A state machine in this process. */
+export class CountedMachine {
+  readonly #redis = new Redis();
+  #counts: Counts = { work: 0, reads: 0, writtenBytes: 0 };
+
+  constructor() {
+    const { storage } = this.#redis.opened;
+    const [get, put, range] = [storage.get.bind(storage), storage.put.bind(storage), storage.range.bind(storage)];
+    const countRead = (): number => this.#counts.reads++;
+    storage.get = (key) => {
+      countRead();
+      return get(key);
+    };
+    storage.put = (key, value) => {
+      this.#counts.writtenBytes += key.length + value.length;
+      put(key, value);
+    };
+    storage.range = function* (options) {
+      for (const entry of range(options)) {
+        countRead();
+        yield entry;
+      }
+    };
+  }
+
+  /** The counts do not include the removals that the command leaves to the background. */
+  count(args: Args): Counts {
+    const counts = (this.#counts = { work: 0, reads: 0, writtenBytes: 0 });
+    const end = Reflect.get(Work.prototype, 'end');
+    Work.prototype.end = function () {
+      counts.work += this.used;
+      return end.call(this);
+    };
+    try {
+      assert.equal(this.#redis.send({ commands: [args] }).status, 'ok', args[0]);
+    } finally {
+      Work.prototype.end = end;
+    }
+    this.#counts = { ...counts };
+    this.#redis.settle();
+    return counts;
+  }
+}
