@@ -7,11 +7,13 @@ const MIB = 2 ** 20;
 
 function tuned() {
   const { scheduler, startIncarnation } = virtualTime();
-  const state = { heapBytes: 16 * MIB, flags: [] as string[], scheduler };
+  const longWork = { onStep: (): void => undefined };
+  const state = { heapBytes: 16 * MIB, flags: [] as string[], scheduler, longWork };
   raiseHeapLimits({
     clock: startIncarnation(),
     heapBytes: () => state.heapBytes,
     setFlag: (flag) => state.flags.push(flag),
+    longWork,
   });
   return state;
 }
@@ -22,4 +24,11 @@ test('a small heap can grow to 256 MiB, but a large heap does not multiply', () 
   server.heapBytes = 200 * MIB;
   server.scheduler.runFor(10_000);
   assert.equal(server.flags.at(-1), '--heap-growing-percent=0');
+});
+
+test('a heap that grows within one request is limited before any timer fires', () => {
+  const server = tuned();
+  server.heapBytes = 200 * MIB;
+  for (let step = 0; step < 100; step++) server.longWork.onStep();
+  assert.equal(server.flags.at(-1), '--heap-growing-percent=30');
 });

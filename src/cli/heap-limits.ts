@@ -1,22 +1,28 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import type { Clock } from '../base/clock.ts';
+import { longWork } from '../base/long-work.ts';
 import { nodeClock } from '../base/node-clock.ts';
 
 /** The heap size at which a server with little live data runs a full collection. */
 const HEAP_LIMIT_BYTES = 256 * 2 ** 20;
 const HEAP_CHECK_MS = 5_000;
+const HEAP_CHECK_STEPS = 32;
+/** V8 would let a large heap grow fourfold, which is too much for a request that keeps hundreds of megabytes alive. */
+const LONG_WORK_GROWTH_PERCENT = 30;
 
 /** The parts of the process that are used here, so that tests can replace them. */
 export interface HeapOwner {
   readonly clock: Clock;
   readonly heapBytes: () => number;
   readonly setFlag: (flag: string) => void;
+  readonly longWork: typeof longWork;
 }
 
 const ownProcess: HeapOwner = {
   clock: nodeClock,
   heapBytes: () => getHeapStatistics().used_heap_size,
   setFlag: setFlagsFromString,
+  longWork,
 };
 
 /**
@@ -30,13 +36,21 @@ const ownProcess: HeapOwner = {
  * Call this after startup. Once a V8 flag differs from its default, whether set here or on the command line, Node.js
  * has to compile its built-in modules without their code cache.
  */
-export function raiseHeapLimits({ clock, heapBytes, setFlag }: HeapOwner = ownProcess): void {
+export function raiseHeapLimits({ clock, heapBytes, setFlag, longWork }: HeapOwner = ownProcess): void {
   setFlag('--semi-space-growth-factor=16');
-  const adjust = (): void => {
+  let [percent, steps] = [-1, 0];
+  const adjust = (largeHeapPercent: number): void => {
     const factor = Math.floor(HEAP_LIMIT_BYTES / heapBytes());
-    // For a large heap this is 0, which restores V8's own choice.
-    setFlag(`--heap-growing-percent=${100 * Math.max(0, factor - 1)}`);
-    clock.setTimer(HEAP_CHECK_MS, adjust);
+    const wanted = factor > 1 ? 100 * (factor - 1) : largeHeapPercent;
+    if (wanted !== percent) setFlag(`--heap-growing-percent=${(percent = wanted)}`);
   };
-  adjust();
+  const adjustRegularly = (): void => {
+    // 0 restores V8's own choice.
+    adjust(0);
+    clock.setTimer(HEAP_CHECK_MS, adjustRegularly);
+  };
+  longWork.onStep = () => {
+    if (++steps % HEAP_CHECK_STEPS === 0) adjust(LONG_WORK_GROWTH_PERCENT);
+  };
+  adjustRegularly();
 }

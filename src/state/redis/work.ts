@@ -6,6 +6,7 @@
  * cache existed. Costs and credits are replicated behavior, because they decide which requests fail: changing one needs a new release.
  */
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
+import { longWork } from '../../base/long-work.ts';
 import { WorkingSet } from './working-set.ts';
 
 export const UNITS_PER_MS = 100_000;
@@ -146,6 +147,7 @@ export class Work {
     }
     this.#checkAt = Math.min(this.used + PULSE_UNITS, budget + 1);
     this.pulse();
+    longWork.onStep();
   }
 
   /** Counts stored bytes that go into the reply, so that one above the limit is refused before it fills the memory. */

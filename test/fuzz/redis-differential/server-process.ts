@@ -24,14 +24,23 @@ export async function startRedis(program: string, findPorts: FindPorts): Promise
 }
 
 /** `build` is the directory of a built kvraft. Its data goes into a new directory in `parent`. */
-export async function startKvraft(build: string, findPorts: FindPorts, parent = DATA_PARENT): Promise<ServerProcess> {
+export async function startKvraft(
+  build: string,
+  findPorts: FindPorts,
+  parent = DATA_PARENT,
+): Promise<ServerProcess> {
   const [logPort, clientPort, redisPort = 0] = await findPorts(3);
   const servers = [{ id: 0, hostname: HOST, logPort, clientPort, redisPort }];
   const command = [process.execPath, join(build, 'bin', 'kvraft.js'), 'server', '0', '--config', 'config'];
   return start(command, JSON.stringify({ path: 'data', servers }), redisPort, parent);
 }
 
-function start([program = '', ...args]: readonly string[], config: string, port: number, parent: string): ServerProcess {
+function start(
+  [program = '', ...args]: readonly string[],
+  config: string,
+  port: number,
+  parent: string,
+): ServerProcess {
   const cwd = mkdtempSync(join(parent, 'kvraft-differential-'));
   writeFileSync(join(cwd, 'config'), config);
   const server = spawn(program, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] });

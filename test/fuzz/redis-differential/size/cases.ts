@@ -22,7 +22,9 @@ const element = (at: number): string => `element:${String(at).padStart(28, '0')}
 export function argsOf(line: string, size: number): Args {
   const sha = createHash('sha1').update(SCRIPT).digest('hex');
   const values: Record<string, unknown> = { n: size, h: size / 2, e: element(size / 2), script: SCRIPT, sha };
-  return line.split(' ').map((word) => word.replaceAll(/\$([a-z]+)/g, (_, name: string) => String(values[name])));
+  return line
+    .split(' ')
+    .map((word) => word.replaceAll(/\$([a-z]+)/g, (_, name: string) => String(values[name])));
 }
 
 /** Yields commands that start with `head`, and together have the arguments of `count` items. */
@@ -55,7 +57,9 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
     fill: (size) => batches('RPUSH k', size / 10, (at) => [element(at % 2).padEnd(10_000, '.')], 100),
     probe: 'LLEN k',
     constant: lines('LINDEX k 50; LPUSH k x; LTRIM k 0 99'),
-    linear: lines('LPOS k missing; LREM k 0 missing; COPY k out; SORT k ALPHA STORE out; SORT_RO k ALPHA LIMIT 0 10'),
+    linear: lines(
+      'LPOS k missing; LREM k 0 missing; COPY k out; SORT k ALPHA STORE out; SORT_RO k ALPHA LIMIT 0 10',
+    ),
   },
   hash: {
     fill: (size) => batches('HSET k', size, (at) => [element(at), String(at)]),
@@ -97,7 +101,8 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
   },
   stream: {
     *fill(size) {
-      for (const [, ...ids] of batches('', size, (at) => [`${at + 1}-0`])) yield ['EVAL', ADD_ENTRIES, '1', 'k', ...ids];
+      for (const [, ...ids] of batches('', size, (at) => [`${at + 1}-0`]))
+        yield ['EVAL', ADD_ENTRIES, '1', 'k', ...ids];
       yield ['XGROUP', 'CREATE', 'k', 'g', '0'];
       for (let at = 0; at < size; at += 500)
         yield ['XREADGROUP', 'GROUP', 'g', at % 1_000 === 0 ? 'a' : 'b', 'COUNT', '500', 'STREAMS', 'k', '>'];

@@ -58,7 +58,8 @@ export class MeasuredServer {
   }
 
   static async connect(server: ServerProcess): Promise<MeasuredServer> {
-    const open = async (): Promise<Socket> => (await server.connect()).setEncoding('latin1').on('error', () => undefined);
+    const open = async (): Promise<Socket> =>
+      (await server.connect()).setEncoding('latin1').on('error', () => undefined);
     return new MeasuredServer(server.pid, await open(), await open());
   }
 
@@ -81,7 +82,12 @@ export class MeasuredServer {
         run.pauseMs = Math.max(run.pauseMs, nodeClock.monotonicMs() - startMs);
       }),
     ]);
-    return { processorMs: this.#processorMs - before, memoryBytes: run.memoryBytes, pauseMs: run.pauseMs, reply: frameOf(text) };
+    return {
+      processorMs: this.#processorMs - before,
+      memoryBytes: run.memoryBytes,
+      pauseMs: run.pauseMs,
+      reply: frameOf(text),
+    };
   }
 
   get #processorMs(): number {
@@ -109,7 +115,11 @@ export class CountedMachine {
 
   constructor() {
     const { storage } = this.#redis.opened;
-    const [get, put, range] = [storage.get.bind(storage), storage.put.bind(storage), storage.range.bind(storage)];
+    const [get, put, range] = [
+      storage.get.bind(storage),
+      storage.put.bind(storage),
+      storage.range.bind(storage),
+    ];
     const countRead = (): number => this.#counts.reads++;
     storage.get = (key) => {
       countRead();

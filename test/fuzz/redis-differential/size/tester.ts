@@ -37,7 +37,9 @@ export const excessOf = (small: Counts, large: Counts, complexity: keyof typeof 
 function comparable(line: string, reply: Frame): string {
   if (UNCOMPARED.test(line)) return reply.type;
   if (!UNORDERED.test(line) || isError(reply)) return show(reply);
-  return rowsOf(reply.items, line.startsWith('HGETALL') ? 2 : 1).sort().join(' ');
+  return rowsOf(reply.items, line.startsWith('HGETALL') ? 2 : 1)
+    .sort()
+    .join(' ');
 }
 
 /** `size` is the larger of the two sizes, and a multiple of 20,000. */
@@ -47,7 +49,11 @@ export async function testSizes(servers: Servers, fixture: Fixture, size: number
   const failures = [...small.failures, ...large.failures];
   for (const complexity of ['constant', 'linear'] as const)
     for (const line of fixture[complexity])
-      for (const excess of excessOf(small.counts.get(line) as Counts, large.counts.get(line) as Counts, complexity))
+      for (const excess of excessOf(
+        small.counts.get(line) as Counts,
+        large.counts.get(line) as Counts,
+        complexity,
+      ))
         failures.push(`${line} should be ${complexity}, but its ${excess}`);
   return { lines: large.lines, failures };
 }
@@ -62,7 +68,9 @@ async function runAt(
   const compare = (line: string, ours: Frame, theirs: Frame): void => {
     const [actual, expected] = [comparable(line, ours), comparable(line, theirs)];
     if (actual !== expected)
-      failures.push(`${line} at ${size}: ${show(ours).slice(0, 200)}, but Valkey replies ${show(theirs).slice(0, 200)}`);
+      failures.push(
+        `${line} at ${size}: ${show(ours).slice(0, 200)}, but Valkey replies ${show(theirs).slice(0, 200)}`,
+      );
   };
   const callAll = async (args: Args, line = args[0] ?? ''): Promise<Frame> => {
     const replies = Promise.all([kvraft.call(args), valkey.call(args)]);
@@ -88,8 +96,10 @@ async function runAt(
       const counted = machine.count(args);
       counts.set(line, counted);
       compare(line, ours.reply, theirs.reply);
-      if (isError(theirs.reply) && !theirs.reply.text.startsWith('NOTBUSY')) failures.push(`${line} is invalid: ${theirs.reply.text}`);
-      if (ours.memoryBytes > MEMORY_BYTES_MAX) failures.push(`${line} at ${size} takes ${ours.memoryBytes} bytes of memory`);
+      if (isError(theirs.reply) && !theirs.reply.text.startsWith('NOTBUSY'))
+        failures.push(`${line} is invalid: ${theirs.reply.text}`);
+      if (ours.memoryBytes > MEMORY_BYTES_MAX)
+        failures.push(`${line} at ${size} takes ${ours.memoryBytes} bytes of memory`);
       lines.push(
         `${line}: ${ours.processorMs} ms (Valkey ${theirs.processorMs}), ${Math.round(ours.memoryBytes / MIB)} MiB ` +
           `(${Math.round(theirs.memoryBytes / MIB)}), pause ${Math.round(ours.pauseMs)} ms (${Math.round(theirs.pauseMs)}), ` +
