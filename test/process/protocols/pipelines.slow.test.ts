@@ -43,7 +43,7 @@ for (const [name, { set, get, count }] of Object.entries(protocols)) {
       assert.deepEqual(await pipeline(port, get.repeat(count)), { bytes: count * one.bytes, tail: one.tail });
       const cut = await pipeline(port, get.repeat(1_200_000));
       assert.ok(cut.bytes < count * one.bytes);
-      assert.match(cut.tail, name === 'ClientPort' ? /ERR/ : /ERR.* the pipeline exceeds/);
+      assert.match(cut.tail, name === 'RedisPort' ? /-ERR the pipeline exceeds/ : /ERR.*\r\n$/);
     },
   );
 }
