@@ -59,6 +59,8 @@ const FEATURES = {
 
   /** The leader sets the cluster's wall clock with the clock command, and the TTLs of Redis keys count downtime. */
   clusterClock: 4,
+  /** The changes of Redis keys have their own share of the history, which is compacted separately. */
+  historyShares: 4,
   /** The work budget of a Redis request grows with its data. Charges and random seeds do not depend on caches. */
   growingWorkBudget: 4,
   /** The branches of collections store sizes, so a trim can detach subtrees. Large requests spill pages and build results in bulk. */

@@ -61,7 +61,7 @@ test('setting the clock back revives no key', () => {
   for (const key of 'abcd') redis.call('set', key, 'x', 'pxat', EPOCH_MS + 1_000);
   setClock(machine, EPOCH_MS + HOUR_MS, 1);
   setClock(machine, EPOCH_MS, 1);
-  assert.equal(redis.call('exists', ...'abcd'), 0);
+  assert.equal(redis.call('exists', 'a', 'b', 'c', 'd'), 0);
   redis.settle();
   setClock(machine, EPOCH_MS, redis.nowMs);
   assert.equal(machine.epochMs, EPOCH_MS);
@@ -72,7 +72,7 @@ test('Redis keys from release 3 count downtime after the upgrade', () => {
   const { machine } = opened;
   machine.upgrade(3, 0);
   const client = new Client(machine);
-  for (const key of ['config', ...[...'abcde'].map((name) => `redis/0/${name}`)])
+  for (const key of ['config', ...['a', 'b', 'c', 'd', 'e'].map((name) => `redis/0/${name}`)])
     client.do(1, put(key, 10_000));
   assert.equal(setClock(machine, EPOCH_MS, 1).status, 'malformed');
   machine.upgrade(RELEASE, 1);

@@ -82,6 +82,8 @@ export type Command =
       readonly walks?: false;
       /** Discards the history before this version. From release 2. */
       readonly oldest?: number;
+      /** Discards the history of Redis keys before this version. From release 4. */
+      readonly oldestRedis?: number;
       /** Lowers the number of records that the purge after a flush examines. From release 2. */
       readonly purges?: number;
     };
@@ -181,7 +183,8 @@ const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
   packr.pack(access === undefined ? fields : [...fields, access]);
 
-function expireFields({ walks, oldest, purges }: ExpireCommand): unknown[] {
+function expireFields({ walks, oldest, purges, oldestRedis }: ExpireCommand): unknown[] {
+  if (oldestRedis !== undefined) return [walks ?? true, oldest ?? null, purges ?? null, oldestRedis];
   if (purges !== undefined) return [walks ?? true, oldest ?? null, purges];
   if (oldest !== undefined) return [walks ?? true, oldest];
   return walks === undefined ? [] : [walks];
@@ -224,6 +227,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
       ? asInRelease(decoded, clusterRelease)
       : decoded;
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
+  if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
   if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
@@ -259,7 +263,7 @@ function parseCommand(fields: readonly unknown[]): Command | null {
     case CODE.endSession:
       return parseSession('end-session', fields);
     case CODE.expire:
-      return parseExpire(fields.slice(1));
+      return fields.length === 5 ? parseRedisExpire(fields.slice(1)) : parseExpire(fields.slice(1));
     case CODE.resume:
       return parseResume(fields);
     case CODE.clock:
@@ -287,6 +291,19 @@ function parseExpire([walks, oldest, purges, ...more]: readonly unknown[]): Comm
   if (!isUint(purges) || purges === 0) return null;
   if (oldest === null) return { ...command, purges };
   return isUint(oldest) ? { ...command, oldest, purges } : null;
+}
+
+/** Parses an expire command with `oldestRedis`, whose other numbers can be null. */
+function parseRedisExpire([walks, oldest, purges, oldestRedis]: readonly unknown[]): Command | null {
+  if (typeof walks !== 'boolean' || !isUint(oldestRedis)) return null;
+  if (!(oldest === null || isUint(oldest)) || !(purges === null || isId(purges))) return null;
+  return {
+    command: 'expire',
+    ...(!walks && { walks }),
+    ...(oldest !== null && { oldest }),
+    ...(purges !== null && { purges }),
+    oldestRedis,
+  };
 }
 
 const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): Command | null =>

@@ -13,8 +13,10 @@ export class FileSpace {
 
   /** The bytes of current values and of uncompacted history. The rest is freed as new changes arrive. */
   get bytesInUse(): number {
-    const { position, bytes, removedValueBytes } = this.#history.uncompacted;
-    return bytes + this.#values.bytesInUse(position) - removedValueBytes;
+    const main = this.#history.main.uncompacted;
+    const redis = this.#history.redis.uncompacted;
+    const valueBytes = this.#values.bytesInUse(main.position, redis.position);
+    return main.bytes + redis.bytes + valueBytes - main.removedValueBytes - redis.removedValueBytes;
   }
 
   /** Starts freeing unused space now. The work is done by checkpoints, until `isDefragmenting` becomes false. */

@@ -2,6 +2,7 @@ import type { Change } from './change-event.ts';
 import type { ChangeLog } from './legacy/change-log.ts';
 import { changedKeys, type ChangesQuery, readChanges } from './history/changes.ts';
 import { OldKeys, type HistoryParts } from './history/old-keys.ts';
+import { scopeOf } from './history/shares.ts';
 import type { RangePage, RangeQuery } from './keys/range.ts';
 
 /**
@@ -19,10 +20,13 @@ export class KnownChanges {
 
   /** Returns `compacted` if the first change, or its previous record if requested, is no longer available. */
   read(query: ChangesQuery): Change[] | 'compacted' {
-    const { from, limit, bytesMax, withPrevious } = query;
+    const { from, limit, bytesMax, withPrevious, scope } = query;
     const { history } = this.#parts;
     if (from > this.#version) return [];
-    if (history.isOn && (withPrevious ? history.hasPrevious(from) : from >= history.firstChange))
+    if (
+      history.isOn &&
+      (withPrevious ? history.hasPrevious(from, scope) : from >= history.firstChange(scope))
+    )
       return readChanges(this.#parts, query);
     const isLogged = !withPrevious && from <= this.#log.last;
     return isLogged ? this.#log.read(from, limit, bytesMax) : 'compacted';
@@ -36,13 +40,13 @@ export class KnownChanges {
     const { history } = this.#parts;
     if (from > this.#version) return [];
     if (!history.isOn) return this.#log.keys(from, limit);
-    return from < history.firstChange ? 'compacted' : changedKeys(history, from, limit);
+    return from < history.firstChange('all') ? 'compacted' : changedKeys(history, from, limit);
   }
 
   /** Returns a page of the keys that disappeared with a flush or an announcement, as they were before it. */
   hiddenBy(version: number, query: RangeQuery): RangePage | 'compacted' {
     const { history } = this.#parts;
-    if (!history.isOn || !history.hasPrevious(version)) return 'compacted';
+    if (!history.isOn || !history.hasPrevious(version, scopeOf([query]))) return 'compacted';
     const before = new OldKeys(this.#parts, history.after(version - 1));
     return before.hiddenNext(new OldKeys(this.#parts, history.after(version)), query);
   }
@@ -62,6 +66,6 @@ export class KnownChanges {
 
   get #version(): number {
     const { history } = this.#parts;
-    return history.isOn ? history.present.version : this.#log.last;
+    return history.isOn ? history.version : this.#log.last;
   }
 }

@@ -16,6 +16,7 @@ import { changesOfKey, type ChangesQuery, type KeyChange } from './history/chang
 import { lastingPin } from './history/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { Revisions } from './history/revisions.ts';
+import { type HistoryScope, scopeOf, scopeOfKey } from './history/shares.ts';
 import { FileSpace } from './file-space.ts';
 import { Listings } from './listings.ts';
 import type { KeySpace } from './keys/key-space.ts';
@@ -150,7 +151,7 @@ export class KvStateMachine implements StateMachine<Reply> {
    */
   get(key: string, options: ReadOptions = NOW): RecordView | undefined {
     this.readCount++;
-    const record = this.#keysAt(options).visible(key);
+    const record = this.#keysAt(options, key).visible(key);
     if (record === undefined) return undefined;
     const { withHistory = false, keysOnly } = options;
     return withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
@@ -170,7 +171,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Returns a page of keys as of the last applied entry. Throws like `get`. */
   range(query: RangeQuery, options: Omit<ReadOptions, 'withHistory'> = NOW): RangePage {
-    return this.#keysAt(options).range(query);
+    return this.#keysAt(options, query).range(query);
   }
 
   /** True if the history of keys is kept, as it is from release 2 on. */
@@ -178,9 +179,13 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.history.isOn;
   }
 
-  /** The lowest version that can be read, and whose change is available with its previous record. */
+  /** The lowest version at which all keys can be read, and whose change is available with its previous record. */
   get oldestVersion(): number {
-    return this.#parts.history.isOn ? this.#parts.history.oldestVersion : this.version + 1;
+    return this.oldestVersionIn('all');
+  }
+
+  oldestVersionIn(scope: HistoryScope): number {
+    return this.#parts.history.isOn ? this.#parts.history.oldestVersion(scope) : this.version + 1;
   }
 
   /** Returns the store's version at a log time, or null if that time is older than the history. */
@@ -299,9 +304,13 @@ export class KvStateMachine implements StateMachine<Reply> {
     from: number,
     limit: number,
     bytesMax = Infinity,
-    { withPrevious = false, omits }: Partial<Pick<ChangesQuery, 'withPrevious' | 'omits'>> = {},
+    {
+      withPrevious = false,
+      omits,
+      scope = 'all',
+    }: Partial<Pick<ChangesQuery, 'withPrevious' | 'scope' | 'omits'>> = {},
   ): Change[] | 'compacted' {
-    return this.#parts.known.read({ from, limit, bytesMax, withPrevious, omits });
+    return this.#parts.known.read({ from, limit, bytesMax, withPrevious, omits, scope });
   }
 
   /** Returns up to `limit` retained changes of a key before a version, newest first. */
@@ -338,7 +347,8 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   save(bytesMax = Infinity): boolean {
     if (!this.#parts.changes.save(bytesMax)) return false;
-    if (!this.#parts.storage.separate(bytesMax, this.#parts.history.start)) return false;
+    const { main, redis } = this.#parts.history;
+    if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();
     this.#parts.quotas.save();
     this.#parts.redis.save();
@@ -439,16 +449,25 @@ export class KvStateMachine implements StateMachine<Reply> {
     if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
     if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
     this.#parts.known.compact(command.version);
-    return { status: 'compacted', version: this.oldestVersion };
+    return { status: 'compacted', version: this.oldestVersionIn('main') };
   }
 
   /** Returns the keys at a past version, or the current keys if `at` is undefined. */
-  #keysAt({ at, ignoresCompaction }: ReadOptions): Pick<KeySpace, 'visible' | 'range'> {
+  #keysAt(
+    { at, ignoresCompaction }: ReadOptions,
+    wanted: string | RangeQuery,
+  ): Pick<KeySpace, 'visible' | 'range'> {
     const { keys, history, past } = this.#parts;
     if (at === undefined || (at === this.version && !history.isOn)) return keys;
+    const scope = typeof wanted === 'string' ? scopeOfKey(wanted) : scopeOf([wanted]);
     const isKept =
-      ignoresCompaction === true && history.isOn && at + 1 >= history.firstChange && at <= this.version;
-    const refusal = isKept ? null : versionError(at, this);
+      ignoresCompaction === true &&
+      history.isOn &&
+      at + 1 >= history.firstChange(scope) &&
+      at <= this.version;
+    const refusal = isKept
+      ? null
+      : versionError(at, { version: this.version, oldestVersion: this.oldestVersionIn(scope) });
     if (refusal !== null) throw refusal;
     return new OldKeys(past, history.after(at));
   }

@@ -78,19 +78,19 @@ export class Maintenance {
   command(nowMs: number, release: number): ExpireCommand {
     if (!supports(release, 'extendedCommands')) return { command: 'expire' };
     const { history, removal } = this.#parts;
-    const oldest = history.dueVersion(nowMs);
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
       command: 'expire',
       ...(this.#mayScan ? {} : { walks: false }),
-      ...(oldest === null ? {} : { oldest }),
+      ...history.dueCompaction(nowMs),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
 
-  run({ walks, oldest, purges = Infinity }: ExpireCommand, stampMs: number): Reply {
+  run({ walks, oldest, oldestRedis, purges = Infinity }: ExpireCommand, stampMs: number): Reply {
     const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
     if (oldest !== undefined) known.compact(oldest);
+    if (oldestRedis !== undefined) this.#parts.history.compactRedis(oldestRedis);
     const before = keys.count;
     this.#parts.atomicRemoval.expire(stampMs);
     removal.run(stampMs, options, walks === false ? 0 : purges);

@@ -3,7 +3,15 @@ import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 
 /** The names of all metadata entries. */
-const names = ['backup', 'clock', 'expiryMigration', 'restore', 'tombstones', 'settings'] as const;
+const names = [
+  'backup',
+  'clock',
+  'expiryMigration',
+  'redisCompaction',
+  'restore',
+  'tombstones',
+  'settings',
+] as const;
 type Name = (typeof names)[number];
 
 /** Yields the storage entries of all metadata in a state. */

@@ -35,7 +35,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const storage = new ValueStorage(below, options);
   const hash = new StateHash();
   const changes = new ChangeLog(storage, options.changeLogBytesMax);
-  const history = new History(storage, limits, options.changeLogBytesMax);
+  const history = new History({ storage, hash, release: host.release }, limits, options.changeLogBytesMax);
   const clock = new ClusterClock(storage, hash, history);
   const leases = new Leases(storage, hash, history, options);
   const quotas = new Quotas(storage);

@@ -15,3 +15,4 @@ export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
 export { describeRedis, Oversized } from './refusals.ts';
 export { RateExceeded } from './access/request-rates.ts';
+export { scopeOf, type HistoryScope } from '../../state/history/shares.ts';

@@ -283,6 +283,7 @@ export class Service {
       KvStateMachine,
       | 'version'
       | 'oldestVersion'
+      | 'oldestVersionIn'
       | 'revisions'
       | 'hasHistory'
       | 'keyCount'

@@ -60,7 +60,9 @@ export interface BackupHead {
 }
 
 /** The wall-clock time from which the TTLs of the backup's Redis keys continue to run. */
-export const wallTimeOf = ({ wallTimeMs, takenAt }: BackupHead): number => wallTimeMs ?? Date.parse(takenAt);
+export const wallTimeOf = ({ wallTimeMs, takenAt }: BackupHead): number =>
+  // oxlint-disable-next-line no-restricted-globals -- this parses a time, and reads no clock
+  wallTimeMs ?? Date.parse(takenAt);
 
 const compressed = promisify(brotliCompress);
 const decompressed = promisify(brotliDecompress);

@@ -4,8 +4,9 @@ import { decodeRecord, decodeWithHistory, recordKey, type RecordView } from '../
 import type { KeyRange } from '../../api/transaction.ts';
 import { changeTypeOf, entryType, isAnnounced, takesVersion } from './entry-log.ts';
 import type { History } from './history.ts';
-import type { MutableMoment } from './moment.ts';
+import { cursorAt } from './merged-scan.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
+import { type HistoryScope, scopeOfKey } from './shares.ts';
 
 /** The maximum bytes of entries that one call of `changedKeys` reads. */
 const KEY_SCAN_BYTES_MAX = 8 * 1024 * 1024;
@@ -18,6 +19,8 @@ export interface ChangesQuery {
   readonly bytesMax: number;
   /** Include each change's previous record and its transaction. */
   readonly withPrevious: boolean;
+  /** With `main`, one announcement of no keys can stand for many compacted changes of Redis keys. */
+  readonly scope: HistoryScope;
   /** The records whose values are left empty, and are not read. */
   readonly omits?: 'previous' | 'all' | undefined;
 }
@@ -41,18 +44,18 @@ export function readChanges(parts: HistoryParts, query: ChangesQuery): Change[] 
   const { withPrevious, bytesMax, omits } = query;
   const [omitsNew, omitsPrevious] = [omits === 'all', omits !== undefined];
   const events: Change[] = [];
-  const moment: MutableMoment = { ...parts.history.after(query.from - 1) };
-  const found = findChanges(parts.history, moment, query);
-  const keys = new OldKeys(parts, moment);
+  const found = findChanges(parts.history, query);
+  const last = found.at(-1)?.version ?? parts.history.version;
+  const keys = new OldKeys(parts, parts.history.after(last));
   let bytes = 0;
-  for (const { version, transaction: last, type: entry, storageKey, before, left } of found) {
+  for (const { version, transaction: grouped, type: entry, storageKey, before, left } of found) {
     const record = entry === entryType.put ? (left ?? keys.stored(storageKey)) : undefined;
     bytes += storageKey.length + (omitsNew ? 0 : (record?.length ?? 0));
     if (withPrevious && !omitsPrevious) bytes += before.length;
     if (events.length > 0 && bytes > bytesMax) break;
     const key = storageKey.slice(1);
     const type = changeTypeOf(entry);
-    const transaction = Math.max(version, last);
+    const transaction = Math.max(version, grouped);
     if (entry === entryType.announcement)
       events.push({ version, key, type: 'announcement', record: null, transaction, range: rangeIn(before) });
     else if (!withPrevious)
@@ -72,23 +75,20 @@ const rangeIn = (value: Uint8Array): KeyRange | null =>
   value.length === 0 ? null : (JSON.parse(Buffer.from(value).toString('utf8')) as KeyRange);
 
 /**
- * Collects changes and advances `moment` past them. The record that a change wrote is the previous record of
+ * Collects changes. The record that a change wrote is the previous record of
  * the key's next change, which saves most lookups.
  */
-function findChanges(
-  history: History,
-  moment: MutableMoment,
-  { limit, bytesMax }: ChangesQuery,
-): readonly FoundChange[] {
+function findChanges(history: History, { from, limit, bytesMax }: ChangesQuery): readonly FoundChange[] {
   const found: FoundChange[] = [];
   const last = new Map<StateKey, FoundChange>();
+  const cursor = cursorAt(from - 1);
   let bytes = 0;
-  for (const { type, key: storageKey, value: before } of history.scan(moment)) {
+  for (const { type, key: storageKey, value: before } of history.scan(cursor)) {
     const replaced = last.get(storageKey);
     if (replaced !== undefined) replaced.left = before;
     last.delete(storageKey);
     if (!takesVersion(type)) continue;
-    const { version, transaction } = moment;
+    const { version, transaction } = cursor;
     const change = { version, transaction, type, storageKey, before, left: undefined };
     found.push(change);
     if (type === entryType.put) last.set(storageKey, change);
@@ -104,13 +104,13 @@ function findChanges(
  */
 export function changedKeys(history: History, from: number, limit: number): string[] {
   const keys: string[] = [];
-  const moment = { ...history.after(from - 1) };
-  const end = limit === Infinity ? Infinity : moment.position + KEY_SCAN_BYTES_MAX;
-  for (const entry of history.scan(moment)) {
+  let bytesLeft = limit === Infinity ? Infinity : KEY_SCAN_BYTES_MAX;
+  for (const entry of history.scan(cursorAt(from - 1))) {
     const { type, key } = entry;
+    bytesLeft -= key.length + (entry.retainedBytes === undefined ? entry.value.length : 0);
     if (!takesVersion(type)) continue;
     keys.push(type !== entryType.announcement ? key.slice(1) : entry.value.length === 0 ? NO_KEY : ANY_KEY);
-    if (keys.length >= limit || moment.position >= end) break;
+    if (keys.length >= limit || bytesLeft <= 0) break;
   }
   return keys;
 }
@@ -128,7 +128,8 @@ export interface KeyChange extends ChangeEvent {
  */
 export function changesOfKey(parts: HistoryParts, key: string, before: number, limit: number): KeyChange[] {
   const { history } = parts;
-  const { oldestVersion, present } = history;
+  const { present } = history;
+  const oldestVersion = history.oldestVersion(scopeOfKey(key));
   if (before <= oldestVersion || limit <= 0) return [];
   const end = before > present.version ? present : history.after(before - 1);
   const storageKey = recordKey(key);

@@ -26,6 +26,8 @@ export const entryType = {
   announcedExpire: 9,
   /** The range tombstones or the cluster's clock changed. */
   note: 10,
+  /** Like a mark, and passes the versions that the other log of the history has. From release 4. */
+  jump: 11,
 } as const;
 
 /**

@@ -2,6 +2,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { KeyPin } from '../keys/pinned-keys.ts';
 import { decodeRecord } from '../keys/records.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
+import { type HistoryScope, scopeOf, scopeOfKey } from './shares.ts';
 
 /**
  * Wraps a pin so that it falls back to the history once it has ended. Reads are then slower, but keep working
@@ -11,11 +12,11 @@ export function lastingPin(pin: KeyPin, parts: HistoryParts): KeyPin {
   const { history } = parts;
   const { epoch, present } = history;
   const old = new OldKeys(parts, present);
-  const read = <T>(fromPin: () => T, fromHistory: () => T): T => {
+  const read = <T>(scope: HistoryScope, fromPin: () => T, fromHistory: () => T): T => {
     try {
       return fromPin();
     } catch (error) {
-      const isKnown = history.epoch === epoch && history.oldestVersion <= present.version + 1;
+      const isKnown = history.epoch === epoch && history.oldestVersion(scope) <= present.version + 1;
       if (!isKnown || !(error instanceof KvraftError) || error.code !== 'SNAPSHOT_EXPIRED') throw error;
       return fromHistory();
     }
@@ -24,6 +25,7 @@ export function lastingPin(pin: KeyPin, parts: HistoryParts): KeyPin {
     version: pin.version,
     get: (key) =>
       read(
+        scopeOfKey(key),
         () => pin.get(key),
         () => {
           const record = old.visible(key);
@@ -32,6 +34,7 @@ export function lastingPin(pin: KeyPin, parts: HistoryParts): KeyPin {
       ),
     range: (query) =>
       read(
+        scopeOf([query]),
         () => pin.range(query),
         () => old.range(query),
       ),

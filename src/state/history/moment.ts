@@ -15,13 +15,19 @@ export interface Moment {
   readonly flushedThrough: number;
   /** The last version of the latest transaction with several changes. */
   readonly transaction: number;
+  /** In a moment of the whole history: the position in the log of Redis keys. `position` is that in the main log. */
+  readonly redisPosition?: number;
 }
+
+/** The store's counters right before an entry is appended. */
+export type Marks = Pick<Moment, 'version' | 'stampMs' | 'goneThroughMs' | 'transaction'>;
 
 export type MutableMoment = { -readonly [Field in keyof Moment]: Moment[Field] };
 
 /** The layout of a `mark` entry's value. It sets the fields of a moment that cannot be derived from other entries. */
-const MARK = { stampMs: 0, goneThroughMs: 8, transaction: 16 } as const;
+const MARK = { stampMs: 0, goneThroughMs: 8, transaction: 16, version: 24 } as const;
 const MARK_BYTES = 24;
+const JUMP_BYTES = 32;
 
 export function encodeMark({
   stampMs,
@@ -35,13 +41,22 @@ export function encodeMark({
   return bytes;
 }
 
+/** The value of a `jump` entry: a mark, followed by the version. */
+export function encodeJump(marks: Marks): Uint8Array {
+  const bytes = new Uint8Array(JUMP_BYTES);
+  bytes.set(encodeMark(marks));
+  writeUint53(bytes, MARK.version, marks.version);
+  return bytes;
+}
+
 /** Advances the moment past an entry of this type that ends at position `end`. */
 export function pass(moment: MutableMoment, type: number, value: Uint8Array, end: number): void {
   moment.position = end;
   if (takesVersion(type)) {
     moment.version++;
     if (type === entryType.flush) moment.flushedThrough = moment.version;
-  } else if (type === entryType.mark) {
+  } else if (type === entryType.mark || type === entryType.jump) {
+    if (type === entryType.jump) moment.version = readUint53(value, MARK.version);
     moment.stampMs = readUint53(value, MARK.stampMs);
     moment.goneThroughMs = readUint53(value, MARK.goneThroughMs);
     moment.transaction = readUint53(value, MARK.transaction);

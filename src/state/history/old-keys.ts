@@ -10,6 +10,7 @@ import { isExpiredAt, recordKey, recordLease, recordVersion, type TimeOffsets } 
 import type { LazyValues } from '../values/value-storage.ts';
 import type { History } from './history.ts';
 import type { Moment } from './moment.ts';
+import { scopeOf } from './shares.ts';
 
 export interface HistoryParts {
   readonly storage: LazyValues;
@@ -96,7 +97,7 @@ export class OldKeys {
     const start = recordKey(query.start);
     const end = query.end === null ? RECORDS_END : recordKey(query.end);
     const today = storage.lazyRange({ start, end, reverse, withDeleted: true }) as Layer<Uint8Array>;
-    const layers = [...history.removed(start, end, reverse, this.#moment), today];
+    const layers = [...history.removed(start, end, reverse, this.#moment, scopeOf([query])), today];
     for (const [storageKey, record] of mergeLayers(layers, reverse)) {
       const isOld = record !== null && record.length > 0 && recordVersion(record) <= this.#moment.version;
       yield [storageKey.slice(1), isOld ? record : (this.stored(storageKey) ?? null)];

@@ -2,6 +2,7 @@ import { supports } from '../../base/releases.ts';
 import { historyOf } from '../keys/records.ts';
 import type { History } from './history.ts';
 import { OldKeys, type HistoryParts } from './old-keys.ts';
+import { type HistoryScope, scopeOfKey } from './shares.ts';
 
 /**
  * The store as a sequence of whole states, which is how etcd clients see it. Every change has a version of its own, so a version
@@ -19,29 +20,33 @@ export class Revisions {
     this.#store = store;
   }
 
-  /** The version of the last compaction. It is 0, the empty store, while the history is complete. */
+  /** The version of the last compaction of all keys. It is 0, the empty store, while the history is complete. */
   get oldest(): number {
+    return this.#oldestIn('main');
+  }
+
+  #oldestIn(scope: HistoryScope): number {
     const history = this.#history;
     if (!history.isOn) return this.#store.version + 1;
     // Before release 3, a complete history and one that was compacted at its first change are the same.
     const isComplete =
-      history.oldestVersion === 1 &&
+      history.oldestVersion(scope) === 1 &&
       (history.compactedTo === 0 || !supports(this.#store.release, 'emptyStoreInHistory'));
-    return isComplete ? 0 : history.oldestVersion;
+    return isComplete ? 0 : history.oldestVersion(scope);
   }
 
   /** The oldest version from which a watch can start. */
-  get oldestWatchable(): number {
-    const { oldest } = this;
+  oldestWatchable(scope: HistoryScope = 'all'): number {
+    const oldest = this.#oldestIn(scope);
     if (oldest === 0 || oldest > this.#store.version) return oldest;
     const { first, last } = this.#history.transactionOf(oldest);
     return first === null ? last + 1 : oldest;
   }
 
   /** The version of the state that a read or a compaction at this version refers to: the last one that ends a transaction. */
-  stateAt(version: number): number | 'compacted' | 'future' {
+  stateAt(version: number, scope: HistoryScope = 'all'): number | 'compacted' | 'future' {
     if (version >= this.#store.version) return version === this.#store.version ? version : 'future';
-    const { oldest } = this;
+    const oldest = this.#oldestIn(scope);
     if (version < oldest) return 'compacted';
     if (version === 0) return 0;
     const { first, last } = this.#history.transactionOf(version);
@@ -50,9 +55,9 @@ export class Revisions {
   }
 
   /** The first change that a watch from this version gets: the start of the transaction that contains it. */
-  firstChangeAt(version: number): number | 'compacted' | 'future' {
+  firstChangeAt(version: number, scope: HistoryScope = 'all'): number | 'compacted' | 'future' {
     if (version > this.#store.version) return 'future';
-    if (version < this.oldest) return 'compacted';
+    if (version < this.#oldestIn(scope)) return 'compacted';
     return version === 0 ? 1 : (this.#history.transactionOf(version).first ?? 'compacted');
   }
 
@@ -63,7 +68,7 @@ export class Revisions {
     for (let moment = this.#history.present; ; moment = this.#history.after(at)) {
       const record = new OldKeys(this.#parts, moment).visible(key);
       if (record === undefined) return at;
-      const before = this.stateAt(historyOf(record).created - 1);
+      const before = this.stateAt(historyOf(record).created - 1, scopeOfKey(key));
       if (typeof before !== 'number' || before >= at) return null;
       at = before;
     }

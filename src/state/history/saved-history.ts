@@ -3,9 +3,14 @@ import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../namespaces.ts';
 import { CheckedFile } from './checked-file.ts';
 import type { Moment } from './moment.ts';
+import type { Share } from './shares.ts';
 import { bytesOf, type SegmentParts } from './segment.ts';
 
-const SAVED_KEY: StateKey = `${namespaces.machine}history`;
+const SAVED_KEYS: Readonly<Record<Share, StateKey>> = {
+  main: `${namespaces.machine}history`,
+  redis: `${namespaces.machine}redisHistory`,
+};
+const REDIS_FILE_PREFIX = 'redis-';
 
 /** The history's metadata, which is saved as JSON alongside the segment files. */
 export interface SavedHistory {
@@ -18,26 +23,34 @@ export interface SavedHistory {
 }
 
 /** The name of a segment's file. */
-export const nameOf = (number: number): string => number.toString(16).padStart(10, '0');
+export const nameOf = (share: Share, number: number): string =>
+  (share === 'redis' ? REDIS_FILE_PREFIX : '') + number.toString(16).padStart(10, '0');
 
-export const putSaved = (storage: StateStorage, saved: SavedHistory): void =>
-  storage.put(SAVED_KEY, Buffer.from(JSON.stringify(saved), 'latin1'));
+export const shareOfFile = (name: string): Share => (name.startsWith(REDIS_FILE_PREFIX) ? 'redis' : 'main');
 
-export function getSaved(storage: StateStorage): SavedHistory | null {
-  const stored = storage.get(SAVED_KEY);
+export const putSaved = (storage: StateStorage, share: Share, saved: SavedHistory): void =>
+  storage.put(SAVED_KEYS[share], Buffer.from(JSON.stringify(saved), 'latin1'));
+
+export function getSaved(storage: StateStorage, share: Share): SavedHistory | null {
+  const stored = storage.get(SAVED_KEYS[share]);
   return stored === undefined ? null : (JSON.parse(Buffer.from(stored).toString('latin1')) as SavedHistory);
 }
 
 /** Verifies all files of a saved history. Throws `STORE_DAMAGED`, naming the file and the byte range. */
 export function checkHistory(storage: StateStorage): void {
-  const saved = getSaved(storage);
+  checkLog(storage, 'main');
+  checkLog(storage, 'redis');
+}
+
+function checkLog(storage: StateStorage, share: Share): void {
+  const saved = getSaved(storage, share);
   if (saved === null) return;
   const { number, parts, last } = saved;
   const segments = [...parts.map((part) => ({ bytes: bytesOf(part), sums: part.sums })), last];
   const names = new Set(storage.files.names());
   let isBegun = false;
   for (const [at, { bytes, sums }] of segments.entries()) {
-    const name = nameOf(number + at);
+    const name = nameOf(share, number + at);
     // The server may have dropped the first files after it saved the metadata.
     if (bytes === 0 || (!isBegun && !names.has(name))) continue;
     isBegun = true;

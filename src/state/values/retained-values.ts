@@ -1,14 +1,15 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { readUint53, writeUint53 } from '../binary.ts';
+import type { Share } from '../history/shares.ts';
 import { namespaces } from '../namespaces.ts';
 import { decodeReference, LOCATION_BYTES, type Reference, writeLocation } from './reference.ts';
 
 /** A row of this many slots fits in an LMDB page, without overflow pages. */
 const ROW_SLOTS = 64;
 
-const rowKey = (id: number): StateKey =>
-  `${namespaces.machine}retained/${Math.floor(id / ROW_SLOTS)
+const rowKey = (share: Share, id: number): StateKey =>
+  `${namespaces.machine}${share === 'main' ? 'retained' : 'redisRetained'}/${Math.floor(id / ROW_SLOTS)
     .toString(16)
     .padStart(12, '0')}`;
 
@@ -28,18 +29,20 @@ export interface RetainedValue {
 }
 
 /**
- * A queue of the references that the history needs, oldest first. A history entry cannot change, so it holds an id in
+ * A queue of the references that one log of the history needs, oldest first. A history entry cannot change, so it holds an id in
  * this queue, and garbage collection updates the reference here when it moves the value.
  *
  * A slot is a reference without its head, whose marker is replaced by the position (u64).
  */
 export class RetainedValues implements SavedQueue {
   readonly #storage: StateStorage;
+  readonly #share: Share;
   readonly #row = new Uint8Array(ROW_SLOTS * LOCATION_BYTES);
   first: number;
   next: number;
 
-  constructor(storage: StateStorage, { first, next }: SavedQueue) {
+  constructor(storage: StateStorage, share: Share, { first, next }: SavedQueue) {
+    this.#share = share;
     this.#storage = storage;
     this.first = first;
     this.next = next;
@@ -53,11 +56,11 @@ export class RetainedValues implements SavedQueue {
 
   /** Removes the oldest slot. */
   shift(): void {
-    if (++this.first % ROW_SLOTS === 0) this.#storage.delete(rowKey(this.first - 1));
+    if (++this.first % ROW_SLOTS === 0) this.#storage.delete(rowKey(this.#share, this.first - 1));
   }
 
   set({ id, position, reference }: RetainedValue): void {
-    const key = rowKey(id);
+    const key = rowKey(this.#share, id);
     const row = this.#row;
     if (id === this.next && id % ROW_SLOTS === 0) row.fill(0);
     else row.set(this.#read(key, true));
@@ -68,13 +71,13 @@ export class RetainedValues implements SavedQueue {
 
   get(id: number): Reference {
     if (id < this.first || id >= this.next) throw missing(`value ${id}`);
-    return decodeReference(this.#read(rowKey(id), false), offsetOf(id));
+    return decodeReference(this.#read(rowKey(this.#share, id), false), offsetOf(id));
   }
 
   /** Returns the slots from this id to the end of its row. The result is empty at the end of the queue. */
   from(first: number): RetainedValue[] {
     if (first >= this.next) return [];
-    const row = this.#read(rowKey(first), true);
+    const row = this.#read(rowKey(this.#share, first), true);
     const end = Math.min(this.next, first - (first % ROW_SLOTS) + ROW_SLOTS);
     const slots: RetainedValue[] = [];
     for (let id = first; id < end; id++)

@@ -15,6 +15,8 @@ export interface SavedValues {
   readonly nextFile: number;
   readonly files: readonly SavedFile[];
   readonly retained: SavedQueue;
+  /** For the history of Redis keys. Absent until it has retained a value. */
+  readonly redisRetained?: SavedQueue;
 }
 
 export const NO_VALUES: SavedValues = {

@@ -1,6 +1,7 @@
 import type { StateFiles } from '../../base/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { Buffers } from '../history/entry-log.ts';
+import type { Share } from '../history/shares.ts';
 import { prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { chooseGarbage, copiedBytes, withinSpace } from './garbage.ts';
@@ -15,7 +16,7 @@ import {
   type Reference,
 } from './reference.ts';
 import { RetainedValues } from './retained-values.ts';
-import { getSaved, NO_VALUES, putSaved } from './saved-values.ts';
+import { getSaved, NO_VALUES, putSaved, type SavedValues } from './saved-values.ts';
 import { StandIn } from './stand-in.ts';
 import { type SavedFile, ValueFile } from './value-file.ts';
 
@@ -67,7 +68,7 @@ export class ValueStorage implements StateStorage {
   #nextFile = NO_VALUES.nextFile;
   /** 1 at the character code of each namespace that can contain references. The others skip all bookkeeping. */
   readonly #hasReferences = new Uint8Array(256);
-  #retained: RetainedValues;
+  #retained: Readonly<Record<Share, RetainedValues>>;
   /** The keys that were given a large value since the last checkpoint. */
   readonly #pending = new Set<StateKey>();
   /** Caches the reference of the last key used, so that a read followed by a write takes one lookup. */
@@ -88,7 +89,7 @@ export class ValueStorage implements StateStorage {
   constructor(storage: StateStorage, options: ValueOptions) {
     this.#storage = storage;
     this.#options = options;
-    this.#retained = new RetainedValues(storage, NO_VALUES.retained);
+    this.#retained = queuesOf(storage, NO_VALUES);
     this.files = {
       names: () => storage.files.names().filter((name) => !isValueFile(name)),
       open: (...file) => storage.files.open(...file),
@@ -149,26 +150,24 @@ export class ValueStorage implements StateStorage {
   }
 
   /** Keeps a value readable for the history entry at `position`, and returns an id for `recall`. */
-  retain({ reference }: StandIn, position: number): number {
+  retain({ reference }: StandIn, position: number, share: Share = 'main'): number {
     this.#fileOf(reference).usedBytes += reference.bytes;
-    return this.#retained.push(position, reference);
+    return this.#retained[share].push(position, reference);
   }
 
   /** Returns a retained value, or a stand-in for it if the caller has kept its head. Throws `STORE_DAMAGED`. */
-  recall(id: number, head: Uint8Array | null): Uint8Array {
-    const reference = this.#retained.get(id);
+  recall(id: number, head: Uint8Array | null, share: Share = 'main'): Uint8Array {
+    const reference = this.#retained[share].get(id);
     return head === null ? this.#read(reference) : new StandIn(reference, head, 0, this.#read);
   }
 
-  /** The total length of the values in files that keys, or history entries from this position on, refer to. */
-  bytesInUse(historyStart: number): number {
+  /** The total length of the values in files that keys, or history entries from these positions on, refer to. */
+  bytesInUse(mainStart: number, redisStart = 0): number {
     let bytes = 0;
     for (const { usedBytes } of this.#files.values()) bytes += usedBytes;
-    for (const { position, reference } of this.#retained.all()) {
-      if (position >= historyStart) break;
-      bytes -= reference.bytes;
-    }
-    return bytes;
+    return (
+      bytes - bytesBefore(this.#retained.main, mainStart) - bytesBefore(this.#retained.redis, redisStart)
+    );
   }
 
   /** Makes the next checkpoints rewrite all existing files that contain much garbage. */
@@ -182,16 +181,20 @@ export class ValueStorage implements StateStorage {
 
   /**
    * Prepares a checkpoint with about `bytesMax` of work, and returns false if more remains. It moves new large values to
-   * files, releases the values that were retained for history entries before `historyStart`, and collects garbage.
+   * files, releases the values that were retained for history entries before the start of each log, and collects garbage.
    */
-  separate(bytesMax: number, historyStart: number): boolean {
+  separate(bytesMax: number, mainStart: number, redisStart = 0): boolean {
     let done = 0;
     for (const key of this.#pending) {
       if (done >= bytesMax) return false;
       done += this.#separateValue(key);
     }
     let left = bytesMax + STEP_PER_WRITTEN * done;
-    for (const step of [() => this.#release(historyStart), () => this.#collect()]) {
+    const { main, redis } = this.#retained;
+    for (const step of [
+      () => this.#release(main, mainStart) + this.#release(redis, redisStart),
+      () => this.#collect(),
+    ]) {
       for (let cost = -1; cost !== 0 && this.#budget > 0;) {
         if (left <= 0) return false;
         cost = step();
@@ -207,12 +210,13 @@ export class ValueStorage implements StateStorage {
     // These values were saved after `separate`. They change with every checkpoint, so they stay where they are.
     this.#pending.clear();
     if (this.#nextFile === NO_VALUES.nextFile) return;
-    const { first, next } = this.#retained;
+    const { main, redis } = this.#retained;
     putSaved(this.#storage, {
       namespaces: this.#namespaces.join(''),
       nextFile: this.#nextFile,
       files: [...this.#files.values()].map((file) => file.save()),
-      retained: { first, next },
+      retained: { first: main.first, next: main.next },
+      ...(redis.next > 0 && { redisRetained: { first: redis.first, next: redis.next } }),
     });
     this.#finishAfterCheckpoint(this.#collected.splice(0), this.#budget <= 0);
     this.#renewBudget();
@@ -227,7 +231,7 @@ export class ValueStorage implements StateStorage {
     this.#nextFile = saved.nextFile;
     this.#hasReferences.fill(0);
     for (const namespace of saved.namespaces) this.#hasReferences[namespace.charCodeAt(0)] = 1;
-    this.#retained = new RetainedValues(this.#storage, saved.retained);
+    this.#retained = queuesOf(this.#storage, saved);
     this.#pending.clear();
     this.#lastKey = null;
     this.#collection = null;
@@ -260,7 +264,8 @@ export class ValueStorage implements StateStorage {
             throw damagedFile(reference.file, `differs from its reference at byte ${reference.offset}`);
         }
     }
-    for (const { reference } of this.#retained.all()) count(reference);
+    for (const queue of Object.values(this.#retained))
+      for (const { reference } of queue.all()) count(reference);
     for (const file of this.#files.values()) {
       file.check();
       const bytes = used.get(file) ?? 0;
@@ -361,12 +366,12 @@ export class ValueStorage implements StateStorage {
   }
 
   /** Releases some of the values that the history no longer needs. Returns the cost, or 0 if there are none. */
-  #release(historyStart: number): number {
+  #release(retained: RetainedValues, historyStart: number): number {
     let cost = 0;
-    for (const { position, reference } of this.#retained.from(this.#retained.first)) {
+    for (const { position, reference } of retained.from(retained.first)) {
       if (position >= historyStart) break;
       this.#fileOf(reference).usedBytes -= reference.bytes;
-      this.#retained.shift();
+      retained.shift();
       cost += SLOT_COST;
     }
     return cost;
@@ -413,7 +418,7 @@ export class ValueStorage implements StateStorage {
       this.#active = null;
     }
     for (const file of files) yield* this.#moveCurrent(file);
-    yield* this.#moveRetained(files);
+    for (const queue of Object.values(this.#retained)) yield* this.#moveRetained(queue, files);
     for (const file of files) {
       if (file.usedBytes !== 0) throw damagedFile(file.number, 'does not list all of its values');
       this.#files.delete(file.number);
@@ -432,8 +437,7 @@ export class ValueStorage implements StateStorage {
     return undefined;
   }
 
-  *#moveRetained(files: readonly ValueFile[]): Generator<number, undefined> {
-    const retained = this.#retained;
+  *#moveRetained(retained: RetainedValues, files: readonly ValueFile[]): Generator<number, undefined> {
     const numbers = new Set(files.map(({ number }) => number));
     for (let id = retained.first; id < retained.next && files.some(({ usedBytes }) => usedBytes > 0);) {
       const slots = retained.from(id);
@@ -466,4 +470,19 @@ export class ValueStorage implements StateStorage {
     this.#separatedBytes = 0;
     if (this.#collection === null) this.#copiedBytes = 0;
   }
+}
+
+const queuesOf = (storage: StateStorage, saved: SavedValues): Record<Share, RetainedValues> => ({
+  main: new RetainedValues(storage, 'main', saved.retained),
+  redis: new RetainedValues(storage, 'redis', saved.redisRetained ?? NO_VALUES.retained),
+});
+
+/** The total length of the values that are retained for history entries before a position. */
+function bytesBefore(retained: RetainedValues, end: number): number {
+  let bytes = 0;
+  for (const { position, reference } of retained.all()) {
+    if (position >= end) break;
+    bytes += reference.bytes;
+  }
+  return bytes;
 }

@@ -12,7 +12,7 @@ export function versionOf(past: Past, view: ReadView, { store }: KvService): num
   if ('version' in past) return past.version;
   const version = view.versionAt(Math.max(0, view.stampMs - past.agoMs));
   if (version !== null) return version;
-  const { oldestVersion } = store;
+  const oldestVersion = store.oldestVersionIn('main');
   const message = `the history does not reach back that far: it begins at version ${oldestVersion}`;
   throw new KvraftError('COMPACTED', message, { version: oldestVersion });
 }

@@ -1,7 +1,9 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
+import type { KeyRange } from '../../../api/transaction.ts';
 import { ANY_KEY, type Change } from '../../../state/change-event.ts';
+import { scopeOf } from '../../../state/history/shares.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import { PrefixIndex } from './prefix-index.ts';
 import type { Principal } from '../access/principal.ts';
@@ -73,7 +75,7 @@ export class WatchHub {
   #lowestResumeFrom = Infinity;
   #progressTimer: Timer | null = null;
   /** The last chunk that was read with previous records, and without. It is valid while the store is at version `at`. */
-  readonly #chunks = new Map<boolean | 'headers', { from: number; at: number; changes: readonly Change[] }>();
+  readonly #chunks = new Map<string, { from: number; at: number; changes: readonly Change[] }>();
 
   /** Takes over `onChange`, `onKeyChange` and `isWatched` of the machine. */
   constructor(machine: KvStateMachine, clock: Clock) {
@@ -127,18 +129,28 @@ export class WatchHub {
     this.#progressTimer = null;
   }
 
-  /** A chunk of the changes from version `from` on: at least one, if there is one. `headers` omits the previous values. */
-  changes(from: number, withPrevious: boolean | 'headers'): readonly Change[] | 'compacted' {
+  /**
+   * A chunk of the changes from version `from` on: at least one, if there is one. `headers` omits the previous values. Unless the ranges
+   * include Redis keys, the versions can have gaps.
+   */
+  changes(
+    from: number,
+    withPrevious: boolean | 'headers',
+    ranges: readonly KeyRange[],
+  ): readonly Change[] | 'compacted' {
     const at = this.machine.version;
     if (from > at) return [];
-    const last = this.#chunks.get(withPrevious);
-    if (last?.at === at && from >= last.from && from < last.from + last.changes.length)
+    const scope = scopeOf(ranges);
+    const kind = `${scope} ${withPrevious}`;
+    const last = this.#chunks.get(kind);
+    if (last?.at === at && (from === last.from || last.changes[from - last.from]?.version === from))
       return from === last.from ? last.changes : last.changes.slice(from - last.from);
     const changes = this.machine.changes(from, CHUNK_CHANGES, CHUNK_BYTES, {
+      scope,
       withPrevious: withPrevious !== false,
       omits: withPrevious === 'headers' ? 'previous' : undefined,
     });
-    if (changes !== 'compacted') this.#chunks.set(withPrevious, { from, at, changes });
+    if (changes !== 'compacted') this.#chunks.set(kind, { from, at, changes });
     return changes;
   }
 

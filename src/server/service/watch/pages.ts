@@ -5,6 +5,7 @@
 import type { KeyRange } from '../../../api/access-change.ts';
 import { ANY_KEY, type Change, type ChangeEvent } from '../../../state/change-event.ts';
 import { intersectionOf } from '../../../api/transaction.ts';
+import { scopeOf } from '../../../state/history/shares.ts';
 import type { WatchHub } from './hub.ts';
 import type { ReadScope } from './read-scope.ts';
 
@@ -58,7 +59,7 @@ export function hiddenRanges({ ranges }: Cursor, change: Change): readonly KeyRa
 export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits): ChangePage | 'compacted' {
   const { hub, ranges, scope } = cursor;
   let { next } = cursor;
-  const chunk = hub.changes(next, cursor.withPrevious);
+  const chunk = hub.changes(next, cursor.withPrevious, cursor.ranges);
   if (chunk === 'compacted') return chunk;
   // Watches of all keys get the same array, so that a protocol can share its encoding.
   if (
@@ -86,11 +87,11 @@ export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits
 
 /** A page that is empty unless the next changes affect a watched key. */
 export function readAnyChange(cursor: Cursor): Page | 'compacted' {
-  const chunk = cursor.hub.changes(cursor.next, false);
+  const chunk = cursor.hub.changes(cursor.next, false, cursor.ranges);
   if (chunk === 'compacted') return chunk;
   const affects = (change: Change): boolean =>
     change.key === '' ? hiddenRanges(cursor, change).length > 0 : cursor.covers(change.key);
-  return { isEmpty: !chunk.some(affects), next: cursor.next + chunk.length };
+  return { isEmpty: !chunk.some(affects), next: (chunk.at(-1)?.version ?? cursor.next - 1) + 1 };
 }
 
 export interface SummaryPage<T> extends Page {
@@ -108,26 +109,44 @@ export interface SummaryPage<T> extends Page {
  * Counts the changes under each prefix, and lists about `newest` of them. `madeAtMs` returns the log time of a change.
  */
 export function readSummaries<T>(
-  { hub: { machine }, ranges, scope, next: from }: Cursor,
+  { hub, ranges, scope, next: from }: Cursor,
   newest: number,
   format: (change: ChangeEvent, madeAtMs: () => number | null) => T,
 ): SummaryPage<T> | 'compacted' {
-  const keys = machine.changedKeys(from, SUMMARY_CHANGES_MAX);
-  if (keys === 'compacted') return keys;
+  const { machine } = hub;
+  const found = keysFrom(hub, from, ranges);
+  if (found === 'compacted') return found;
+  const { keys, versionOf } = found;
   const summaries = ranges.flatMap(({ start: prefix }) => {
     const indexes: number[] = [];
     for (const [i, key] of keys.entries())
       if (key === '' || (key < ANY_KEY && key.startsWith(prefix) && scope.has(key))) indexes.push(i);
     const listed = newestOf(keys, indexes, prefix, newest).flatMap((i) => {
-      const changes = machine.changes(from + i, 1);
+      const changes = machine.changes(versionOf(i), 1, Infinity, { scope: scopeOf(ranges) });
       return changes === 'compacted'
         ? []
-        : changes.filter(isEvent).map((change) => format(change, () => machine.madeAtMs(from + i)));
+        : changes.filter(isEvent).map((change) => format(change, () => machine.madeAtMs(change.version)));
     });
     return indexes.length === 0 ? [] : [{ prefix, changes: indexes.length, newest: listed }];
   });
-  const next = from + keys.length;
+  const next = keys.length === 0 ? from : versionOf(keys.length - 1) + 1;
   return { summaries, isEmpty: summaries.length === 0, isPartial: next <= machine.version, next };
+}
+
+/** The keys of the next changes. If those of Redis keys are compacted, the others are read with their versions, which is slower. */
+function keysFrom(
+  hub: WatchHub,
+  from: number,
+  ranges: readonly KeyRange[],
+): { readonly keys: readonly string[]; readonly versionOf: (index: number) => number } | 'compacted' {
+  const keys = hub.machine.changedKeys(from, SUMMARY_CHANGES_MAX);
+  if (keys !== 'compacted') return { keys, versionOf: (index) => from + index };
+  const chunk = hub.changes(from, false, ranges);
+  if (chunk === 'compacted') return chunk;
+  return {
+    keys: chunk.map((change) => (isEvent(change) ? change.key : ANY_KEY)),
+    versionOf: (index) => (chunk[index] as Change).version,
+  };
 }
 
 /**

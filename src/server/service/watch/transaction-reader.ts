@@ -1,4 +1,5 @@
 import type { Change, ChangeEvent } from '../../../state/change-event.ts';
+import { scopeOfKey } from '../../../state/history/shares.ts';
 import type { RecordView } from '../../../state/keys/records.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
 import { bytesOf, hiddenRanges, type ChangePage, type Cursor, type PageLimits } from './pages.ts';
@@ -71,7 +72,7 @@ export class TransactionReader {
   /** Reads the transactions that end within one chunk. If the first one does not, it becomes the open one. */
   #readWhole(cursor: Cursor): TransactionPage | 'compacted' {
     const { changesMax, bytesMax } = this.#options;
-    const chunk = cursor.hub.changes(cursor.next, this.#options.wantsPrevious || 'headers');
+    const chunk = cursor.hub.changes(cursor.next, this.#options.wantsPrevious || 'headers', cursor.ranges);
     if (chunk === 'compacted') return chunk;
     const changes: ChangeEvent[] = [];
     let { next } = cursor;
@@ -101,14 +102,15 @@ export class TransactionReader {
   #readPart(cursor: Cursor, last: number, changes: ChangeEvent[]): number | 'compacted' {
     let { next } = cursor;
     // The hub may have moved the cursor past the rest of the transaction.
-    const chunk = next > last ? [] : cursor.hub.changes(next, this.#options.wantsPrevious || 'headers');
+    const chunk =
+      next > last ? [] : cursor.hub.changes(next, this.#options.wantsPrevious || 'headers', cursor.ranges);
     if (chunk === 'compacted') return chunk;
     for (const change of chunk) {
       if (change.version > last) break;
       this.#unsearched = [...this.#rangesToSearch(cursor, change)];
       if (this.#unsearched.length > 0) break;
       if (this.#isReported(cursor, change)) changes.push(this.#withEarlierState(cursor, change));
-      next++;
+      next = change.version + 1;
     }
     return next;
   }
@@ -168,7 +170,7 @@ export class TransactionReader {
   #withEarlierState({ hub: { machine } }: Cursor, change: ChangeEvent): ChangeEvent {
     const { key, previous, version, transaction = version } = change;
     if (!this.#options.wantsPrevious || previous?.history?.modified !== transaction) return change;
-    const at = machine.revisions.stateAt(transaction - 1);
+    const at = machine.revisions.stateAt(transaction - 1, scopeOfKey(key));
     const earlier = typeof at === 'number' && at > 0 ? machine.get(key, { at, withHistory: true }) : null;
     return { ...change, previous: earlier ?? null };
   }

@@ -2,6 +2,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
+import { scopeOf } from '../../../state/history/shares.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Watcher, WatchHub } from './hub.ts';
@@ -161,7 +162,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   /** Moves to the first change of the transaction at `start`. Until that is applied, the watch waits at the end and seeks again. */
   #seekTransaction(): KvraftError | null {
     const { machine } = this.hub;
-    const first = machine.revisions.firstChangeAt(this.start);
+    const first = machine.revisions.firstChangeAt(this.start, scopeOf(this.ranges));
     if (first === 'compacted') return compacted(this.start);
     this.#isSeeking = first === 'future';
     this.next = first === 'future' ? machine.version + 1 : first;

@@ -237,7 +237,7 @@ test('after any compaction, a watch from the oldest transaction gets all of it, 
     const bench = new Bench({ changeLogBytesMax: 100 }, undefined, { bytesMax: 16_000, msMax: Infinity });
     for (let i = 0; i < 30; i++) bench.write('abcdefg'.split(''), true);
     run(bench.machine, { command: 'compact', version }, 1);
-    const oldest = bench.machine.revisions.oldestWatchable || 1;
+    const oldest = bench.machine.revisions.oldestWatchable() || 1;
     assert.equal(oldest, version, 'compaction keeps the start of its transaction');
     if (bench.machine.changes(1, 1) === 'compacted') dropped++;
     const follower = bench.follow('', oldest, LIKE_ETCD);

@@ -81,7 +81,9 @@ export function kvAnswers(
     let first: EtcdError | KvraftError | null = null;
     for (const range of earlierRangesIn(ops)) {
       view.scan(selectionOf(range).range, { isStep: call.isStep ?? false });
-      attempt({ fail: (error) => (first ??= error) }, () => stateAt(store, range.revision));
+      attempt({ fail: (error) => (first ??= error) }, () =>
+        stateAt(store, range.revision, [selectionOf(range).range]),
+      );
     }
     return first;
   };
@@ -166,7 +168,7 @@ export function kvAnswers(
       const answer = (view: ReadView): void => {
         const own = header();
         const scan = view.scan(selection.range, call.isStep === true ? { isStep: true } : undefined);
-        const at = revision <= 0 ? store.version : stateAt(store, revision);
+        const at = revision <= 0 ? store.version : stateAt(store, revision, [selection.range]);
         const done = ({ found, isMore, count }: Found): void =>
           call.answer({ header: own, kvs: found.map(toKeyValue), more: isMore, count });
         const key = onlyKeyOf(selection.range);
@@ -239,7 +241,7 @@ export function kvAnswers(
         const { oldest } = store.revisions;
         // A new store has its full history, so compacting at revision 0 or 1 is allowed and has no effect.
         if (oldest === 0 && (revision === 0 || revision === 1)) return call.answer({ header: header() });
-        const version = stateAt(store, revision);
+        const version = stateAt(store, revision, []);
         if (versionOf(revision) === oldest) throw refusal('compacted');
         if (!backend.compacts) return call.answer({ header: header() });
         service.submit(call.principal, { command: 'compact', version }, call.deadlineMs, (outcome) => {

@@ -70,7 +70,12 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
     HashKV({ revision }, call) {
       read(backend, call, (view) => {
         const scan = view.scanAll('hash');
-        new HashRun(backend, scan, call, revision <= 0 ? store.version : stateAt(store, revision)).next();
+        new HashRun(
+          backend,
+          scan,
+          call,
+          revision <= 0 ? store.version : stateAt(store, revision, [{ start: '', end: null }]),
+        ).next();
       });
     },
 

@@ -11,7 +11,7 @@ import {
   type Transaction,
   type TransactionResult,
 } from '../../../../api/transaction.ts';
-import type { KvService, ReadView } from '../../../service/kv-service.ts';
+import { scopeOf, type KvService, type ReadView } from '../../../service/kv-service.ts';
 import { versionOf } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
 import type { ValueOf } from '../wire/message.ts';
@@ -23,9 +23,9 @@ import { selectionOf } from './transactions.ts';
 type Range = ValueOf<typeof RangeRequest>;
 type Store = KvService['store'];
 
-/** The version that a range with a revision reads. Throws if it cannot be read. */
-export function stateAt({ revisions }: Store, revision: number): number {
-  const at = revisions.stateAt(versionOf(revision));
+/** The version that a read of these ranges at a revision refers to. Throws if it cannot be read. */
+export function stateAt({ revisions }: Store, revision: number, ranges: readonly KeyRange[]): number {
+  const at = revisions.stateAt(versionOf(revision), scopeOf(ranges));
   if (typeof at === 'number') return at;
   throw refusal(at === 'future' ? 'futureRevision' : 'compacted');
 }
@@ -127,7 +127,10 @@ export class ResultReader {
     if (result.step === 'transaction')
       return { step: 'transaction', ...(yield* this.#complete(op.request_txn as TxnRequest, result)) };
     if (get !== undefined && get.revision > 0)
-      return { step: 'get', ...(yield* this.#select(selectionOf(get), stateAt(this.#store, get.revision))) };
+      return {
+        step: 'get',
+        ...(yield* this.#select(selectionOf(get), stateAt(this.#store, get.revision, [rangeOf(get)]))),
+      };
     if (result.step !== 'omitted') return result;
     if (get !== undefined) return { step: 'get', ...(yield* this.#select(selectionOf(get), result.at)) };
     const range: KeyRange = remove === undefined ? oneKey(textOf(put?.key as Uint8Array)) : rangeOf(remove);

@@ -3,6 +3,7 @@ import type { Timer } from '../../../../base/clock.ts';
 import { KvraftError } from '../../../../base/errors.ts';
 import type { ChangeEvent } from '../../../../state/change-event.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
+import { scopeOf } from '../../../service/kv-service.ts';
 import { TransactionReader, type TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import type { Watch } from '../../../service/watch/watch.ts';
 import type { Receiver, Stream } from '../calls.ts';
@@ -94,7 +95,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     if (!(watch instanceof KvraftError)) this.#watches.set(id, watch);
     if (request.progress_notify) this.#hasSent.set(id, false);
     this.#answer({ watch_id: id, created: true });
-    if (watch instanceof KvraftError) this.#failed(id, watch);
+    if (watch instanceof KvraftError) this.#failed(id, range, watch);
     this.#notifyProgressLater();
   }
 
@@ -138,13 +139,13 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
           else this.#endFragments();
           this.#watches.get(id)?.resume();
         },
-        fail: (error) => this.#failed(id, error),
+        fail: (error) => this.#failed(id, range, error),
         waiting: () => this.#answerProgressSoon(),
       },
     );
     if (watch instanceof KvraftError) return watch;
     // The first revision has no changes, so the service cannot be asked for it.
-    if (revision === 1 && service.store.revisions.firstChangeAt(0) === 'compacted') {
+    if (revision === 1 && service.store.revisions.firstChangeAt(0, scopeOf([range])) === 'compacted') {
       watch.close();
       return new KvraftError('COMPACTED', 'the first revision has been compacted');
     }
@@ -199,9 +200,10 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     this.onCapacity();
   }
 
-  #failed(id: bigint, error: KvraftError): void {
+  #failed(id: bigint, range: KeyRange, error: KvraftError): void {
     if (error.code !== 'COMPACTED') return this.#cancel(id, { cancel_reason: reasonOf(error) });
-    this.#cancel(id, { compact_revision: revisionOf(this.#backend.service.store.revisions.oldestWatchable) });
+    const oldest = this.#backend.service.store.revisions.oldestWatchable(scopeOf([range]));
+    this.#cancel(id, { compact_revision: revisionOf(oldest) });
   }
 
   #cancel(id: bigint, response: Response): void {

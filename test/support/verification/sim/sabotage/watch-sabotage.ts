@@ -3,7 +3,7 @@ import { KeySpace } from '#dist/state/keys/key-space.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { Scan } from '#dist/server/service/read-view.js';
 import { WatchHub } from '#dist/server/service/watch/hub.js';
-import { patch, patchGetter } from './patch.ts';
+import { patch } from './patch.ts';
 import type { Sabotage } from './sabotage.ts';
 import { roughWorld } from './world.ts';
 
@@ -71,9 +71,9 @@ export const watchSabotages: readonly Sabotage[] = [
     seedsMax: 2,
     world: etcdWorld,
     apply: () =>
-      patchGetter(History.prototype, 'oldestVersion', (oldestVersion) => {
-        return function (this: History) {
-          return Math.max(1, oldestVersion.call(this) - 5);
+      patch(History.prototype, 'oldestVersion', (oldestVersion) => {
+        return function (this: History, scope) {
+          return Math.max(1, oldestVersion.call(this, scope) - 5);
         };
       }),
   },
