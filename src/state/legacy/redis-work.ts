@@ -54,6 +54,10 @@ export class Release3Work extends Work {
     this.charge(costOfPage(entries, readBytes));
   }
 
+  override examineSlots(_examined: number, all: number): void {
+    this.charge(COST.slot * all);
+  }
+
   override compiled(): void {}
 
   /** Only the finished reply is checked. */

@@ -88,9 +88,6 @@ const FLUSHED_SINGLY_MAX = 1_000;
 /** A resumable local scan stops after this many hidden records, which take a few milliseconds. */
 const HIDDEN_PER_SCAN_MAX = 4_096;
 
-/** The cost of examining a key that the request has already used. */
-const SLOT_COST = 4;
-
 export class Database {
   readonly context: Context;
   readonly work: Work;
@@ -116,6 +113,12 @@ export class Database {
   isInScript = false;
   readonly #known: KnownSlots;
   #prng: Prng | undefined;
+  /**
+   * The sizes of the databases that the request has asked for, and the keys that it may have created. Both are kept up to date from their
+   * first use, so that a loop of DBSIZE or SCAN does not examine all slots each time.
+   */
+  #sizes: Map<number, number> | null = null;
+  #created: Set<Slot> | null = null;
   /** For each prefix that has been scanned, the highest key that has earned work. */
   #scannedThrough: Map<string, string> | null = null;
 
@@ -248,6 +251,7 @@ export class Database {
   delete(key: string, event: string | null): boolean {
     const slot = this.#slot(key);
     if (slot.type === null) return false;
+    this.#resize(-1);
     slot.type = null;
     slot.value = slot.cached = undefined;
     slot.expiresAtMs = slot.flags = slot.lease = 0;
@@ -265,6 +269,7 @@ export class Database {
       for (const { key } of this.slots) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
     } else this.scan('', '', (key) => keys.push(key) > 0);
     for (const key of keys) this.delete(key, null);
+    this.#sizes?.delete(this.index);
   }
 
   /** Whether a key of the store is in one of the `flushed` databases. */
@@ -341,6 +346,9 @@ export class Database {
 
   /** The number of keys in the selected database. Expired keys count until they are removed, as in Redis. */
   get size(): number {
+    const known = this.#sizes?.get(this.index);
+    this.work.examineSlots(known === undefined ? this.slots.length : 0, this.slots.length);
+    if (known !== undefined) return known;
     const isFlushed = this.isFlushed(this.prefix);
     let size = isFlushed ? 0 : this.context.state.keyCount(this.index);
     if (size === null) {
@@ -351,7 +359,8 @@ export class Database {
     for (const { key, record, type } of this.slots)
       if (key.startsWith(this.prefix))
         size += Number(type !== null) - Number(record !== undefined && !isFlushed);
-    this.work.charge(SLOT_COST * this.slots.length);
+    // Release 3 charges for each count of the stored keys.
+    if (this.context.state.isOn) (this.#sizes ??= new Map()).set(this.index, size);
     return size;
   }
 
@@ -390,10 +399,12 @@ export class Database {
   ): Generator<readonly [string, KeyType], undefined> {
     const isFlushed = this.isFlushed(range.start);
     const created: [string, KeyType][] = [];
-    for (const { key, record, type } of this.slots)
+    this.#created ??= new Set(this.slots.filter(({ isChanged, type }) => isChanged && type !== null));
+    for (const { key, record, type } of this.#created)
       if ((record === undefined || isFlushed) && type !== null && isInRange(range, key))
         created.push([key, type]);
-    this.work.charge(SLOT_COST * this.slots.length + costOfSorting(created.length));
+    this.work.examineSlots(this.#created.size, this.slots.length);
+    this.work.charge(costOfSorting(created.length));
     created.sort(([a], [b]) => (a < b ? 1 : -1));
     for (const [key, record] of isFlushed ? [] : this.#stored(range, continuesAfter)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
@@ -402,6 +413,8 @@ export class Database {
       const type = slot?.usedBy === this ? slot.type : (collectionType(record) ?? 'string');
       this.work.charge(this.work.costOfUnusedValue(record));
       if (type !== null) yield [key, type];
+      // Passing a key that the request has deleted takes as long as visiting one.
+      else this.work.examineSlots(COST.key / COST.slot, 0);
     }
     yield* created.reverse();
     return undefined;
@@ -432,8 +445,17 @@ export class Database {
     return slot.value;
   }
 
+  #resize(growth: number): void {
+    const size = this.#sizes?.get(this.index);
+    if (size !== undefined) this.#sizes?.set(this.index, size + growth);
+  }
+
   #write(key: string, slot: Slot, type: KeyType): void {
-    if (slot.type === null) this.notify('n', 'new', key);
+    if (slot.type === null) {
+      this.notify('n', 'new', key);
+      this.#resize(1);
+      this.#created?.add(slot);
+    }
     if (!slot.isChanged) this.work.charge(COST.changedKey);
     slot.type = type;
     slot.cached = undefined;

@@ -283,7 +283,6 @@ test('commands are charged for work that grows faster than their arguments', () 
     'sorting by a long pattern': [[['rpush', 'l', ...times(10, 'a')]], [['sort', 'l', 'by', `${large}*`]], 20],
     'errors in a block': [[], times(1_000, ['incrby', 'a', 'x']), 10],
     'scanning new keys': [[], [manyKeys, ...times(30, ['scan', '0', 'count', '1'])], 20],
-    'counting new keys': [[], [manyKeys, ...times(500, ['dbsize'])], 20],
   };
   for (const [name, [setup, commands, msMin]] of Object.entries(cases)) {
     const redis = new Redis();

@@ -93,3 +93,23 @@ test('requests at different positions in the log have different seeds', () => {
   }
   assert.equal(seeds.size, 400);
 });
+
+test('a script that scans, deletes and counts keys does work in proportion to their number', () => {
+  const script = `local cursor, left = '0', redis.call('dbsize')
+    repeat
+      local page = redis.call('scan', cursor, 'count', 5)
+      for _, key in ipairs(page[2]) do left = left - redis.call('del', key) end
+      assert(redis.call('dbsize') == left)
+      cursor = page[1]
+    until cursor == '0'
+    redis.call('set', 'new', 1)
+    return {redis.call('dbsize'), redis.call('keys', '*')}`;
+  const [small, large] = [500, 2_000].map((count) => {
+    const redis = new Redis();
+    redis.call('mset', ...numbers(2 * count));
+    const before = redis.opened.machine.replayMs;
+    assert.deepEqual(redis.call('eval', script, 0), [1, ['new']]);
+    return redis.opened.machine.replayMs - before;
+  }) as [number, number];
+  assert(large < 4.1 * small, `${large} ms for four times the keys of ${small} ms`);
+});

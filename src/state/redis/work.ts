@@ -17,6 +17,7 @@ export const COST = {
   changedKey: 400,
   page: 400,
   lookup: 40,
+  slot: 4,
   element: 15,
   hash: 500,
   error: 1_000,
@@ -171,6 +172,11 @@ export class Work {
   hold(bytes: number): void {
     this.#heldBytes += bytes;
     if (this.#heldBytes > this.settings.redisChangesBytesMax) throw new LimitExceeded('redisChangesBytesMax');
+  }
+
+  /** Charges for examining some of the keys that the request has already used. Release 3 charges for `all` of them. */
+  examineSlots(examined: number, _all: number): void {
+    this.charge(COST.slot * examined);
   }
 
   /** Call this once per request for each key that was stored before the request. */
