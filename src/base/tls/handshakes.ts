@@ -42,7 +42,10 @@ export function guardHandshakes(server: Server, { clock, logger, begin }: Handsh
       return;
     }
     const name = endsOf(socket);
-    const timeout = clock.setTimer(handshakeMsMax, () => socket.destroy());
+    // In two halves, because a timer fires before any input is read if a long request has blocked this server.
+    let timeout = clock.setTimer(handshakeMsMax / 2, () => {
+      timeout = clock.setTimer(handshakeMsMax / 2, () => socket.destroy());
+    });
     let isOver = false;
     const end = (): void => {
       if (isOver) return;
