@@ -4,6 +4,9 @@ import { collectionTypes, type CollectionType } from '../base/collections/comman
 const TYPE_SHIFT = 2;
 export const TYPE_BITS = 7 << TYPE_SHIFT;
 
+/** The type of a string that is stored in pages. It appears only in records. */
+export const PAGED_STRING_MARKS = 6 << TYPE_SHIFT;
+
 export const marksOfType = (type: CollectionType): number =>
   (collectionTypes.indexOf(type) + 1) << TYPE_SHIFT;
 

@@ -67,6 +67,8 @@ const FEATURES = {
   sizedBranches: 4,
   /** Keys can have up to `limits.keyBytesCeiling` bytes, and Redis channel names up to `limits.redisChannelBytesMax`. */
   longKeys: 4,
+  /** A large Redis string that a command changes in part is stored in pages. */
+  pagedStrings: 4,
   /** A Redis request is not charged for values that it does not use, and the history keeps the headers of records in value files. */
   unreadValues: 4,
   /** Hidden records count towards no limit of a Redis request or a transaction's conditions, so scans can skip them. */

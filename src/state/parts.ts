@@ -4,6 +4,7 @@ import { Access } from './access/access.ts';
 import { AtomicRemoval } from './keys/atomic-removal.ts';
 import { ClusterClock } from './clock.ts';
 import { History, type HistoryLimits } from './history/history.ts';
+import { PagedValues } from './history/paged-values.ts';
 import { KeySpace } from './keys/key-space.ts';
 import { KnownChanges } from './known-changes.ts';
 import { Leases } from './leases/leases.ts';
@@ -47,9 +48,12 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     workingSetBytes: options.workingSetBytes,
   });
   const settings = new Settings(storage, hash, host.release);
+  const records = new PagedValues(storage, history);
+  redis.pages.beforeStringPage = records.keepPage;
   const base = {
     ...host,
     storage,
+    records,
     options,
     hash,
     changes,
@@ -64,7 +68,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     settings,
   };
   const keys = new KeySpace(base);
-  const past = { storage, history, clock, leases, tombstones: keys.tombstones };
+  const past = { storage: records, history, clock, leases, tombstones: keys.tombstones };
   const known = new KnownChanges(changes, past);
   const removal = new Removal(storage, keys, leases);
   const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);

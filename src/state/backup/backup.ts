@@ -7,19 +7,12 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY } from '../settings.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
-import {
-  changeRecord,
-  recordExpiresAtMs,
-  recordLease,
-  recordTimeBase,
-  recordVersion,
-  timeBase,
-  type TimeOffsets,
-} from '../keys/records.ts';
+import { changeRecord, isPagedString, recordExpiresAtMs, recordLease, recordTimeBase, recordVersion, timeBase, unpaged, withPages, type TimeOffsets } from '../keys/records.ts';
 import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from '../state-header.ts';
 import { withValues } from '../values/saved-values.ts';
+import { joinPages } from '../redis/string-pages.ts';
 
 /** One block skips at most this many bytes of hidden records, each counting at least the minimum, so that it does not stall the server. */
 const SKIPPED_BYTES_MAX = 4 * 1024 * 1024;
@@ -101,8 +94,11 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
       yield entry[1].length;
       continue;
     }
-    yield* livePages(state, live[1]);
-    yield live;
+    if (isPagedString(live[1])) yield [live[0], withValue(state, live[1])];
+    else {
+      yield* livePages(state, live[1]);
+      yield live;
+    }
   }
   yield* accessEntries(state);
   yield* quotaEntries(state);
@@ -110,6 +106,10 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
   if (settings !== undefined) yield [REPLICATED_SETTINGS_KEY, settings];
   return undefined;
 }
+
+/** A backup has a paged string as an ordinary value. */
+const withValue = (state: SavedState, record: Uint8Array): Uint8Array =>
+  unpaged(withPages(new Uint8Array(record), () => joinPages(record, (key) => state.get(key))));
 
 /**
  * Returns null for a key that is flushed or expired but still stored. A leased key expires no later than its lease. All expiry times

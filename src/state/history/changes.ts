@@ -1,12 +1,13 @@
 import type { StateKey } from '../../replication/store/store.ts';
 import { ANY_KEY, NO_KEY, type Change, type ChangeEvent } from '../change-event.ts';
-import { decodeRecord, decodeWithHistory, recordKey, type RecordView } from '../keys/records.ts';
+import { decodeRecord, decodeWithHistory, pagedBytes, recordKey, type RecordView } from '../keys/records.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { changeTypeOf, entryType, isAnnounced, takesVersion } from './entry-log.ts';
 import type { History } from './history.ts';
 import { cursorAt } from './merged-scan.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
 import { type HistoryScope, scopeOfKey } from './shares.ts';
+import { namespaces } from '../namespaces.ts';
 
 /** The maximum bytes of entries that one call of `changedKeys` reads. */
 const KEY_SCAN_BYTES_MAX = 8 * 1024 * 1024;
@@ -44,14 +45,14 @@ export function readChanges(parts: HistoryParts, query: ChangesQuery): Change[] 
   const { withPrevious, bytesMax, omits } = query;
   const [omitsNew, omitsPrevious] = [omits === 'all', omits !== undefined];
   const events: Change[] = [];
-  const found = findChanges(parts.history, query);
+  const found = findChanges(parts, query);
   const last = found.at(-1)?.version ?? parts.history.version;
   const keys = new OldKeys(parts, parts.history.after(last));
   let bytes = 0;
   for (const { version, transaction: grouped, type: entry, storageKey, before, left } of found) {
     const record = entry === entryType.put ? (left ?? keys.stored(storageKey)) : undefined;
-    bytes += storageKey.length + (omitsNew ? 0 : (record?.length ?? 0));
-    if (withPrevious && !omitsPrevious) bytes += before.length;
+    bytes += storageKey.length + (omitsNew || record === undefined ? 0 : record.length + pagedBytes(record));
+    if (withPrevious && !omitsPrevious) bytes += before.length + (storageKey === '' ? 0 : pagedBytes(before));
     if (events.length > 0 && bytes > bytesMax) break;
     const key = storageKey.slice(1);
     const type = changeTypeOf(entry);
@@ -78,12 +79,15 @@ const rangeIn = (value: Uint8Array): KeyRange | null =>
  * Collects changes. The record that a change wrote is the previous record of
  * the key's next change, which saves most lookups.
  */
-function findChanges(history: History, { from, limit, bytesMax }: ChangesQuery): readonly FoundChange[] {
+function findChanges({ history, storage }: HistoryParts, { from, limit, bytesMax }: ChangesQuery): readonly FoundChange[] {
   const found: FoundChange[] = [];
   const last = new Map<StateKey, FoundChange>();
   const cursor = cursorAt(from - 1);
   let bytes = 0;
-  for (const { type, key: storageKey, value: before } of history.scan(cursor)) {
+  for (const entry of history.scan(cursor)) {
+    const { type, key: storageKey } = entry;
+    if (type === entryType.page) continue;
+    const before = storageKey.startsWith(namespaces.record) ? storage.readable(storageKey, entry.value) : entry.value;
     const replaced = last.get(storageKey);
     if (replaced !== undefined) replaced.left = before;
     last.delete(storageKey);
@@ -92,7 +96,7 @@ function findChanges(history: History, { from, limit, bytesMax }: ChangesQuery):
     const change = { version, transaction, type, storageKey, before, left: undefined };
     found.push(change);
     if (type === entryType.put) last.set(storageKey, change);
-    bytes += storageKey.length + before.byteLength;
+    bytes += storageKey.length + before.byteLength + (storageKey === '' ? 0 : pagedBytes(before));
     if (found.length >= limit || bytes >= bytesMax) break;
   }
   return found;
@@ -137,7 +141,8 @@ export function changesOfKey(parts: HistoryParts, key: string, before: number, l
   let bytes = 0;
   // The record that an entry wrote is the one that the key's next entry replaced.
   let left = new OldKeys(parts, end).stored(storageKey);
-  for (const { type, value, moment } of history.entriesOf(storageKey, end)) {
+  for (const { type, value: stored, moment } of history.entriesOf(storageKey, end)) {
+    const value = parts.storage.readable(storageKey, stored);
     const { version, stampMs } = moment;
     if (version < oldestVersion) break;
     if (takesVersion(type)) {

@@ -28,6 +28,8 @@ export const entryType = {
   note: 10,
   /** Like a mark, and passes the versions that the other log of the history has. From release 4. */
   jump: 11,
+  /** A page of a string was replaced or removed. From release 4. */
+  page: 12,
 } as const;
 
 /**

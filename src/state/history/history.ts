@@ -9,7 +9,7 @@ import { HistoryLog, type StartState } from './history-log.ts';
 import { cursorAt, GAP, mergeLogs, type ScanCursor } from './merged-scan.ts';
 import type { Moment } from './moment.ts';
 import type { HistoryEntry, KeyEntry } from './segment.ts';
-import { type HistoryScope, isRedisRecord } from './shares.ts';
+import { type HistoryScope, isInRedisShare } from './shares.ts';
 
 /** How much history to keep. The leader's limits apply to all servers. */
 export interface HistoryLimits {
@@ -146,7 +146,7 @@ export class History {
   append(name: EntryType, key: StateKey, before: Uint8Array | undefined): void {
     if (!this.isOn) return;
     const type = entryType[name];
-    const log = isRedisRecord(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
+    const log = isInRedisShare(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
     if (!log.isOn) {
       // The main log has all earlier changes of Redis keys, so this one lacks none.
       log.restart(EMPTY_STORE);
@@ -264,12 +264,12 @@ export class History {
 
   /** Returns the value of a storage key at a moment (empty if it was absent), or null if it has not changed since. */
   find(key: StateKey, { position, redisPosition = 0 }: Moment): Uint8Array | null {
-    return this.main.find(key, position) ?? (isRedisRecord(key) ? this.redis.find(key, redisPosition) : null);
+    return this.main.find(key, position) ?? (isInRedisShare(key) ? this.redis.find(key, redisPosition) : null);
   }
 
   /** The entries of a storage key up to a moment, newest first. */
   *entriesOf(key: StateKey, { position, redisPosition = 0 }: Moment): Generator<KeyEntry, undefined> {
-    if (this.redis.isOn && isRedisRecord(key)) yield* this.redis.entriesOf(key, redisPosition);
+    if (this.redis.isOn && isInRedisShare(key)) yield* this.redis.entriesOf(key, redisPosition);
     yield* this.main.entriesOf(key, position);
     return undefined;
   }

@@ -7,13 +7,13 @@ import { namespaces } from '../namespaces.ts';
 import { type RangePage, type RangeQuery, takePage } from '../keys/range.ts';
 import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../keys/range-tombstones.ts';
 import { isExpiredAt, recordKey, recordLease, recordVersion, type TimeOffsets } from '../keys/records.ts';
-import type { LazyValues } from '../values/value-storage.ts';
 import type { History } from './history.ts';
 import type { Moment } from './moment.ts';
 import { scopeOf } from './shares.ts';
+import type { PagedValues } from './paged-values.ts';
 
 export interface HistoryParts {
-  readonly storage: LazyValues;
+  readonly storage: PagedValues;
   readonly history: History;
   readonly leases: Pick<Leases, 'endsAtMs'>;
   readonly clock: Pick<ClusterClock, 'at'>;
@@ -72,7 +72,7 @@ export class OldKeys {
     if (today !== undefined && recordVersion(today) <= this.#moment.version) return today;
     const before = history.find(storageKey, this.#moment);
     if (before === null) return today;
-    return before.length === 0 ? undefined : before;
+    return before.length === 0 ? undefined : storage.readable(storageKey, before);
   }
 
   /** Returns a page of the keys that were visible. */

@@ -13,8 +13,11 @@ const REDIS_RECORDS = namespaces.record + REDIS_PREFIX;
 const REDIS_KEYS = prefixRange(REDIS_PREFIX);
 const DATABASE_RANGES = DATABASE_PREFIXES.map(prefixRange);
 
-export const isRedisRecord = (key: StateKey): boolean =>
+const isRedisRecord = (key: StateKey): boolean =>
   key.startsWith(REDIS_RECORDS) && databaseOf(key.slice(1)) !== null;
+
+/** True for the keys of the `redis` log. The only pages in the history are those of Redis strings. */
+export const isInRedisShare = (key: StateKey): boolean => isRedisRecord(key) || key.startsWith(namespaces.page);
 
 export const scopeOfKey = (key: string): HistoryScope => (databaseOf(key) === null ? 'main' : 'all');
 

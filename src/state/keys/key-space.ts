@@ -28,7 +28,7 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { StateHash } from '../state-hash.ts';
 import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
-import type { ValueStorage } from '../values/value-storage.ts';
+import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);
 /** A scan lets the replica send a heartbeat after this many hidden records. */
@@ -57,6 +57,7 @@ export type OnHidden = (record: Uint8Array, key: string) => boolean;
 
 interface KeySpaceParts {
   readonly storage: ValueStorage;
+  readonly records: LazyValues;
   readonly hash: StateHash;
   readonly changes: ChangeLog;
   readonly history: History;
@@ -79,6 +80,7 @@ interface KeySpaceParts {
  */
 export class KeySpace {
   readonly #storage: ValueStorage;
+  readonly #records: LazyValues;
   readonly #hash: StateHash;
   readonly #changes: ChangeLog;
   readonly #history: History;
@@ -112,6 +114,7 @@ export class KeySpace {
 
   constructor({
     storage,
+    records,
     hash,
     changes,
     history,
@@ -123,6 +126,7 @@ export class KeySpace {
     onChange,
   }: KeySpaceParts) {
     this.#storage = storage;
+    this.#records = records;
     this.#hash = hash;
     this.#changes = changes;
     this.#history = history;
@@ -131,7 +135,7 @@ export class KeySpace {
     this.#redis = redis;
     this.#release = release;
     this.#onChange = onChange;
-    this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax, (version) =>
+    this.#pinned = new PinnedKeys(records, limits.pinnedBytesMax, (version) =>
       version === this.#version && this.#skipsHidden ? this.#hidden : null,
     );
     this.clock = clock;
@@ -203,7 +207,7 @@ export class KeySpace {
    * See `StateStorage.get` for `forUpdate`.
    */
   stored(key: string, forUpdate = false): Uint8Array | undefined {
-    return this.#storage.lazyGet(this.#recordKey(key), forUpdate);
+    return this.#records.lazyGet(this.#recordKey(key), forUpdate);
   }
 
   /** Returns the key's record even if it has expired, but not if it was flushed or deleted. */
@@ -243,7 +247,7 @@ export class KeySpace {
       return undefined;
     }
     const end = range.end === null ? RECORDS.end : recordKey(range.end);
-    for (const [storageKey, record] of this.#storage.lazyRange({ start: recordKey(range.start), end }))
+    for (const [storageKey, record] of this.#records.lazyRange({ start: recordKey(range.start), end }))
       yield [storageKey.slice(1), record];
     return undefined;
   }

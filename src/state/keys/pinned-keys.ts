@@ -8,7 +8,7 @@ import { namespaces } from '../namespaces.ts';
 import type { HiddenRanges, ScannedKey } from './hidden-ranges.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { takePage } from './range.ts';
-import { decodeRecord, recordKey } from './records.ts';
+import { decodeRecord, isPagedString, recordKey, unpaged } from './records.ts';
 import type { RecordView } from './records.ts';
 import { StandIn, wholeOf } from '../values/stand-in.ts';
 import type { LazyValues } from '../values/value-storage.ts';
@@ -89,7 +89,8 @@ export class PinnedKeys {
   changes(key: string, old: Uint8Array | undefined): void {
     const newest = this.#pins.at(-1);
     if (newest === undefined) return;
-    const isUnneeded = old instanceof StandIn && !this.#pins.some(({ isVisible }) => isVisible(old, key));
+    const isLarge = old !== undefined && (old instanceof StandIn || isPagedString(old));
+    const isUnneeded = isLarge && !this.#pins.some(({ isVisible }) => isVisible(old, key));
     this.#keep(newest, recordKey(key), old === undefined || isUnneeded ? ABSENT : old);
   }
 
@@ -100,9 +101,11 @@ export class PinnedKeys {
 
   #keep(pin: Pin, storageKey: string, record: Uint8Array): void {
     if (pin.kept.get(storageKey) !== undefined) return;
-    const bytes = storageKey.length + record.length + OVERHEAD_BYTES;
+    // The pages of a string are about to change too.
+    const whole = isPagedString(record) ? unpaged(this.#storage.lazyGet(storageKey) as Uint8Array) : wholeOf(record);
+    const bytes = storageKey.length + whole.length + OVERHEAD_BYTES;
     // `put` copies the record. Keeping a view could pin a whole chunk of the store in memory.
-    pin.kept.put(storageKey, wholeOf(record));
+    pin.kept.put(storageKey, whole);
     pin.bytes += bytes;
     this.#bytes += bytes;
     while (this.#bytes > this.#bytesMax) {

@@ -1,11 +1,4 @@
-import {
-  type KeyHistory,
-  type RecordView,
-  decodeRecord,
-  decodeWithHistory,
-  historyOf,
-  valueBytes,
-} from './records.ts';
+import { decodeRecord, decodeWithHistory, historyOf, pagedBytes, valueBytes, type KeyHistory, type RecordView } from './records.ts';
 
 export interface ReadOptions {
   /** Read the keys as they were right after this version. If absent, read the current keys. */
@@ -100,7 +93,7 @@ export function takePage(
     const view = withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
     bytes += key.length;
     if (keysOnly) passedBytes += record.byteLength;
-    else bytes += record.length;
+    else bytes += record.length + pagedBytes(record);
     entries.push(withFacts ? { key, record: view, facts: factsOf(record) } : { key, record: view });
   }
   return { entries, next: null };

@@ -20,6 +20,7 @@
  * checksum, followed directly by the value. `Migration` adds their history.
  *
  * Three bits of the marks give the type of a Redis collection, whose value has a format of its own (`redis/collection.ts`).
+ * They also mark a paged string, whose record only refers to its contents (`redis/string-pages.ts`).
  *
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  *
@@ -32,7 +33,7 @@ import type { StateKey } from '../../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
 import { namespaces } from '../namespaces.ts';
 import { startOf, wholeOf } from '../values/stand-in.ts';
-import { marksOfType, TYPE_BITS, typeOfMarks } from '../../api/type-marks.ts';
+import { marksOfType, PAGED_STRING_MARKS, TYPE_BITS, typeOfMarks } from '../../api/type-marks.ts';
 
 const MARKS = 23;
 const FLAGS = 24;
@@ -47,6 +48,8 @@ const FORM = { short: 0x40, long: 0x80 } as const;
 const FORM_BITS = FORM.short | FORM.long;
 
 export type { CollectionType };
+
+export const PAGED_STRING = 'paged string';
 
 /** The offsets of the fields with which the value of every collection starts. */
 export const COLLECTION = { length: 0, bytes: 8, id: 16, headerBytes: 24 } as const;
@@ -147,14 +150,14 @@ const ALONE: RecordOptions = { hasHistory: true, isAtomic: false, allocate: perm
  * version as `old`, it does not count as another change.
  */
 export function encodeRecord(
-  view: RecordView & { readonly type?: CollectionType },
+  view: RecordView & { readonly type?: CollectionType | typeof PAGED_STRING },
   old?: Uint8Array,
   recordOptions = ALONE,
 ): Uint8Array {
   const { value } = view;
   const record = makeRecord(view, value.length, crc32(value), old, recordOptions);
   record.set(value, record.length - value.length);
-  if (view.type !== undefined) addMarks(record, marksOfType(view.type));
+  if (view.type !== undefined) addMarks(record, view.type === PAGED_STRING ? PAGED_STRING_MARKS : marksOfType(view.type));
   return record;
 }
 
@@ -180,12 +183,13 @@ export function changeRecord(
   recordOptions = ALONE,
 ): Uint8Array {
   const base = changes.expiresAtMs === undefined ? recordTimeBase(record) : timeBase.log;
-  const view = { ...decodeRecord(record), timeBase: base, ...changes };
+  const view = { ...decodeRecord(record, true), timeBase: base, ...changes };
   const value = rawValue(record);
   const changed = makeRecord(view, value.length, readUint32(record, VALUE_CRC), record, recordOptions);
   changed.set(value, changed.length - value.length);
   addMarks(changed, typeMarks(record));
-  return changed;
+  const { readPages } = record as Partial<PagedRecord>;
+  return readPages === undefined ? changed : withPages(new Uint8Array(changed), readPages);
 }
 
 function addMarks(record: Uint8Array, bits: number): void {
@@ -242,6 +246,7 @@ const NO_VALUE = new Uint8Array(0);
 
 /** With `keysOnly`, the value is empty and is not read. */
 export function decodeRecord(record: Uint8Array, keysOnly = false): RecordView {
+  if (!keysOnly && isPagedString(record)) return withLazyValue(decodeRecord(record, true), record);
   const view = {
     version: recordVersion(record),
     flags: recordFlags(record),
@@ -266,9 +271,16 @@ function withMarks(view: RecordView, record: Uint8Array): RecordView {
 }
 
 export function decodeWithHistory(record: Uint8Array, keysOnly = false): RecordView {
+  if (!keysOnly && isPagedString(record)) return withLazyValue(decodeWithHistory(record, true), record);
   // The fields are listed explicitly, because spreading the view is slower than building a new one.
   const { version, flags, expiresAtMs, lease, value } = decodeRecord(record, keysOnly);
   return withMarks({ version, flags, expiresAtMs, lease, value, history: historyOf(record) }, record);
+}
+
+/** Most readers of changes skip most keys, so the pages of a string are read only if its value is used. */
+function withLazyValue(view: RecordView, record: Uint8Array): RecordView {
+  let value: Uint8Array | undefined;
+  return Object.defineProperty(view, 'value', { get: () => (value ??= recordValue(record)) });
 }
 
 const formOf = (record: Uint8Array): number => (record[MARKS] ?? 0) & FORM_BITS;
@@ -312,7 +324,30 @@ export const rawValue = (record: Uint8Array): Uint8Array => wholeOf(record).suba
 /** The bits of the marks that give the type; 0 for a string. */
 export const typeMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & TYPE_BITS;
 
-export const isCollection = (record: Uint8Array): boolean => typeMarks(record) !== 0;
+export const isPagedString = (record: Uint8Array): boolean => typeMarks(record) === PAGED_STRING_MARKS;
+
+export const isCollection = (record: Uint8Array): boolean => typeMarks(record) !== 0 && !isPagedString(record);
+
+interface PagedRecord extends Uint8Array {
+  readonly readPages: () => Uint8Array;
+}
+
+/** Gives the record of a paged string the function with which `recordValue` reads it. See `PagedValues`. */
+export const withPages = (record: Uint8Array, readPages: () => Uint8Array): PagedRecord =>
+  Object.assign(record, { readPages });
+
+/** Converts the record of a paged string to one that contains its value. */
+export function unpaged(record: Uint8Array): Uint8Array {
+  if (!isPagedString(record)) return record;
+  const value = recordValue(record);
+  const plain = Buffer.concat([record.subarray(0, headerBytes(record)), value]);
+  plain[MARKS] = (plain[MARKS] ?? 0) & ~TYPE_BITS;
+  writeUint32(plain, VALUE_CRC, crc32(value));
+  return plain;
+}
+
+/** The bytes that reading the record's value takes in addition to the record. */
+export const pagedBytes = (record: Uint8Array): number => (isPagedString(record) ? contentBytes(record) : 0);
 
 /** Undefined for a string. */
 export const collectionType = (record: Uint8Array): CollectionType | undefined =>
@@ -326,22 +361,23 @@ export function collectionField(record: Uint8Array, offset: number): number {
 
 /** The id of the record's pages, or 0 if it has none. */
 export const collectionId = (record: Uint8Array): number =>
-  isCollection(record) ? collectionField(record, COLLECTION.id) : 0;
+  typeMarks(record) === 0 ? 0 : collectionField(record, COLLECTION.id);
 
 /** The size of the value or, for a collection, of all its elements. */
 export const contentBytes = (record: Uint8Array): number =>
-  isCollection(record) ? collectionField(record, COLLECTION.bytes) : record.length - headerBytes(record);
+  typeMarks(record) === 0 ? record.length - headerBytes(record) : collectionField(record, COLLECTION.bytes);
 
 /** The value as all protocols but Redis see it. For a collection, that is its type and length in JSON. */
 export function recordValue(record: Uint8Array): Uint8Array {
-  if (!isCollection(record)) return rawValue(record);
+  if (typeMarks(record) === 0) return rawValue(record);
+  if (isPagedString(record)) return (record as PagedRecord).readPages();
   const length = collectionField(record, COLLECTION.length);
   return Buffer.from(`{"redis":"${collectionType(record)}","length":${length}}`);
 }
 
 /** The size of `recordValue`. */
 export const valueBytes = (record: Uint8Array): number =>
-  isCollection(record) ? recordValue(record).length : record.length - headerBytes(record);
+  isCollection(record) ? recordValue(record).length : contentBytes(record);
 
 export const hasHistory = (record: Uint8Array): boolean => formOf(record) !== 0;
 

@@ -4,9 +4,10 @@
  */
 import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
+import { supports } from '../../base/releases.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
-import { collectionType, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
+import { collectionType, isPagedString, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
 import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
@@ -18,8 +19,11 @@ import type { OnHidden } from '../keys/key-space.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, costOfSorting, OVERHEAD_BYTES, type Work } from './work.ts';
+import { PagedString, viewOfRecord, WHOLE_STRING_BYTES_MAX, type StringView } from './paged-string.ts';
 
 export type KeyType = CollectionType | 'string';
+
+export type Value = string | PagedString | Collection;
 
 /** A key with the changes of the request so far. */
 export interface Slot {
@@ -32,7 +36,7 @@ export interface Slot {
   /** Null if the key does not exist. */
   type: KeyType | null;
   /** Undefined until the record is decoded. */
-  value: string | Collection | undefined;
+  value: Value | undefined;
   /** The collection as an earlier request has decoded it, until this request uses it. */
   cached: Collection | undefined;
   /** In log time; 0 for never. */
@@ -192,12 +196,27 @@ export class Database {
   }
 
   /** The key's value of any type. */
-  value(key: string): string | Collection | undefined {
+  value(key: string): Value | undefined {
     return this.#decoded(this.#slot(key));
   }
 
   string(key: string): string | undefined {
-    return this.#typed(this.#slot(key), 'string') as string | undefined;
+    const value = this.#typed(this.#slot(key), 'string') as string | PagedString | undefined;
+    return value instanceof PagedString ? value.copy() : value;
+  }
+
+  /** Like `string`, for a command that uses only a part. A missing key gives the empty string. */
+  stringView(key: string): StringView {
+    const slot = this.#slot(key);
+    const { type, value, record } = slot;
+    const isUnread = type === 'string' && value === undefined && record !== undefined;
+    if (isUnread && this.isPaged(record.length)) return viewOfRecord(record, this.work);
+    return (this.#typed(slot, 'string') as string | PagedString | undefined) ?? '';
+  }
+
+  /** Whether a string of this size is read and changed in parts. */
+  isPaged(bytes: number): boolean {
+    return bytes > WHOLE_STRING_BYTES_MAX && supports(this.context.release, 'pagedStrings');
   }
 
   /** A missing key gives an empty collection. It becomes the key's value once it has elements and `changed` is called. */
@@ -225,7 +244,7 @@ export class Database {
   }
 
   /** Replaces the key's value. With `isUpdate`, an existing key keeps its expiry. */
-  set(key: string, value: string | Collection, isUpdate = false): void {
+  set(key: string, value: Value, isUpdate = false): void {
     if (typeof value === 'string') this.checkSize(value.length);
     const slot = this.#slot(key);
     if (typeof value === 'string')
@@ -234,7 +253,7 @@ export class Database {
       );
     if (!isUpdate) slot.expiresAtMs = slot.flags = slot.lease = 0;
     slot.value = value;
-    this.#write(key, slot, typeof value === 'string' ? 'string' : value.type);
+    this.#write(key, slot, value instanceof Collection ? value.type : 'string');
   }
 
   /** Replaces the key with a computed collection, or deletes it if that is empty. Returns the number of elements. */
@@ -277,12 +296,12 @@ export class Database {
     return this.flushed.length > 0 && this.flushed.some((prefix) => key.startsWith(prefix));
   }
 
-  /** Throws if a string or an element of this size cannot be stored, and otherwise charges for it. */
-  checkSize(bytes: number): void {
+  /** Throws if a string or an element of this size cannot be stored, and otherwise charges for the bytes to copy. */
+  checkSize(bytes: number, chargedBytes = bytes): void {
     const { valueBytesMax } = this.context;
     if (bytes > valueBytesMax)
       this.refuse('valueBytesMax', `string exceeds maximum allowed size (${valueBytesMax} bytes)`);
-    this.work.charge(costOfBytes(bytes));
+    this.work.charge(costOfBytes(chargedBytes));
   }
 
   /** The wall-clock time at which the key expires, or null. */
@@ -426,22 +445,20 @@ export class Database {
     return slot?.usedBy !== this || slot.record !== undefined;
   }
 
-  #typed(slot: Slot, type: KeyType): string | Collection | undefined {
+  #typed(slot: Slot, type: KeyType): Value | undefined {
     if (slot.type !== null && slot.type !== type) throw wrongType();
     return this.#decoded(slot);
   }
 
-  #decoded(slot: Slot): string | Collection | undefined {
+  #decoded(slot: Slot): Value | undefined {
     const { type, record } = slot;
     if (type === null) return undefined;
     if (slot.value !== undefined || record === undefined) return slot.value;
     this.work.earnData(0, record.length);
     this.work.charge(costOfBytes(record.length));
     const { pages } = this.context.state;
-    slot.value =
-      type === 'string'
-        ? textOf(rawValue(record))
-        : (slot.cached?.reopen() ?? new Collection(type, pages, this.work, record));
+    if (type !== 'string') slot.value = slot.cached?.reopen() ?? new Collection(type, pages, this.work, record);
+    else slot.value = isPagedString(record) ? new PagedString(pages, this.work, record) : textOf(rawValue(record));
     return slot.value;
   }
 

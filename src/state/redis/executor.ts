@@ -24,7 +24,6 @@ import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts'
 import type { Settings } from '../settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
-import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
@@ -332,7 +331,7 @@ export class RedisExecutor {
     if (db === null || result.status !== 'ok') return result;
     const { discardedCount } = state.pages;
     for (const { type, value } of changed)
-      if (type !== null && value instanceof Collection) value.writePages();
+      if (type !== null && typeof value === 'object') value.writePages();
     if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
     for (const action of db.afterCommit) action();

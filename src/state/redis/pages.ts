@@ -37,6 +37,9 @@ export const pageKey = (id: number, page: number): StateKey =>
 
 export const PAGE_KEY_BYTES = 17;
 
+/** The pages of strings (`string-pages.ts`) have numbers that no tree reaches, so a key alone tells them apart. */
+export const FIRST_STRING_PAGE = 2 ** 48;
+
 export const collectionOfPage = (key: StateKey): number => parseSortableNumber(key, 1);
 
 export const pagesOf = (id: number): RangeOptions => ({ start: pageKey(id, 0), end: pageKey(id + 1, 0) });
@@ -108,6 +111,8 @@ export class PageStore {
   lastId = 0;
   /** The number of discarded collections and detached subtrees that still have pages. */
   discardedCount = 0;
+  /** Called before a page of a string is replaced or removed. */
+  beforeStringPage: (key: StateKey) => void = () => undefined;
   /** The committed nodes that `flush` has yet to store, by collection and page. Null removes the page. */
   readonly #unwritten = new Map<number, Map<number, Node | null>>();
 
@@ -130,6 +135,11 @@ export class PageStore {
   read(id: number, page: number): Uint8Array | undefined {
     if (this.#unwritten.get(id)?.has(page) === true) this.#flush(id);
     return this.#storage.get(pageKey(id, page))?.subarray(CRC_BYTES);
+  }
+
+  /** Returns a page that only `replace` writes, with its checksum. */
+  stored(key: StateKey): Uint8Array | undefined {
+    return this.#storage.get(key);
   }
 
   /** Takes ownership of a node, or removes the page if `node` is null. Call `flush` before the batch ends. */
@@ -161,6 +171,7 @@ export class PageStore {
   }
 
   replace(key: StateKey, bytes: Uint8Array | null, isCold = false): void {
+    if (numberOfPage(key) >= FIRST_STRING_PAGE) this.beforeStringPage(key);
     const storage = this.#storage;
     // The checksum is enough, which spares reading a value file.
     const old = storage.lazyGet ? storage.lazyGet(key, true) : storage.get(key, true);

@@ -1,3 +1,4 @@
+import { pagedBytes } from '../keys/records.ts';
 import type { KvOptions } from '../options.ts';
 
 type RewriteLimits = Pick<KvOptions, 'longValueBytes' | 'rewrittenBytesMax'>;
@@ -24,7 +25,8 @@ export class RewriteBudget {
 
   /** The cost of replacing or removing the record. Small values are free. */
   costOf(record: Uint8Array | undefined): number {
-    return record === undefined || record.length <= this.#limits.longValueBytes ? 0 : record.length;
+    const bytes = record === undefined ? 0 : record.length + pagedBytes(record);
+    return bytes <= this.#limits.longValueBytes ? 0 : bytes;
   }
 
   /** Whether one operation of this cost may run in this entry. The first one always may. */

@@ -6,23 +6,7 @@ import { fnv1a } from '../../base/fnv1a.ts';
 import { isQuotaChange } from '../../api/access-change.ts';
 import { EXPIRED } from '../../api/fields.ts';
 import type * as ops from '../../api/ops.ts';
-import {
-  appendToRecord,
-  changeRecord,
-  decodeRecord,
-  encodeRecord,
-  isCollection,
-  mark,
-  recordFlags,
-  recordMarks,
-  recordValue,
-  recordTimeBase,
-  recordVersion,
-  timeBase,
-  typeMarks,
-  valueBytes,
-  type RecordView,
-} from '../keys/records.ts';
+import { appendToRecord, changeRecord, decodeRecord, encodeRecord, isCollection, mark, recordFlags, recordMarks, recordTimeBase, recordValue, recordVersion, timeBase, typeMarks, unpaged, valueBytes, type RecordView } from '../keys/records.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 
@@ -66,7 +50,7 @@ export function runAppend(txn: Txn, op: ops.AppendOp): OpResult {
   const version = txn.version + 1;
   const record =
     op.op === 'append'
-      ? appendToRecord(current, version, value, txn.recordOptions)
+      ? appendToRecord(unpaged(current), version, value, txn.recordOptions)
       : replaceValue(txn, current, { version, value: Buffer.concat([value, recordValue(current)]) });
   txn.put(key, record);
   return { status: 'ok', version };
@@ -112,7 +96,7 @@ export function runTouch(txn: Txn, { key, ttlMs }: ops.TouchOp): OpResult {
   const current = txn.get(key);
   if (current === undefined) return failed('not-found');
   const { version, value, flags } = decodeRecord(current);
-  const [expiresAtMs, marks] = [expiryOf(txn, ttlMs), typeMarks(current)];
+  const [expiresAtMs, marks] = [expiryOf(txn, ttlMs), isCollection(current) ? typeMarks(current) : 0];
   txn.touch(key, changeRecord(current, { expiresAtMs }, txn.recordOptions));
   const result = { status: 'ok', version, value, flags } as const;
   return marks === 0 ? result : { ...result, expiresAtMs, marks };
@@ -244,7 +228,7 @@ function replaceValue(
 ): Uint8Array {
   const base = changes.expiresAtMs === undefined ? recordTimeBase(current) : timeBase.log;
   return encodeRecord(
-    { ...decodeRecord(current), marks: 0, timeBase: base, ...changes },
+    { ...decodeRecord(current, true), marks: 0, timeBase: base, ...changes },
     current,
     recordOptions,
   );

@@ -16,7 +16,7 @@ import type { BatchCommand, KeyOp } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
 import type { QuotaRule, Quotas, RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
-import { permanentRecord, recordExpiresAtMs, transientRecords, type RecordOptions } from '../keys/records.ts';
+import { pagedBytes, permanentRecord, recordExpiresAtMs, transientRecords, type RecordOptions } from '../keys/records.ts';
 import { removedBytes } from '../redis/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
@@ -238,7 +238,7 @@ export class Txn {
     for (const [key, record] of skipsHidden
       ? this.#keys.visibleIn(range, () => true)
       : this.#keys.storedIn(range)) {
-      if (allowance?.take(removedBytes(record)) === false) return false;
+      if (allowance?.take(removedBytes(record) + pagedBytes(record)) === false) return false;
       const isVisible = this.#keys.isVisible(record, key);
       // Hidden records count only at release 3.
       const isCounted = allowance === null && (isVisible || supports(this.#release, 'hiddenRecordsCounted'));

@@ -1,5 +1,8 @@
 import { HEAD_BYTES, type Reference } from './reference.ts';
 
+/** Reads a value from its file, or only the bytes of a part. */
+export type ValueReader = (reference: Reference, part?: readonly [from: number, to: number]) => Uint8Array;
+
 /**
  * A value in a file that is read only when its contents are needed. It has the value's `length`, but holds only its first
  * `HEAD_BYTES`, which contain a record's header. Whether a value is in a file differs between servers, so code that needs more than
@@ -9,7 +12,7 @@ import { HEAD_BYTES, type Reference } from './reference.ts';
  */
 export class StandIn extends Uint8Array {
   readonly reference: Reference;
-  readonly #read: (reference: Reference) => Uint8Array;
+  readonly #read: ValueReader;
   /** As much of the value as has been asked for. */
   #known: Uint8Array | null = null;
 
@@ -18,7 +21,7 @@ export class StandIn extends Uint8Array {
     reference: Reference,
     source: Uint8Array,
     at: number,
-    read: (reference: Reference) => Uint8Array,
+    read: ValueReader,
   ) {
     super(HEAD_BYTES);
     for (let i = 0; i < HEAD_BYTES; i++) this[i] = source[at + i] as number;
@@ -43,6 +46,11 @@ export class StandIn extends Uint8Array {
     const value = this.#read(this.reference);
     return (this.#known = bytes < value.length ? Buffer.from(value.subarray(0, bytes)) : value);
   }
+
+  /** Throws `STORE_DAMAGED`. */
+  part(from: number, to: number): Uint8Array {
+    return this.#read(this.reference, [from, to]);
+  }
 }
 
 /** Returns the value itself for a stand-in. */
@@ -52,3 +60,7 @@ export const wholeOf = (value: Uint8Array): Uint8Array =>
 /** Returns bytes whose first `bytes` are those of the value. */
 export const startOf = (value: Uint8Array, bytes: number): Uint8Array =>
   bytes > HEAD_BYTES && value instanceof StandIn ? value.start(bytes) : value;
+
+/** Returns a part of the value, without reading all of it. */
+export const partOf = (value: Uint8Array, from: number, to: number): Uint8Array =>
+  value instanceof StandIn ? value.part(from, to) : value.subarray(from, to);

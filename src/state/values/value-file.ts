@@ -79,6 +79,11 @@ export class ValueFile {
     return verified(reference, this.#log.read(reference.offset, reference.bytes));
   }
 
+  /** Reads bytes within one value. The caller must verify them. */
+  readUnverified(offset: number, length: number): Uint8Array {
+    return this.#log.read(offset, length);
+  }
+
   /** Lists the values in the file, skipping the contents of large ones. The keys are not verified. */
   *scan(): Generator<FiledValue, undefined> {
     for (let start = 0; start < this.bytes;) {

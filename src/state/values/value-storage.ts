@@ -17,8 +17,9 @@ import {
 } from './reference.ts';
 import { RetainedValues } from './retained-values.ts';
 import { getSaved, NO_VALUES, putSaved, type SavedValues } from './saved-values.ts';
-import { StandIn } from './stand-in.ts';
+import { StandIn, type ValueReader } from './stand-in.ts';
 import { type SavedFile, ValueFile } from './value-file.ts';
+import { VerifiedParts } from './verified-parts.ts';
 
 /**
  * Each open file needs a descriptor, so new files get larger once there are more than this many, up to a multiple of the
@@ -62,6 +63,7 @@ export class ValueStorage implements StateStorage {
   readonly #storage: StateStorage;
   readonly #options: ValueOptions;
   readonly #buffers = new Buffers();
+  readonly #parts = new VerifiedParts();
   readonly #files = new Map<number, ValueFile>();
   /** The file that takes new values. */
   #active: ValueFile | null = null;
@@ -292,7 +294,10 @@ export class ValueStorage implements StateStorage {
     return undefined;
   }
 
-  readonly #read = (reference: Reference): Uint8Array => this.#fileOf(reference).read(reference);
+  readonly #read: ValueReader = (reference, part) => {
+    const file = this.#fileOf(reference);
+    return part === undefined ? file.read(reference) : this.#parts.read(file, reference, ...part);
+  };
 
   #fileOf(reference: Reference): ValueFile {
     const file = this.#files.get(reference.file);

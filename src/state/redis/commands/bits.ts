@@ -6,6 +6,7 @@ import type { Database } from '../database.ts';
 import { parseInteger } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { byteRange, overwritten, update } from './strings.ts';
+import type { PagedString, StringView } from '../paged-string.ts';
 
 export const bitCommands: readonly Command[] = [
   read('getbit', 3, KEY, getbit),
@@ -27,22 +28,26 @@ function bitOffset(text: string, width = 0): number {
 const bitAt = (value: string, offset: number): number =>
   (value.charCodeAt(offset >>> 3) >> (7 - (offset & 7))) & 1;
 
+const bitOf = (value: StringView, offset: number): number =>
+  bitAt(value.slice(offset >>> 3, (offset >>> 3) + 1), offset & 7);
+
 function getbit(db: Database, [, key, at]: Args): Reply {
   const offset = bitOffset(at);
-  return bitAt(db.string(key) ?? '', offset);
+  return bitOf(db.stringView(key), offset);
 }
 
 function setbit(db: Database, [, key, at, bit]: Args): Reply {
   const offset = bitOffset(at);
   if (bit !== '0' && bit !== '1') fail('bit is not an integer or out of range');
-  const old = db.string(key) ?? '';
+  const old = db.stringView(key);
+  const previous = bitOf(old, offset);
   const value = withField(db, old, offset, 1, BigInt(bit));
-  if (value !== old) update(db, key, value, 'setbit');
-  return bitAt(old, offset);
+  if (value !== null) update(db, key, value, 'setbit');
+  return previous;
 }
 
 /** Converts the inclusive range at index `at`, in bytes or bits, to a half-open range of bits. */
-function bitRange(args: Args, at: number, { length }: string): [from: number, to: number] {
+function bitRange(args: Args, at: number, { length }: StringView): [from: number, to: number] {
   const start = integer(args[at]);
   const isBits = args.length === at + 3 && choice(args[at + 2], 'byte', 'bit') === 1;
   const end = args.length > at + 1 ? integer(args[at + 1]) : -1;
@@ -54,32 +59,43 @@ function bitRange(args: Args, at: number, { length }: string): [from: number, to
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
 
 function bitcount(db: Database, args: Args): Reply {
-  const value = db.string(args[1]);
-  if (value === undefined) return 0;
+  const value = db.stringView(args[1]);
+  if (db.typeOf(args[1]) === null) return 0;
   if (args.length === 3 || args.length > 5) syntaxError();
   if (args.length > 2 && int64(args[2]) > int64(args[3]) && int64(args[2]) < 0n) return 0;
   const [from, to] = args.length === 2 ? [0, 8 * value.length] : bitRange(args, 2, value);
   db.work.charge((to - from) >>> 3);
+  const part = value.slice(from >>> 3, Math.ceil(to / 8));
+  const end = to - (from & ~7);
   let count = 0;
-  for (let offset = from; offset < to;) {
-    const isWholeByte = offset % 8 === 0 && offset + 8 <= to;
-    count += isWholeByte ? (ONES[value.charCodeAt(offset >>> 3)] as number) : bitAt(value, offset);
+  for (let offset = from & 7; offset < end;) {
+    const isWholeByte = offset % 8 === 0 && offset + 8 <= end;
+    count += isWholeByte ? (ONES[part.charCodeAt(offset >>> 3)] as number) : bitAt(part, offset);
     offset += isWholeByte ? 8 : 1;
   }
   return count;
 }
 
+const SEARCH_STEP_BITS = 8 * 4_096;
+
 function bitpos(db: Database, args: Args): Reply {
   const bit = integer(args[2]);
   if (bit !== 0 && bit !== 1) fail('The bit argument must be 1 or 0.');
-  const value = db.string(args[1]);
-  if (value === undefined) return bit === 1 ? -1 : 0;
+  const value = db.stringView(args[1]);
+  if (db.typeOf(args[1]) === null) return bit === 1 ? -1 : 0;
   if (args.length > 6) syntaxError();
   const [from, to] = args.length === 3 ? [0, 8 * value.length] : bitRange(args, 3, value);
-  db.work.charge((to - from) >>> 3);
-  for (let offset = from; offset < to; offset++) {
-    if (value.charCodeAt(offset >>> 3) === (bit === 1 ? 0 : 255)) offset |= 7;
-    else if (bitAt(value, offset) === bit) return offset;
+  // A large string is read in steps, because the bit is often near the start.
+  const stepBits = typeof value === 'string' ? Infinity : SEARCH_STEP_BITS;
+  for (let start = from; start < to; start += stepBits) {
+    const end = Math.min(to, start + stepBits);
+    db.work.charge((end - start) >>> 3);
+    const part = value.slice(start >>> 3, Math.ceil(end / 8));
+    const base = start & ~7;
+    for (let offset = start - base; offset < end - base; offset++) {
+      if (part.charCodeAt(offset >>> 3) === (bit === 1 ? 0 : 255)) offset |= 7;
+      else if (bitAt(part, offset) === bit) return base + offset;
+    }
   }
   // Without an end, the string counts as followed by zeros.
   return bit === 0 && args.length <= 4 && from < to ? to : -1;
@@ -109,7 +125,7 @@ function bitop(db: Database, [, name, destination, ...keys]: Args): Reply {
 
 /** The bytes that contain a field, as a number, and the number of bits in them after the field. */
 function around(
-  value: string,
+  value: StringView,
   offset: number,
   width: number,
 ): { bits: bigint; bytes: number; after: bigint } {
@@ -118,11 +134,15 @@ function around(
   return { bits: BigInt(`0x${hex}`), bytes: end - first, after: BigInt(8 * end - offset - width) };
 }
 
-function withField(db: Database, value: string, offset: number, width: number, field: bigint): string {
+/** Returns null if the string already has this field. */
+function withField(db: Database, value: StringView, offset: number, width: number, field: bigint): string | PagedString | null {
   const { bits, bytes, after } = around(value, offset, width);
   const changed = (bits & ~(BigInt.asUintN(width, -1n) << after)) | (BigInt.asUintN(width, field) << after);
   const part = textOf(Buffer.from(changed.toString(16).padStart(2 * bytes, '0'), 'hex'));
-  return overwritten(db, value, Math.floor(offset / 8), part);
+  const at = Math.floor(offset / 8);
+  if (changed !== bits || at + bytes > value.length) return overwritten(db, value, at, part);
+  if (typeof value === 'string') db.checkSize(at + bytes);
+  return null;
 }
 
 interface FieldOperation {
@@ -168,14 +188,15 @@ function bitfield(db: Database, args: Args, isReadOnly: boolean): Reply {
   const operations = fieldOperations(args);
   const writes = operations.filter(({ name }) => name !== 'get');
   if (isReadOnly && writes.length > 0) fail('BITFIELD_RO only supports the GET subcommand');
-  const old = db.string(args[1]) ?? '';
+  const old = db.stringView(args[1]);
   const bytes = writes.reduce(
     (most, { offset, width }) => Math.max(most, Math.ceil((offset + width) / 8)),
     0,
   );
-  let value = bytes > old.length ? overwritten(db, old, bytes, '') : old;
+  let changed = bytes > old.length ? overwritten(db, old, bytes, '') : null;
   const replies = operations.map(({ name, isSigned, width, offset, operand, overflow }) => {
-    db.work.charge(300 + (value.length >>> 4));
+    const value = changed ?? old;
+    db.work.charge(300 + (typeof value === 'string' ? value.length >>> 4 : 0));
     const wrapped = (field: bigint): bigint =>
       isSigned ? BigInt.asIntN(width, field) : BigInt.asUintN(width, field);
     const { bits, after } = around(value, offset, width);
@@ -186,12 +207,13 @@ function bitfield(db: Database, args: Args, isReadOnly: boolean): Reply {
     if (next !== exact && overflow === 'fail') return null;
     const max = (1n << BigInt(isSigned ? width - 1 : width)) - 1n;
     if (next !== exact && overflow === 'sat') next = exact > max ? max : isSigned ? -max - 1n : 0n;
-    value = withField(db, value, offset, width, next);
+    changed = withField(db, value, offset, width, next) ?? changed;
     return name === 'set' ? current : next;
   });
   const hasWritten = operations.some(({ name }, at) => name !== 'get' && replies[at] !== null);
   // The string grows even if every write overflows, but that is no event.
-  if (value !== old) db.set(args[1], value, true);
-  if (value !== old && hasWritten) db.notify('$', 'setbit', args[1]);
+  if (changed === null || (typeof changed === 'string' && changed === old)) return replies;
+  db.set(args[1], changed, true);
+  if (hasWritten) db.notify('$', 'setbit', args[1]);
   return replies;
 }

@@ -22,6 +22,7 @@ import {
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
 import { COST, costOfBytes } from '../work.ts';
+import { PagedString, type StringView } from '../paged-string.ts';
 
 export const stringCommands: readonly Command[] = [
   read('get', 2, KEY, (db, [, key]) => db.string(key) ?? null),
@@ -39,13 +40,8 @@ export const stringCommands: readonly Command[] = [
   read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => stringOrNull(db, key))),
   write('mset', -3, keysAt(1, -1, 2), mset),
   write('msetnx', -3, keysAt(1, -1, 2), msetnx),
-  read('strlen', 2, KEY, (db, [, key]) => db.string(key)?.length ?? 0),
-  write(
-    'append',
-    3,
-    KEY,
-    (db, [, key, tail]) => update(db, key, (db.string(key) ?? '') + tail, 'append').length,
-  ),
+  read('strlen', 2, KEY, (db, [, key]) => db.stringView(key).length),
+  write('append', 3, KEY, append),
   read('getrange', 4, KEY, getrange),
   read('substr', 4, KEY, getrange),
   write('setrange', 4, KEY, setrange),
@@ -63,7 +59,7 @@ export const stringOrNull = (db: Database, key: string): string | null =>
   db.typeOf(key) === 'string' ? (db.string(key) ?? null) : null;
 
 /** Changes a string, and keeps its expiry. */
-export function update(db: Database, key: string, value: string, event: string): string {
+export function update<T extends string | PagedString>(db: Database, key: string, value: T, event: string): T {
   db.set(key, value, true);
   db.notify('$', event, key);
   return value;
@@ -173,22 +169,39 @@ export function byteRange(start: number, end: number, length: number): [from: nu
 
 function getrange(db: Database, args: Args): Reply {
   const [start, end] = [integer(args[2]), integer(args[3])];
-  const value = db.string(args[1]) ?? '';
+  const value = db.stringView(args[1]);
   return end < 0 && start < 0 && int64(args[2]) > int64(args[3])
     ? ''
     : value.slice(...byteRange(start, end, value.length));
 }
 
-/** Overwrites part of a string, which is padded with zero bytes as needed. */
-export function overwritten(db: Database, value: string, offset: number, part: string): string {
-  db.checkSize(offset + part.length);
-  return value.slice(0, offset).padEnd(offset, '\0') + part + value.slice(offset + part.length);
+/**
+ * Overwrites part of a string, which is padded with zero bytes as needed. A large result is paged, and a paged string is changed in
+ * place.
+ */
+export function overwritten(db: Database, value: StringView, offset: number, part: string): string | PagedString {
+  const end = offset + part.length;
+  if (typeof value === 'string' && !db.isPaged(Math.max(value.length, end))) {
+    db.checkSize(end);
+    return value.slice(0, offset).padEnd(offset, '\0') + part + value.slice(end);
+  }
+  db.checkSize(end, 0);
+  const paged = value instanceof PagedString ? value : new PagedString(db.context.state.pages, db.work);
+  if (paged !== value) paged.write(0, value.slice(0, value.length));
+  paged.write(offset, part);
+  return paged;
+}
+
+function append(db: Database, [, key, tail]: Args): Reply {
+  const value = db.stringView(key);
+  const isWhole = typeof value === 'string' && !db.isPaged(value.length + tail.length);
+  return update(db, key, isWhole ? value + tail : overwritten(db, value, value.length, tail), 'append').length;
 }
 
 function setrange(db: Database, [, key, at, part]: Args): Reply {
   const offset = integer(at);
   if (offset < 0) fail('offset is out of range');
-  const value = db.string(key) ?? '';
+  const value = db.stringView(key);
   return (part === '' ? value : update(db, key, overwritten(db, value, offset, part), 'setrange')).length;
 }
 
