@@ -13,6 +13,7 @@ import { ephemeralPorts, type FindPorts } from '../server/fuzzed-server.ts';
 import { shrinkList } from '../shrink-list.ts';
 import { Comparison, Mismatch } from './comparison.ts';
 import { MachineEndpoint, ServerEndpoint, type Args, type Endpoint, type Step } from './endpoints.ts';
+import { withLargeStrings, withLongKeys } from './enlarge.ts';
 
 export interface Sequence {
   readonly resp: RespVersion;
@@ -31,7 +32,10 @@ export function drawSequence(prng: Prng): Sequence {
     if (prng.chance(0.015)) return [];
     return repeat(prng.chance(0.1) ? 2 + prng.below(5) : 1, () => generator.next());
   });
-  return { resp: prng.chance(0.5) ? 2 : 3, steps };
+  const resp = prng.chance(0.5) ? 2 : 3;
+  const hasLargeStrings = generator.profile.groups.some((group) => /^(string|bitmap)$/.test(group));
+  const enlarged = hasLargeStrings && prng.chance(0.5) ? withLargeStrings(steps, prng) : steps;
+  return { resp, steps: prng.chance(0.1) ? withLongKeys(enlarged) : enlarged };
 }
 
 export interface TesterOptions {
