@@ -12,7 +12,16 @@ import { metadataEntries } from './metadata.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import { defaultKvOptions } from './options.ts';
 import { Quotas } from './keys/quotas.ts';
-import { checkRecord, collectionId, hasHistory, isPagedString, recordLease, recordTimeBase, recordVersion, storedExpiryMs } from './keys/records.ts';
+import {
+  checkRecord,
+  collectionId,
+  hasHistory,
+  isPagedString,
+  recordLease,
+  recordTimeBase,
+  recordVersion,
+  storedExpiryMs,
+} from './keys/records.ts';
 import { checkPages, rootPagesOf } from './redis/saved-pages.ts';
 import { redisRows, RedisState } from './redis/state.ts';
 import { loadSessions } from './sessions/session-storage.ts';
@@ -86,7 +95,8 @@ function addRecords(
     checkRecord(key, record);
     if (isPagedString(record)) joinPages(record, (page) => storage.get(page));
     hash.replaceRecord(key, undefined, record);
-    if (collectionId(record) !== 0) collections.set(collectionId(record), isPagedString(record) ? null : rootPagesOf(record));
+    if (collectionId(record) !== 0)
+      collections.set(collectionId(record), isPagedString(record) ? null : rootPagesOf(record));
     if (supports(release, 'history') && migration.dueMs === 0 && !hasHistory(record))
       throw damaged(`record of key ${show(key)} was missed by a migration`);
     if (recordVersion(record) < flushedThrough) flushedCount++;

@@ -7,7 +7,18 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY } from '../settings.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
-import { changeRecord, isPagedString, recordExpiresAtMs, recordLease, recordTimeBase, recordVersion, timeBase, unpaged, withPages, type TimeOffsets } from '../keys/records.ts';
+import {
+  changeRecord,
+  isPagedString,
+  recordExpiresAtMs,
+  recordLease,
+  recordTimeBase,
+  recordVersion,
+  timeBase,
+  unpaged,
+  withPages,
+  type TimeOffsets,
+} from '../keys/records.ts';
 import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from '../state-header.ts';

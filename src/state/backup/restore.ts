@@ -10,7 +10,19 @@ import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { namespaces } from '../namespaces.ts';
 import { MetadataEntry, readMetadata } from '../metadata.ts';
-import { changeRecord, collectionId, collectionType, decodeRecord, encodeRecord, hasHistory, isPagedString, isWhole, recordLease, recordVersion, storedExpiryMs } from '../keys/records.ts';
+import {
+  changeRecord,
+  collectionId,
+  collectionType,
+  decodeRecord,
+  encodeRecord,
+  hasHistory,
+  isPagedString,
+  isWhole,
+  recordLease,
+  recordVersion,
+  storedExpiryMs,
+} from '../keys/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../redis/pages.ts';

@@ -79,7 +79,10 @@ const rangeIn = (value: Uint8Array): KeyRange | null =>
  * Collects changes. The record that a change wrote is the previous record of
  * the key's next change, which saves most lookups.
  */
-function findChanges({ history, storage }: HistoryParts, { from, limit, bytesMax }: ChangesQuery): readonly FoundChange[] {
+function findChanges(
+  { history, storage }: HistoryParts,
+  { from, limit, bytesMax }: ChangesQuery,
+): readonly FoundChange[] {
   const found: FoundChange[] = [];
   const last = new Map<StateKey, FoundChange>();
   const cursor = cursorAt(from - 1);
@@ -87,7 +90,9 @@ function findChanges({ history, storage }: HistoryParts, { from, limit, bytesMax
   for (const entry of history.scan(cursor)) {
     const { type, key: storageKey } = entry;
     if (type === entryType.page) continue;
-    const before = storageKey.startsWith(namespaces.record) ? storage.readable(storageKey, entry.value) : entry.value;
+    const before = storageKey.startsWith(namespaces.record)
+      ? storage.readable(storageKey, entry.value)
+      : entry.value;
     const replaced = last.get(storageKey);
     if (replaced !== undefined) replaced.left = before;
     last.delete(storageKey);

@@ -264,7 +264,9 @@ export class History {
 
   /** Returns the value of a storage key at a moment (empty if it was absent), or null if it has not changed since. */
   find(key: StateKey, { position, redisPosition = 0 }: Moment): Uint8Array | null {
-    return this.main.find(key, position) ?? (isInRedisShare(key) ? this.redis.find(key, redisPosition) : null);
+    return (
+      this.main.find(key, position) ?? (isInRedisShare(key) ? this.redis.find(key, redisPosition) : null)
+    );
   }
 
   /** The entries of a storage key up to a moment, newest first. */

@@ -17,7 +17,8 @@ const isRedisRecord = (key: StateKey): boolean =>
   key.startsWith(REDIS_RECORDS) && databaseOf(key.slice(1)) !== null;
 
 /** True for the keys of the `redis` log. The only pages in the history are those of Redis strings. */
-export const isInRedisShare = (key: StateKey): boolean => isRedisRecord(key) || key.startsWith(namespaces.page);
+export const isInRedisShare = (key: StateKey): boolean =>
+  isRedisRecord(key) || key.startsWith(namespaces.page);
 
 export const scopeOfKey = (key: string): HistoryScope => (databaseOf(key) === null ? 'main' : 'all');
 

@@ -102,7 +102,9 @@ export class PinnedKeys {
   #keep(pin: Pin, storageKey: string, record: Uint8Array): void {
     if (pin.kept.get(storageKey) !== undefined) return;
     // The pages of a string are about to change too.
-    const whole = isPagedString(record) ? unpaged(this.#storage.lazyGet(storageKey) as Uint8Array) : wholeOf(record);
+    const whole = isPagedString(record)
+      ? unpaged(this.#storage.lazyGet(storageKey) as Uint8Array)
+      : wholeOf(record);
     const bytes = storageKey.length + whole.length + OVERHEAD_BYTES;
     // `put` copies the record. Keeping a view could pin a whole chunk of the store in memory.
     pin.kept.put(storageKey, whole);

@@ -1,4 +1,12 @@
-import { decodeRecord, decodeWithHistory, historyOf, pagedBytes, valueBytes, type KeyHistory, type RecordView } from './records.ts';
+import {
+  decodeRecord,
+  decodeWithHistory,
+  historyOf,
+  pagedBytes,
+  valueBytes,
+  type KeyHistory,
+  type RecordView,
+} from './records.ts';
 
 export interface ReadOptions {
   /** Read the keys as they were right after this version. If absent, read the current keys. */

@@ -157,7 +157,8 @@ export function encodeRecord(
   const { value } = view;
   const record = makeRecord(view, value.length, crc32(value), old, recordOptions);
   record.set(value, record.length - value.length);
-  if (view.type !== undefined) addMarks(record, view.type === PAGED_STRING ? PAGED_STRING_MARKS : marksOfType(view.type));
+  if (view.type !== undefined)
+    addMarks(record, view.type === PAGED_STRING ? PAGED_STRING_MARKS : marksOfType(view.type));
   return record;
 }
 
@@ -326,7 +327,8 @@ export const typeMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & 
 
 export const isPagedString = (record: Uint8Array): boolean => typeMarks(record) === PAGED_STRING_MARKS;
 
-export const isCollection = (record: Uint8Array): boolean => typeMarks(record) !== 0 && !isPagedString(record);
+export const isCollection = (record: Uint8Array): boolean =>
+  typeMarks(record) !== 0 && !isPagedString(record);
 
 interface PagedRecord extends Uint8Array {
   readonly readPages: () => Uint8Array;

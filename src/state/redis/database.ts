@@ -7,7 +7,14 @@ import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../base/releases.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
-import { collectionType, isPagedString, rawValue, recordExpiresAtMs, recordFlags, recordLease } from '../keys/records.ts';
+import {
+  collectionType,
+  isPagedString,
+  rawValue,
+  recordExpiresAtMs,
+  recordFlags,
+  recordLease,
+} from '../keys/records.ts';
 import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
@@ -457,8 +464,12 @@ export class Database {
     this.work.earnData(0, record.length);
     this.work.charge(costOfBytes(record.length));
     const { pages } = this.context.state;
-    if (type !== 'string') slot.value = slot.cached?.reopen() ?? new Collection(type, pages, this.work, record);
-    else slot.value = isPagedString(record) ? new PagedString(pages, this.work, record) : textOf(rawValue(record));
+    if (type !== 'string')
+      slot.value = slot.cached?.reopen() ?? new Collection(type, pages, this.work, record);
+    else
+      slot.value = isPagedString(record)
+        ? new PagedString(pages, this.work, record)
+        : textOf(rawValue(record));
     return slot.value;
   }
 

@@ -330,8 +330,7 @@ export class RedisExecutor {
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
     const { discardedCount } = state.pages;
-    for (const { type, value } of changed)
-      if (type !== null && typeof value === 'object') value.writePages();
+    for (const { type, value } of changed) if (type !== null && typeof value === 'object') value.writePages();
     if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
     for (const action of db.afterCommit) action();

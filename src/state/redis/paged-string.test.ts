@@ -44,7 +44,10 @@ test('every reader sees the value that a paged string had at its version', () =>
     redis.settle();
     values.set(machine.version, model);
     assert.equal(redis.call('get', 'a'), model);
-    assert.equal(redis.call('getrange', 'a', offset, offset + 5_000), (model ?? '').slice(offset, offset + 5_001));
+    assert.equal(
+      redis.call('getrange', 'a', offset, offset + 5_000),
+      (model ?? '').slice(offset, offset + 5_001),
+    );
     assert.equal(text(machine.get(KEY)), model);
   }
   values.delete(0);
@@ -79,7 +82,10 @@ test('a few bytes of a large string cost about a page', () => {
     [['strlen', 'a'], MIB],
   ] as const;
   // The first read verifies the whole value, and the first change cuts it into pages.
-  for (const first of [['getbit', 'a', 0], ['setbit', 'a', 0, 1]]) {
+  for (const first of [
+    ['getbit', 'a', 0],
+    ['setbit', 'a', 0, 1],
+  ]) {
     redis.call(...first);
     machine.save();
     redis.call('getbit', 'a', 0);
@@ -87,7 +93,8 @@ test('a few bytes of a large string cost about a page', () => {
     for (const [args, reply] of reads) assert.deepEqual(redis.call(...args), reply);
     assert.ok(counted.bytes < 50_000, `${counted.bytes} bytes read`);
   }
-  const fileBytes = (): number => [...storage.range({ start: '', end: '\xff' })].reduce((sum, [, { length }]) => sum + length, 0);
+  const fileBytes = (): number =>
+    [...storage.range({ start: '', end: '\xff' })].reduce((sum, [, { length }]) => sum + length, 0);
   const before = fileBytes();
   redis.call('setbit', 'a', 1_000_000, 1);
   redis.call('setrange', 'a', 300_000, 'abc');

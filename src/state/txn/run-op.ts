@@ -6,7 +6,24 @@ import { fnv1a } from '../../base/fnv1a.ts';
 import { isQuotaChange } from '../../api/access-change.ts';
 import { EXPIRED } from '../../api/fields.ts';
 import type * as ops from '../../api/ops.ts';
-import { appendToRecord, changeRecord, decodeRecord, encodeRecord, isCollection, mark, recordFlags, recordMarks, recordTimeBase, recordValue, recordVersion, timeBase, typeMarks, unpaged, valueBytes, type RecordView } from '../keys/records.ts';
+import {
+  appendToRecord,
+  changeRecord,
+  decodeRecord,
+  encodeRecord,
+  isCollection,
+  mark,
+  recordFlags,
+  recordMarks,
+  recordTimeBase,
+  recordValue,
+  recordVersion,
+  timeBase,
+  typeMarks,
+  unpaged,
+  valueBytes,
+  type RecordView,
+} from '../keys/records.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 

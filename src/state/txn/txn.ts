@@ -16,7 +16,13 @@ import type { BatchCommand, KeyOp } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
 import type { QuotaRule, Quotas, RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
-import { pagedBytes, permanentRecord, recordExpiresAtMs, transientRecords, type RecordOptions } from '../keys/records.ts';
+import {
+  pagedBytes,
+  permanentRecord,
+  recordExpiresAtMs,
+  transientRecords,
+  type RecordOptions,
+} from '../keys/records.ts';
 import { removedBytes } from '../redis/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';

@@ -17,12 +17,7 @@ export class StandIn extends Uint8Array {
   #known: Uint8Array | null = null;
 
   /** The head is copied from `source`, where it starts at `at`. */
-  constructor(
-    reference: Reference,
-    source: Uint8Array,
-    at: number,
-    read: ValueReader,
-  ) {
+  constructor(reference: Reference, source: Uint8Array, at: number, read: ValueReader) {
     super(HEAD_BYTES);
     for (let i = 0; i < HEAD_BYTES; i++) this[i] = source[at + i] as number;
     this.reference = reference;

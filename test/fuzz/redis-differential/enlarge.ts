@@ -14,7 +14,9 @@ export const withLongKeys = (steps: readonly Step[]): Step[] =>
     step.map((args) => {
       const command = findCommand(args);
       const keys = command === null || !('keys' in command) ? [] : keysOf(command, args);
-      return args.map((arg) => (/^[a-z]\d$/.test(arg) && keys.includes(arg) ? arg.padStart(8_192, '/') : arg));
+      return args.map((arg) =>
+        /^[a-z]\d$/.test(arg) && keys.includes(arg) ? arg.padStart(8_192, '/') : arg,
+      );
     }),
   );
 

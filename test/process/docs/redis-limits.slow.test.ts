@@ -1,4 +1,4 @@
-/** Checks the table of limits in docs/redis.md at each limit and just above it, with the figures from the table. */
+/** Checks the size limits in the table of docs/redis.md at each limit and just above it, with the figures from the table. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -18,7 +18,6 @@ function figuresOf(name: string): number[] {
 }
 
 const text = (length: number): string => 'x'.repeat(length);
-const names = (count: number): string[] => Array.from({ length: count }, (_, at) => `n${at}`);
 
 /** Sends a request of a size, and returns the first reply. */
 type Probe = (redis: RawRedis, size: number) => Promise<string>;
@@ -37,10 +36,7 @@ const probes: Readonly<Record<string, readonly Probe[]>> = {
     (redis, size) => redis.call(['XADD', 'stream', '*', text(size >>> 1), text(size - (size >>> 1))]),
   ],
   'channel name': [(redis, size) => redis.call(['SUBSCRIBE', text(size)])],
-  'pattern of a subscription': [
-    (redis, size) => redis.call(['PSUBSCRIBE', text(size)]),
-    (redis, count) => redis.call(['PSUBSCRIBE', ...names(count)]),
-  ],
+  'pattern of a subscription': [(redis, size) => redis.call(['PSUBSCRIBE', text(size)])],
   'inline command': [
     (redis, size) => {
       redis.socket.write(`${'EXISTS'.padEnd(size - 1)}k\n`);

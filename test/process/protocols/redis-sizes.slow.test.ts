@@ -30,7 +30,11 @@ test('keys of 8 KiB and values of 16 MiB survive an export and a backup', async 
   await ok('export', file);
   await ok('backup', backup);
   await check();
-  for (const restore of [['load', file], ['restore', backup, '--prefix', 'redis/'], ['restore', backup]]) {
+  for (const restore of [
+    ['load', file],
+    ['restore', backup, '--prefix', 'redis/'],
+    ['restore', backup],
+  ]) {
     await redis.flushall();
     await ok(...restore);
     await check();

@@ -135,7 +135,13 @@ function around(
 }
 
 /** Returns null if the string already has this field. */
-function withField(db: Database, value: StringView, offset: number, width: number, field: bigint): string | PagedString | null {
+function withField(
+  db: Database,
+  value: StringView,
+  offset: number,
+  width: number,
+  field: bigint,
+): string | PagedString | null {
   const { bits, bytes, after } = around(value, offset, width);
   const changed = (bits & ~(BigInt.asUintN(width, -1n) << after)) | (BigInt.asUintN(width, field) << after);
   const part = textOf(Buffer.from(changed.toString(16).padStart(2 * bytes, '0'), 'hex'));

@@ -59,7 +59,12 @@ export const stringOrNull = (db: Database, key: string): string | null =>
   db.typeOf(key) === 'string' ? (db.string(key) ?? null) : null;
 
 /** Changes a string, and keeps its expiry. */
-export function update<T extends string | PagedString>(db: Database, key: string, value: T, event: string): T {
+export function update<T extends string | PagedString>(
+  db: Database,
+  key: string,
+  value: T,
+  event: string,
+): T {
   db.set(key, value, true);
   db.notify('$', event, key);
   return value;
@@ -179,7 +184,12 @@ function getrange(db: Database, args: Args): Reply {
  * Overwrites part of a string, which is padded with zero bytes as needed. A large result is paged, and a paged string is changed in
  * place.
  */
-export function overwritten(db: Database, value: StringView, offset: number, part: string): string | PagedString {
+export function overwritten(
+  db: Database,
+  value: StringView,
+  offset: number,
+  part: string,
+): string | PagedString {
   const end = offset + part.length;
   if (typeof value === 'string' && !db.isPaged(Math.max(value.length, end))) {
     db.checkSize(end);
@@ -195,7 +205,8 @@ export function overwritten(db: Database, value: StringView, offset: number, par
 function append(db: Database, [, key, tail]: Args): Reply {
   const value = db.stringView(key);
   const isWhole = typeof value === 'string' && !db.isPaged(value.length + tail.length);
-  return update(db, key, isWhole ? value + tail : overwritten(db, value, value.length, tail), 'append').length;
+  return update(db, key, isWhole ? value + tail : overwritten(db, value, value.length, tail), 'append')
+    .length;
 }
 
 function setrange(db: Database, [, key, at, part]: Args): Reply {
