@@ -6,7 +6,7 @@ import { StateBackup } from './backup/backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, Client, expire, open, type Opened, run, set } from '#test/support/state/kv.js';
 import type { Op } from '../api/ops.ts';
-import { Redis } from '#test/support/state/redis/redis.js';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
 import type { Transaction } from '../api/transaction.ts';
 
 /** Returns the number of entries that the storage's scans yield during an action. */
@@ -85,6 +85,15 @@ test('Redis commands do not scan the records that an earlier flush has left', ()
     assert.equal(redis.opened.machine.keyCount, 0);
     checkSaved(redis.opened);
   }
+});
+
+test('hidden records count against the work limit of a Redis request at release 3', () => {
+  const redis = new Redis({}, 3);
+  fill(redis.client, puts('redis/0/', 3_000));
+  redis.client.do(1, deleteAll);
+  redis.call('set', 'later', '1');
+  assert.deepEqual(redis.call('keys', '*'), ['later']);
+  assertError(redis.block(Array<string>(200).fill('keys *')), /work limit/);
 });
 
 const ALL = { start: '', end: null };
