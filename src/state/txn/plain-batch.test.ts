@@ -125,7 +125,9 @@ function decodesToItselfOrNothing(bytes: Buffer): boolean {
 test('flipping any bit yields either another valid batch or a rejection', () => {
   let others = 0;
   const property = fc.property(batch, (command) => {
-    const encoded = encode(command);
+    // The time of this test is quadratic in the size of the batch.
+    const ops = command.ops.map((op) => ('key' in op ? { ...op, key: op.key.slice(0, 1_900) } : op));
+    const encoded = encode({ ...command, ops });
     for (let bit = 8; bit < encoded.length * 8; bit++) {
       const flipped = Buffer.from(encoded);
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
