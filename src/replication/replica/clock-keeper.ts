@@ -10,6 +10,8 @@ import type { LogTime } from './log-time.ts';
 const TOLERANCE_MS = 20;
 /** While requests wait, a quorum whose clocks are this close decides without the other voters. */
 const AGREEMENT_MS = 1_000;
+/** A round that moved nothing is repeated after this many election timeouts, in case the other clocks have been set. */
+const REPEAT_AFTER_TIMEOUTS = 10;
 
 /** The members whose clocks count. */
 export interface ClockVoters {
@@ -64,6 +66,8 @@ export class ClockKeeper {
   #checkedMs = -Infinity;
   /** True if a member has connected since the last round began. Its clock may change the majority. */
   #hasNewVoter = false;
+  /** This server's skew in the last round that moved nothing, and when that round is due again, on the monotonic clock. */
+  #unconfirmed = { skewMs: 0, repeatAtMs: -Infinity };
   /** The index of this leader's command that records the downtime, or 0. Reads must include it. */
   downtimeIndex = 0;
 
@@ -113,7 +117,7 @@ export class ClockKeeper {
       this.#decide(round);
     } else if (!isDue) return;
     else if (!this.#hasCommand) this.#hooks.onCheckWithoutCommand();
-    else if (this.#hasNewVoter || Math.abs(this.skewMs ?? 0) > TOLERANCE_MS) this.#begin();
+    else if (this.#hasNewVoter || this.#needsRound(nowMs)) this.#begin();
   }
 
   onRequest(from: MemberId, { term, logTimeMs }: ClockRequest): void {
@@ -139,6 +143,13 @@ export class ClockKeeper {
 
   get #ownEpochMs(): number {
     return Math.floor(this.#parts.clock.wallMs()) - this.#hooks.logTime.nowMs();
+  }
+
+  #needsRound(nowMs: number): boolean {
+    const skewMs = this.skewMs ?? 0;
+    const last = this.#unconfirmed;
+    const isNew = nowMs >= last.repeatAtMs || Math.abs(skewMs - last.skewMs) > TOLERANCE_MS;
+    return isNew && Math.abs(skewMs) > TOLERANCE_MS;
   }
 
   #begin(): void {
@@ -168,7 +179,7 @@ export class ClockKeeper {
 
   /** Ends the round if it has enough answers, and appends a command if one is needed. */
   #decide(round: Round): void {
-    const { node, machine, transport, options } = this.#parts;
+    const { node, machine, transport, clock, options } = this.#parts;
     const { members, quorum } = this.#hooks.voters();
     const ownMs = this.#ownEpochMs;
     round.answers.set(node.id, { epochMsMin: ownMs, epochMsMax: ownMs });
@@ -189,6 +200,9 @@ export class ClockKeeper {
     if (index === null) return;
     this.#round = null;
     if (isHolding) this.downtimeIndex = index;
+    if (command !== undefined) return;
+    const repeatAtMs = clock.monotonicMs() + REPEAT_AFTER_TIMEOUTS * options.electionTimeoutMs;
+    this.#unconfirmed = { skewMs: this.skewMs ?? 0, repeatAtMs };
   }
 }
 
