@@ -48,6 +48,8 @@ export interface RequestOrigin {
   readonly isLeader: boolean;
 }
 
+export const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
+
 const FLAG = { resp3: 1, isBlock: 2, isLeader: 4 } as const;
 
 export function encodeRequest({ database, resp, commands, watched, origin }: RedisRequest): Uint8Array {

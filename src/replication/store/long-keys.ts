@@ -8,7 +8,7 @@
  *     middle chunk   `m`, SHA-256 of the chunks before, chunk, SHA-256 of the key    empty
  *     last chunk     `m`, SHA-256 of the chunks before, chunk                        the key's value
  *
- * All entries but the last are links. They sort where their key belongs, and tell a scan to continue with the next chunk. Every key
+ * All entries but the last are links. They sort where their key belongs, and make a scan continue with the next chunk. Every key
  * has its own links, so a write reads nothing, and a lookup reads only the last entry.
  */
 import { createHash } from 'node:crypto';

@@ -84,8 +84,6 @@ export interface Context {
   scan(range: KeyRange, onHidden: OnHidden): Iterable<readonly [key: string, record: Uint8Array]>;
   /** True for a read that only this server runs. */
   readonly isLocal?: boolean;
-  /** True from the release with `quotaWaivers`. */
-  readonly hasQuotaWaivers?: boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
 }

@@ -33,6 +33,7 @@ import { scriptCount } from './lua/script-store.ts';
 import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from '../../api/redis/reply.ts';
 import {
   databasePrefix,
+  NO_ORIGIN,
   type Blocked,
   type KeyAccess,
   type RedisRequest,
@@ -53,8 +54,6 @@ const DAMAGED = 'ERR internal error: a collection is damaged, so the request was
 const PULSED_KEYS_MIN = 64;
 
 const STOPPED = /* @__PURE__ */ new Aborted('ERR the request was stopped');
-
-const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
 interface ExecutorParts {
   readonly txn: Txn;
@@ -145,7 +144,6 @@ export class RedisExecutor {
       state,
       work,
       usesScriptCache: hasShortcuts,
-      hasQuotaWaivers: supports(this.#parts.release(), 'quotaWaivers'),
       stampMs: txn.stampMs,
       epochMs,
       offsets: clock.offsets,
@@ -326,7 +324,8 @@ export class RedisExecutor {
         rebaseExpiry(slot.record, timeBase.wall, clock.offsets);
       if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
-    const result = txn.commit(success, db?.context.hasQuotaWaivers === true ? db.quota.rule : 'enforced');
+    const hasWaivers = db !== null && supports(db.context.release, 'quotaWaivers');
+    const result = txn.commit(success, hasWaivers ? db.quota.rule : 'enforced');
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
     const { discardedCount } = state.pages;

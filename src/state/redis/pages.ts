@@ -37,7 +37,7 @@ export const pageKey = (id: number, page: number): StateKey =>
 
 export const PAGE_KEY_BYTES = 17;
 
-/** The pages of strings (`string-pages.ts`) have numbers that no tree reaches, so a key alone tells them apart. */
+/** The pages of strings (`string-pages.ts`) have numbers that no tree reaches, so a key alone distinguishes them. */
 export const FIRST_STRING_PAGE = 2 ** 48;
 
 export const collectionOfPage = (key: StateKey): number => parseSortableNumber(key, 1);

@@ -12,10 +12,9 @@ import { KvraftError } from '../../base/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { readUint32, writeUint32, writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionField, collectionId, contentBytes } from '../keys/records.ts';
-import { FIRST_STRING_PAGE, pageKey } from './pages.ts';
+import { CRC_BYTES, FIRST_STRING_PAGE, pageKey } from './pages.ts';
 
 export const PAGE_BYTES = 4 * 1024;
-const CRC_BYTES = 4;
 const CHECKSUM_AT = 0;
 
 export const stringPageKey = (id: number, index: number): StateKey => pageKey(id, FIRST_STRING_PAGE + index);

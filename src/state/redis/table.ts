@@ -96,16 +96,19 @@ export interface NamedKey {
   readonly isPrefix?: true;
 }
 
+/** The prefix of the database that a SELECT names, or null if there is no such database. */
+function selectedPrefix(args: readonly string[]): string | null {
+  const selected = parseInteger(args[1] ?? '') ?? -1;
+  return selected >= 0 && selected < DATABASES ? databasePrefix(selected) : null;
+}
+
 /** The keys that a request names. Scripts, scans and SORT can reach others, which the state machine checks. */
 export function* namedKeys({ database, commands }: RedisRequest): Generator<NamedKey, undefined> {
   let prefix = databasePrefix(database);
   for (const args of commands) {
     const command = findCommand(args);
     if (command === null || command instanceof RedisError) continue;
-    if (command.name === 'select') {
-      const selected = parseInteger(args[1] as string) ?? -1;
-      if (selected >= 0 && selected < DATABASES) prefix = databasePrefix(selected);
-    }
+    if (command.name === 'select') prefix = selectedPrefix(args) ?? prefix;
     if (command.name === 'publish' || command.name === 'spublish')
       yield { command: command.name, right: 'write', key: channelKey(args[1] as string) };
     if (command.name === 'flushdb' || command.name === 'flushall' || command.name === 'script|flush')
@@ -122,9 +125,8 @@ export function* scannedPrefixes({ database, commands }: RedisRequest): Generato
   let prefix = databasePrefix(database);
   for (const args of commands) {
     const name = args[0]?.toLowerCase();
-    const selected = name === 'select' ? (parseInteger(args[1] ?? '') ?? -1) : -1;
-    if (selected >= 0 && selected < DATABASES) prefix = databasePrefix(selected);
-    if (name === 'randomkey') yield prefix;
+    if (name === 'select') prefix = selectedPrefix(args) ?? prefix;
+    else if (name === 'randomkey') yield prefix;
     else if (name === 'keys') yield prefix + literalPrefix(args[1] ?? '');
     else if (name === 'scan') {
       const at = args.findLastIndex((arg, at) => at >= 2 && at % 2 === 0 && arg.toLowerCase() === 'match');

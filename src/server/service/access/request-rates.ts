@@ -31,23 +31,18 @@ export class RequestRates {
 
   /** Counts one request for each key, and one for each list of ranges. If a quota is exhausted, counts nothing and returns the error. */
   refusal(targets: Iterable<string | readonly KeyRange[]>): KvraftError | null {
-    const quotas = this.#quotas();
     const taken = new Map<Bucket, number>();
     let longest: { readonly prefix: string; readonly perSecond: number; readonly waitS: number } | null =
       null;
-    for (const target of targets) {
-      for (const quota of typeof target === 'string'
-        ? quotas.matching(target)
-        : overlapping(quotas, target)) {
-        const perSecond = quota.limits.requests;
-        if (perSecond === undefined) continue;
-        const bucket = this.#bucketOf(quota, perSecond);
-        if (bucket.left < 1) {
-          const waitS = waitSeconds(bucket.left, perSecond);
-          if (longest === null || waitS > longest.waitS) longest = { prefix: quota.prefix, perSecond, waitS };
-        }
-        taken.set(bucket, (taken.get(bucket) ?? 0) + 1);
+    for (const quota of this.#quotasOf(targets)) {
+      const perSecond = quota.limits.requests;
+      if (perSecond === undefined) continue;
+      const bucket = this.#bucketOf(quota, perSecond);
+      if (bucket.left < 1) {
+        const waitS = waitSeconds(bucket.left, perSecond);
+        if (longest === null || waitS > longest.waitS) longest = { prefix: quota.prefix, perSecond, waitS };
       }
+      taken.set(bucket, (taken.get(bucket) ?? 0) + 1);
     }
     if (longest !== null) return new RateExceeded(longest.prefix, longest.perSecond, longest.waitS);
     for (const [bucket, requests] of taken) bucket.left -= requests;
@@ -56,15 +51,10 @@ export class RequestRates {
 
   /** Like `refusal`, for a request of this connection that has already run. */
   charge(connection: object, targets: Iterable<string | readonly KeyRange[]>): void {
-    const quotas = this.#quotas();
-    for (const target of targets) {
-      for (const quota of typeof target === 'string'
-        ? quotas.matching(target)
-        : overlapping(quotas, target)) {
-        const perSecond = quota.limits.requests;
-        if (perSecond === undefined || --this.#bucketOf(quota, perSecond).left >= 1) continue;
-        this.#debts.set(connection, (this.#debts.get(connection) ?? new Set<HeldQuota>()).add(quota));
-      }
+    for (const quota of this.#quotasOf(targets)) {
+      const perSecond = quota.limits.requests;
+      if (perSecond === undefined || --this.#bucketOf(quota, perSecond).left >= 1) continue;
+      this.#debts.set(connection, (this.#debts.get(connection) ?? new Set<HeldQuota>()).add(quota));
     }
   }
 
@@ -79,6 +69,14 @@ export class RequestRates {
       debts.delete(quota);
     }
     return null;
+  }
+
+  /** Yields a quota once for each target that counts against it. */
+  *#quotasOf(targets: Iterable<string | readonly KeyRange[]>): Generator<HeldQuota, undefined> {
+    const quotas = this.#quotas();
+    for (const target of targets)
+      yield* typeof target === 'string' ? quotas.matching(target) : overlapping(quotas, target);
+    return undefined;
   }
 
   #bucketOf(quota: HeldQuota, perSecond: number): Bucket {

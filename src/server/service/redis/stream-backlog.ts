@@ -1,5 +1,5 @@
 import { isList, type Reply } from '../../../api/redis/reply.ts';
-import { databasePrefix } from '../../../api/redis/request.ts';
+import { databasePrefix, NO_ORIGIN } from '../../../api/redis/request.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 
 /** A consumer group of the streams that a command reads. */
@@ -7,8 +7,6 @@ export interface ConsumerGroup {
   readonly database: number;
   readonly name: string;
 }
-
-const ORIGIN = { user: '', epochMs: 0, isLeader: false };
 
 /**
  * Estimates how many entries of the stream at a key of the store the group has yet to deliver. It is 0 only if there are none, and
@@ -23,7 +21,7 @@ export function backlogOf(machine: KvStateMachine, key: string, { database, name
         ? reply.items
         : [];
   const read = (...args: string[]): Reply =>
-    machine.redis.read({ database, resp: 2, commands: [args] }, ORIGIN, machine.stampMs, null).reply;
+    machine.redis.read({ database, resp: 2, commands: [args] }, NO_ORIGIN, machine.stampMs, null).reply;
   const group = itemsOf(read('xinfo', 'groups', stream))
     .map(itemsOf)
     .find((fields) => fields[1] === name);

@@ -1,4 +1,5 @@
 /** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log; see `lua/engine.ts`. */
+import { supports } from '../../../base/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -36,7 +37,7 @@ function parseShebang(db: Database, text: string): { mode: string; source: strin
     for (const flag of part === 'flags=' ? [] : part.slice('flags='.length).split(',')) {
       if (!FLAGS.includes(flag)) fail(`Unexpected flag in script shebang: ${flag}`);
       if (flag === 'no-writes') mode = MODE.noWrites;
-      else if (flag === 'allow-oom' && mode === MODE.writes && db.context.hasQuotaWaivers === true)
+      else if (flag === 'allow-oom' && mode === MODE.writes && supports(db.context.release, 'quotaWaivers'))
         mode = MODE.allowOom;
     }
   }
