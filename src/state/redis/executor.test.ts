@@ -126,7 +126,7 @@ test('an error keeps the other writes of a block, and an exceeded limit discards
   assert.deepEqual([replies[0], replies[2], redis.call('get', 'a')], ['OK', 2, '2']);
   const fill = `rpush b ${numbers(300).join(' ')}`;
   assertError(redis.block(['incr a', fill, 'sadd s x', 'srandmember s -9000000']), /work limit/);
-  redis.call('setrange', 'big', 1_000_000, 'x');
+  redis.call('set', 'big', 'x'.repeat(1_000_001));
   assertError(redis.block(['incr a', fill, ...new Array<string>(270).fill('get big')]), /reply exceeds/);
   const change = { action: 'set-quota', prefix: 'redis/0/b', bytes: 1_000_200 } as const;
   redis.client.do(redis.nowMs, { op: 'access', change });

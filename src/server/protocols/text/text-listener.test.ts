@@ -221,7 +221,9 @@ test('an unfinished handshake holds a connection slot until it times out', async
   await until(() => admission.connections === 1);
   const second = await Client.connect(listener.port);
   await second.expect('ERR_INTERNAL\r\n');
-  clock.advance(10_000);
+  // A single step of ten seconds would count as a blocked event loop.
+  clock.advance(5_000);
+  clock.advance(5_000);
   await closed;
   const third = await Client.connect(listener.port);
   third.send('get k\r\n');
