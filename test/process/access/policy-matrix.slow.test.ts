@@ -307,9 +307,9 @@ for (const protocol of protocols) {
         'denied',
       ));
 
-    for (const [verdict, trait, quota] of [
-      ['rate', 'key', { requests: 0 }],
-      ['storage', 'grows', { keys: 0, bytes: 0 }],
+    for (const [verdict, traits, quota] of [
+      ['rate', ['key', 'scans'], { requests: 0 }],
+      ['storage', ['grows'], { keys: 0, bytes: 0 }],
     ] as const) {
       test(`is refused exactly if it needs the exhausted ${verdict} quota`, () => {
         const area = `data/${verdict}/`;
@@ -320,7 +320,9 @@ for (const protocol of protocols) {
           meanwhile: () => server.setQuotas({ prefix, ...quota }),
           afterwards: () => server.root.change({ action: 'remove-quota', prefix }),
           check: (reply, attempt) =>
-            attempt.has(trait) ? refused(protocol, reply, attempt, verdict) : succeeded(reply, attempt),
+            traits.some((trait) => attempt.has(trait))
+              ? refused(protocol, reply, attempt, verdict)
+              : succeeded(reply, attempt),
         });
       });
     }

@@ -44,6 +44,8 @@ export const DELTA = 90_000_000;
 export type Trait =
   /** Accesses the key, and is therefore counted against rate quotas and audited. */
   | 'key'
+  /** Lists keys without naming one. It is counted against rate quotas. */
+  | 'scans'
   /** Leaves out the keys that the user cannot read. */
   | 'filtered'
   /** The reply contains the stored value. */
