@@ -34,13 +34,13 @@ for (const release of readdirSync(RELEASED)) {
       unpack(join(folder, `${name}.tar.br`), root);
       return root;
     };
-    test(`release ${release}, ${name}: ${saved.about}`, async () => {
+    test(`release ${release}, ${name}: ${saved.about}`, async (t) => {
       if ('entries' in saved) await checkExport(unpacked(), saved.entries);
       else if ('histories' in saved) assert.deepEqual(describeHistories(unpacked()), saved.histories);
       else if ('restored' in saved) await checkBackup(unpacked(), saved);
       else if ('observed' in saved) await checkFeatures(unpacked, saved);
       else if ('served' in saved) await checkCollections(unpacked, saved);
-      else if ('copied' in saved) await checkCopies(unpacked, saved);
+      else if ('copied' in saved) await checkCopies(t, unpacked, saved);
       else await checkFolders(unpacked, saved);
     });
   }

@@ -4,7 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import type { TestContext } from 'node:test';
 import type { Client } from 'kvraft';
+import { verifyBackup } from '#dist/cli/backup/verify.js';
 import { kvraft } from '../../support/command.ts';
 import { base64 } from '../interfaces/etcd.ts';
 import { itemsOf, RedisConnection, textOf } from '../interfaces/redis-connection.ts';
@@ -109,12 +111,18 @@ export async function checkCollections(unpacked: () => string, saved: SavedColle
   await checkServer(1);
 }
 
-export async function checkCopies(unpacked: () => string, { copied }: SavedCopies): Promise<void> {
+export async function checkCopies(
+  t: TestContext,
+  unpacked: () => string,
+  { copied }: SavedCopies,
+): Promise<void> {
   for (const [command, file] of [
     ['restore', BACKUP_FILE],
     ['load', EXPORT_FILE],
   ] as const) {
     const directory = unpacked();
+    // The age of a backup counts against the TTLs of Redis keys.
+    if (command === 'restore') await setClockToBackup(t, join(directory, file));
     await using cluster = await ServedFolders.start(directory, { servers: [{ Id: 0 }] }, [0]);
     const ports = cluster.ports(0);
     const options = ['--servers', `127.0.0.1:${ports.client}`, '--timeout', '60s'];
@@ -123,4 +131,12 @@ export async function checkCopies(unpacked: () => string, { copied }: SavedCopie
     await using client = await cluster.client(ports.client);
     assert.deepEqual(await observeCopied(client, ports), copied);
   }
+}
+
+/** Sets the wall clock of this process, and so of its servers, back to the time of a backup, until the test ends. */
+async function setClockToBackup(t: TestContext, file: string): Promise<void> {
+  const { head } = await verifyBackup(file);
+  const now = Date.now.bind(Date);
+  const ageMs = now() - Date.parse(head.takenAt);
+  t.mock.method(Date, 'now', () => now() - ageMs);
 }
