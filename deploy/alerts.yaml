@@ -103,7 +103,7 @@ groups:
             servers does not.
 
       - alert: KvraftClockSkew
-        expr: abs(kvraft_clock_skew_seconds{job="kvraft"}) > 1
+        expr: kvraft_clock_skew_seconds{job="kvraft"} > 1
         for: 5m
         labels: { severity: warning }
         annotations:

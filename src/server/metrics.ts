@@ -159,8 +159,8 @@ function addRedis(to: PrometheusText, { redis }: MeasuredParts): void {
 }
 
 function addClock(to: PrometheusText, { replica }: MeasuredParts): void {
-  const help = "How far the clock of this server is ahead of the cluster's clock, or 0 if that is unknown.";
-  to.gauge('kvraft_clock_skew_seconds', help, (replica.clockSkewMs ?? 0) / MS_PER_S);
+  const help = "How far the clock of this server is from the cluster's clock, or 0 if that is unknown.";
+  to.gauge('kvraft_clock_skew_seconds', help, Math.abs(replica.clockSkewMs ?? 0) / MS_PER_S);
 }
 
 function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {
