@@ -54,6 +54,9 @@ const uses = {
 /** Raft internals. Primary/backup shares only the log and its replication. */
 const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|index)\.ts$/;
 
+/** The storage layers that all protocols share. Redis is built on top of them. */
+const BELOW_REDIS = /^state\/(txn|keys|history|pages|values)\//;
+
 /**
  * The only modules of the state machine and the service that protocols and listeners can import. None of them holds the
  * state of the store, so every request has to go through the service and its policy. A new module is refused until it is listed here.
@@ -83,6 +86,8 @@ function refusal(importer, target, isType) {
   if (from === undefined || to === 'base') return undefined;
   if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))
     return 'primary/backup shares only the log and its replication with Raft';
+  if (BELOW_REDIS.test(importer) && target.startsWith('state/redis/') && !isType)
+    return 'the shared storage layers import only the types of Redis';
   if (codecsOf(importer) !== undefined && target.startsWith('server/') && codecsOf(target) === undefined)
     return 'the codecs of a protocol import nothing else of the server';
   const open = ['server/protocols', 'server/listeners'].includes(from) ? openToProtocols[to] : undefined;

@@ -27,7 +27,7 @@ import { redisRows, RedisState } from './redis/state.ts';
 import { loadSessions } from './sessions/session-storage.ts';
 import { StateHash } from './state-hash.ts';
 import { ValueStorage } from './values/value-storage.ts';
-import { joinPages } from './redis/string-pages.ts';
+import { joinPages } from './pages/string-pages.ts';
 
 /** The result of checking a saved state. */
 export interface StateCheck {

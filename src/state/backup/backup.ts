@@ -23,7 +23,7 @@ import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from '../state-header.ts';
 import { withValues } from '../values/saved-values.ts';
-import { joinPages } from '../redis/string-pages.ts';
+import { joinPages } from '../pages/string-pages.ts';
 
 /** One block skips at most this many bytes of hidden records, each counting at least the minimum, so that it does not stall the server. */
 const SKIPPED_BYTES_MAX = 4 * 1024 * 1024;

@@ -25,7 +25,7 @@ import {
 } from '../keys/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
-import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../redis/pages.ts';
+import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
 import type { Reply, RestoreReply } from '../../api/replies.ts';

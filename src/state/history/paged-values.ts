@@ -1,7 +1,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { RangeOptions, StateKey } from '../../replication/store/store.ts';
 import { historyOf, isPagedString, recordVersion, withPages } from '../keys/records.ts';
-import { joinPages } from '../redis/string-pages.ts';
+import { joinPages } from '../pages/string-pages.ts';
 import { wholeOf } from '../values/stand-in.ts';
 import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
 import type { History } from './history.ts';

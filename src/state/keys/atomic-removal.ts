@@ -11,7 +11,7 @@ import type { KeySpace } from './key-space.ts';
 import { timeBase, type TimeOffsets } from './records.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { KvOptions } from '../options.ts';
-import { removedBytes } from '../redis/pages.ts';
+import { removedBytes } from '../pages/pages.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 
 /** A log entry can use this many full allowances. */

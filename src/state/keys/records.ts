@@ -20,7 +20,7 @@
  * checksum, followed directly by the value. `Migration` adds their history.
  *
  * Three bits of the marks give the type of a Redis collection, whose value has a format of its own (`redis/collection.ts`).
- * They also mark a paged string, whose record only refers to its contents (`redis/string-pages.ts`).
+ * They also mark a paged string, whose record only refers to its contents (`pages/string-pages.ts`).
  *
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  *

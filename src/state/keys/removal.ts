@@ -5,7 +5,7 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
 import { recordKey, recordLease, recordVersion, storedExpiryMs } from './records.ts';
-import { removedBytes } from '../redis/pages.ts';
+import { removedBytes } from '../pages/pages.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
 /** The saved state of a `Removal`. */

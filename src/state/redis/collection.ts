@@ -14,8 +14,15 @@ import { textOf } from '../../base/byte-strings.ts';
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
 import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
-import type { PageStore } from './pages.ts';
-import { copyNode, decodeNode, ENTRY_OVERHEAD_BYTES, memoryOf, ownBytesOf, type Node } from './node.ts';
+import type { PageStore } from '../pages/pages.ts';
+import {
+  copyNode,
+  decodeNode,
+  ENTRY_OVERHEAD_BYTES,
+  memoryOf,
+  ownBytesOf,
+  type Node,
+} from '../pages/node.ts';
 import { Tree, type Pages } from './tree.ts';
 import { Aborted, costOfPage, type Work } from './work.ts';
 import type { PageHolder } from './working-set.ts';

@@ -2,7 +2,7 @@
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { hashText, sortable32 } from '../../api/redis/encoding.ts';
 import type { Collection } from './collection.ts';
-import { ENTRY_OVERHEAD_BYTES } from './node.ts';
+import { ENTRY_OVERHEAD_BYTES } from '../pages/node.ts';
 import type { Tree } from './tree.ts';
 import { COST, costOfBytes, costOfComparing } from './work.ts';
 

@@ -6,7 +6,7 @@ import { Redis } from '#test/support/state/redis/redis.js';
 import { RELEASE } from '../../base/releases.ts';
 import { checkState } from '../check-state.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
-import { collectionOfPage, isWholePage } from './pages.ts';
+import { collectionOfPage, isWholePage } from '../pages/pages.ts';
 import { livePages } from './saved-pages.ts';
 
 const SIZE = 1_200;

@@ -5,7 +5,7 @@
 import { textOf } from '../../base/byte-strings.ts';
 import { collectionId, contentBytes, headerBytes, PAGED_STRING } from '../keys/records.ts';
 import { partOf } from '../values/stand-in.ts';
-import type { PageStore } from './pages.ts';
+import type { PageStore } from '../pages/pages.ts';
 import {
   checksumOf,
   contentsOfPage,
@@ -14,7 +14,7 @@ import {
   PAGE_BYTES,
   storedChecksum,
   stringPageKey,
-} from './string-pages.ts';
+} from '../pages/string-pages.ts';
 import { COST, costOfBytes, type Work } from './work.ts';
 
 /** A string up to this size is always read and written as a whole. */

@@ -7,8 +7,8 @@ import { MemoryStorage } from '../memory-storage.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { StateHash } from '../state-hash.ts';
 import { Collection } from './collection.ts';
-import { childrenOfPage, collectionOfPage, CRC_BYTES, detachedOf, discardedKey } from './pages.ts';
-import { isWholePage, numberOfPage, pageKey, pagesOf, PageStore } from './pages.ts';
+import { childrenOfPage, collectionOfPage, CRC_BYTES, detachedOf, discardedKey } from '../pages/pages.ts';
+import { isWholePage, numberOfPage, pageKey, pagesOf, PageStore } from '../pages/pages.ts';
 import { Work } from './work.ts';
 
 /** Decoding a record reads no page. */

@@ -11,7 +11,7 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
 import type { StateHash } from '../state-hash.ts';
 import { encodeNumber, hashText, Reader } from '../../api/redis/encoding.ts';
-import { PageStore, type PageOptions, type PageStorage } from './pages.ts';
+import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
 import { PubSub } from './pubsub.ts';
 import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from '../../api/redis/request.ts';
 

@@ -5,7 +5,7 @@ import { MemoryStorage } from '../memory-storage.ts';
 import { encodeRecord } from '../keys/records.ts';
 import { StateHash } from '../state-hash.ts';
 import { Collection } from './collection.ts';
-import { PageStore } from './pages.ts';
+import { PageStore } from '../pages/pages.ts';
 import type { Tree } from './tree.ts';
 import { Work } from './work.ts';
 

@@ -2,11 +2,19 @@
  * A counted B+ tree: the one structure behind every Redis collection. Entries are found by key or by index in O(log n), so the same
  * tree is a sorted map or, with empty keys, a list. A small root is stored inline, in the key's record; any other node is a page.
  *
- *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`node.ts`)
+ *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`pages/node.ts`)
  */
 import { Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
-import { childFor, countOf, decodeNode, emptyLeaf, encodeNode, ownBytesOf, removeEntries } from './node.ts';
-import { ENTRY_OVERHEAD_BYTES, type Child, type Node } from './node.ts';
+import {
+  childFor,
+  countOf,
+  decodeNode,
+  emptyLeaf,
+  encodeNode,
+  ownBytesOf,
+  removeEntries,
+} from '../pages/node.ts';
+import { ENTRY_OVERHEAD_BYTES, type Child, type Node } from '../pages/node.ts';
 import { COST, costOfBytes, costOfComparing, OVERHEAD_BYTES, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;

@@ -23,7 +23,7 @@ import {
   transientRecords,
   type RecordOptions,
 } from '../keys/records.ts';
-import { removedBytes } from '../redis/pages.ts';
+import { removedBytes } from '../pages/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from '../keys/removal.ts';

@@ -1,7 +1,7 @@
 /** Rewrites random commands to use sizes at which kvraft stores data differently. */
 import type { Prng } from '#dist/base/prng.js';
 import { keysOf } from '#dist/state/redis/command.js';
-import { PAGE_BYTES } from '#dist/state/redis/string-pages.js';
+import { PAGE_BYTES } from '#dist/state/pages/string-pages.js';
 import { findCommand } from '#dist/state/redis/table.js';
 import type { Args, Step } from './endpoints.ts';
 

@@ -1,12 +1,12 @@
 /**
- * The nodes of a tree (`tree.ts`), and their encoding:
+ * The nodes of a tree (`redis/tree.ts`), and their encoding:
  *
  *     node     kind, number of entries, and for each entry its key and then
  *              in a leaf (kind 0): the value
  *              in a branch (kind 2): the child's page number, its entry count, and its size in bytes plus 1, or 0 if that is unknown
  *              in a branch of release 3 (kind 1): the child's page number and entry count
  *
- * Numbers and text are as in `encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
+ * Numbers and text are as in `api/redis/encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
  *
  * No entry depends on another or on its own offset. An encoded node can therefore be searched by skipping from length to length, and
  * edited by replacing the bytes of one entry and the number of entries.
