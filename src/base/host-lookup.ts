@@ -2,9 +2,9 @@ import type { LookupAddress, LookupAllOptions, LookupOptions } from 'node:dns';
 import type { Clock } from './clock.ts';
 
 type Fault = NodeJS.ErrnoException | null;
-type Answer = (error: Fault, addresses: LookupAddress[]) => void;
+type LookupCallback = (error: Fault, addresses: LookupAddress[]) => void;
 /** The signature of `lookup` in `node:dns`. */
-type Resolve = (name: string, options: LookupAllOptions, answer: Answer) => void;
+type Resolve = (name: string, options: LookupAllOptions, answer: LookupCallback) => void;
 
 interface Host {
   /** The last known addresses. Empty before the first answer. */
@@ -12,7 +12,7 @@ interface Host {
   /** The monotonic time until which the cached addresses are used. */
   keptUntilMs: number;
   /** The callbacks waiting for the lookup in progress. */
-  waiting: Answer[];
+  waiting: LookupCallback[];
 }
 
 /**
@@ -43,7 +43,7 @@ export class HostLookup {
     options: LookupOptions,
     done: (error: Fault, address: string | LookupAddress[], family?: number) => void,
   ): void => {
-    const answer: Answer = (error, addresses) => {
+    const answer: LookupCallback = (error, addresses) => {
       const [first] = addresses;
       if (options.all === true || first === undefined) done(error, addresses);
       else done(error, first.address, first.family);

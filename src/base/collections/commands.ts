@@ -34,15 +34,19 @@ export class ReplyError extends KvraftError {
 }
 
 /** A RESP2 reply. An integer beyond 2^53 is a string of its digits. */
-export type Answer = null | number | string | ReplyError | readonly Answer[];
+export type RedisReply = null | number | string | ReplyError | readonly RedisReply[];
 
 export type Commands = readonly (readonly string[])[];
 
 /** Runs commands in a database, and resolves with one reply for each. */
-export type Send = (database: number, commands: Commands) => Promise<readonly Answer[]>;
+export type Send = (database: number, commands: Commands) => Promise<readonly RedisReply[]>;
 
 /** Like `send`, but rejects with the first error reply. */
-export async function call(send: Send, database: number, ...commands: Commands): Promise<readonly Answer[]> {
+export async function call(
+  send: Send,
+  database: number,
+  ...commands: Commands
+): Promise<readonly RedisReply[]> {
   const answers = await send(database, commands);
   const error = answers.find((answer) => answer instanceof ReplyError);
   if (error !== undefined) throw error;
@@ -50,9 +54,9 @@ export async function call(send: Send, database: number, ...commands: Commands):
 }
 
 /** Parses a complete RESP2 reply of the state machine. */
-export function parseAnswer(text: string): Answer {
+export function parseAnswer(text: string): RedisReply {
   let at = 0;
-  const next = (): Answer => {
+  const next = (): RedisReply => {
     const [type, line] = [text[at], text.slice(at + 1, text.indexOf('\r\n', at))];
     at += line.length + 3;
     if (type === '+' || type === '-') return type === '+' ? line : new ReplyError(line);
@@ -67,7 +71,8 @@ export function parseAnswer(text: string): Answer {
 /** Bytes in JSON: a string if they are valid UTF-8. */
 export type JsonBytes = string | { readonly base64: string };
 
-export type JsonAnswer = null | number | JsonBytes | { readonly error: string } | readonly JsonAnswer[];
+export type JsonRedisReply =
+  null | number | JsonBytes | { readonly error: string } | readonly JsonRedisReply[];
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const isAscii = (text: string): boolean => !/[\x80-\uffff]/.test(text);
@@ -96,7 +101,7 @@ export function fromJson(json: JsonBytes): string {
   return bytes;
 }
 
-export function answerJson(answer: Answer): JsonAnswer {
+export function answerJson(answer: RedisReply): JsonRedisReply {
   if (answer === null || typeof answer === 'number') return answer;
   if (typeof answer === 'string') return toJson(answer);
   if (!(answer instanceof ReplyError)) return answer.map(answerJson);

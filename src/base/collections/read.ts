@@ -16,7 +16,14 @@
  * An entry can stay pending after its deletion, but only an existing entry can be made pending. Such an entry therefore appears
  * without fields, and a later "deleted" or "trim" row removes it.
  */
-import { call, ReplyError, type Answer, type CollectionType, type RedisKey, type Send } from './commands.ts';
+import {
+  call,
+  ReplyError,
+  type RedisReply,
+  type CollectionType,
+  type RedisKey,
+  type Send,
+} from './commands.ts';
 
 export type Row = readonly string[];
 
@@ -44,8 +51,10 @@ const PART = { rows: 500, bytes: 128 * 1_024 } as const;
 
 export const rowBytes = (row: Row): number => row.reduce((bytes, { length }) => bytes + length + 4, 0);
 
-const ask = async <T extends Answer>({ send, database }: Source, ...args: readonly string[]): Promise<T> =>
-  (await call(send, database, args))[0] as T;
+const ask = async <T extends RedisReply>(
+  { send, database }: Source,
+  ...args: readonly string[]
+): Promise<T> => (await call(send, database, args))[0] as T;
 
 export const pairsOf = <T>(items: readonly T[]): [T, T][] =>
   Array.from({ length: items.length >> 1 }, (_, at) => [items[2 * at] as T, items[2 * at + 1] as T]);
@@ -110,15 +119,15 @@ export async function* readPages(source: Source): AsyncGenerator<readonly Row[],
 }
 
 /** Converts a reply of XINFO. Redis before 7.0 lacks the counters. */
-const infoOf = (reply: readonly Answer[]): Readonly<Record<string, string | number | null | undefined>> =>
+const infoOf = (reply: readonly RedisReply[]): Readonly<Record<string, string | number | null | undefined>> =>
   Object.fromEntries(pairsOf(reply as readonly string[]));
 
 async function readGroups(source: Source): Promise<Row[]> {
   const rows: Row[] = [];
-  for (const info of (await ask<Answer[][]>(source, 'XINFO', 'GROUPS', source.name)).map(infoOf)) {
+  for (const info of (await ask<RedisReply[][]>(source, 'XINFO', 'GROUPS', source.name)).map(infoOf)) {
     const group = String(info['name']);
     rows.push(['group', group, String(info['last-delivered-id']), String(info['entries-read'] ?? -1)]);
-    for (const consumer of await ask<Answer[][]>(source, 'XINFO', 'CONSUMERS', source.name, group))
+    for (const consumer of await ask<RedisReply[][]>(source, 'XINFO', 'CONSUMERS', source.name, group))
       rows.push(['consumer', group, String(infoOf(consumer)['name'])]);
     for (let cursor: string | null = START; cursor !== null;) {
       const range: string[] = [cursor, '+', String(PAGE_ROWS.max)];
@@ -161,7 +170,7 @@ async function* readStream(source: Source): AsyncGenerator<readonly Row[], undef
   }
   const rest: Row[] = [];
   addMissing(rest, 1n << 128n);
-  const info = infoOf(await ask<Answer[]>(source, 'XINFO', 'STREAM', source.name));
+  const info = infoOf(await ask<RedisReply[]>(source, 'XINFO', 'STREAM', source.name));
   const added = Math.max(length, Number(info['entries-added'] ?? 0));
   const lastDeleted = info['max-deleted-entry-id'] ?? deleted.at(-1)?.[1] ?? '0-0';
   yield rest.concat(groups, deleted, isTrimmed ? [['trim', String(length)]] : []);

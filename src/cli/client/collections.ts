@@ -4,7 +4,7 @@ import { textOf } from '../../base/byte-strings.ts';
 import {
   parseAnswer,
   ReplyError,
-  type Answer,
+  type RedisReply,
   type Commands,
   type RedisKey,
   type Send,
@@ -45,10 +45,10 @@ export function redisOf(client: Client, signal: AbortSignal): RedisAccess {
   return { send, write: writeWith(new Sender(KvClient.partsOf(KvClient.bringingBack(client)))) };
 }
 
-function answersOf(reply: Uint8Array): readonly Answer[] {
+function answersOf(reply: Uint8Array): readonly RedisReply[] {
   const answers = parseAnswer(textOf(reply));
   if (answers instanceof ReplyError) throw answers;
-  return answers as readonly Answer[];
+  return answers as readonly RedisReply[];
 }
 
 /** Equal for equal collections, whatever server holds them. It leaves out the idle times of pending entries. */

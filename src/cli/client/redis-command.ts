@@ -6,7 +6,7 @@ import {
   DATABASES,
   fromJson,
   ReplyError,
-  type Answer,
+  type RedisReply,
 } from '../../base/collections/commands.ts';
 import { jsonOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
@@ -41,10 +41,10 @@ export function parseDatabase(text: string): number {
 }
 
 /** One line for each item of an array. Nested arrays are flattened into fields that are separated by tabs. */
-const linesOf = (answer: Answer): string =>
-  (Array.isArray(answer) ? answer : [answer]).map((item: Answer) => `${fieldsOf(item)}\n`).join('');
+const linesOf = (answer: RedisReply): string =>
+  (Array.isArray(answer) ? answer : [answer]).map((item: RedisReply) => `${fieldsOf(item)}\n`).join('');
 
-function fieldsOf(answer: Answer): string {
+function fieldsOf(answer: RedisReply): string {
   if (answer instanceof ReplyError) return fieldsOf(answer.message);
   if (answer === null) return '(nil)';
   return typeof answer === 'object' ? answer.map(fieldsOf).join('\t') : lineText(bytesOf(String(answer)));

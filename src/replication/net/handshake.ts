@@ -61,7 +61,7 @@ export type Hello =
   | { readonly kind: 'other-version'; readonly version: number };
 
 /** The response to a hello. */
-export type Answer =
+export type HelloResponse =
   /**
    * Asks the caller to prove that it knows the named secret. All later frames are sealed; the first is empty
    * and serves as the proof.
@@ -174,9 +174,9 @@ export function decodeHello(payload: Buffer): Hello {
 }
 
 /** Throws `PROTOCOL` if the payload is not a kvraft handshake response. */
-export function decodeAnswer(payload: Buffer): Answer {
+export function decodeAnswer(payload: Buffer): HelloResponse {
   const { fields, version, kind } = decodeHead(payload);
-  let answer: Answer;
+  let answer: HelloResponse;
   // Decode a refusal of any version, because it explains the problem.
   if (kind === 'refused') {
     answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };

@@ -7,7 +7,7 @@ import {
   FIRST_VERSION,
   otherVersionReason,
   PROTOCOL_VERSION,
-  type Answer,
+  type HelloResponse,
   type Greeting,
   type SpokenVersion,
 } from './handshake.ts';
@@ -15,7 +15,7 @@ import type { FramedSocket } from './tcp-framed-socket.ts';
 
 /** The result of a handshake. */
 export type Outcome =
-  | Extract<Answer, { readonly kind: 'welcome' | 'refused' }>
+  | Extract<HelloResponse, { readonly kind: 'welcome' | 'refused' }>
   /** The peer does not support this protocol version. Redial with the first version. */
   | { readonly kind: 'call-again' }
   /** This side rejects the peer. */

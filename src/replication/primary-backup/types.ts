@@ -61,13 +61,13 @@ export interface Prepare extends Envelope {
 /**
  * A response that names the sender's incarnation, so that a restarted backup is not mistaken for the one in the view.
  */
-interface Answer extends Envelope {
+interface BackupResponse extends Envelope {
   readonly folder: string;
   readonly boot: number;
 }
 
 /** The response to a Prepare. If accepted, the sender's log is durable and matches the primary's up to `index`. */
-export interface PrepareOk extends Answer {
+export interface PrepareOk extends BackupResponse {
   readonly type: 'PrepareOk';
   readonly accepted: boolean;
   /** If accepted, the last matching index. If rejected, the `prevIndex` that did not match. */
@@ -88,7 +88,7 @@ export interface Commit extends Envelope {
   readonly round: number;
 }
 
-export interface CommitOk extends Answer {
+export interface CommitOk extends BackupResponse {
   readonly type: 'CommitOk';
   readonly round: number;
 }

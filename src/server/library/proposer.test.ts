@@ -4,7 +4,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { ProposeOutcome, Replicator } from '../../replication/replica/replicator.ts';
 import { virtualTime } from '#test/support/replication/store/store.js';
 import { decodeCommand } from './command.ts';
-import { Proposer, type Answer } from './proposer.ts';
+import { Proposer, type ProposalResult } from './proposer.ts';
 import type { Execution } from './replicated-machine.ts';
 
 /** Creates a proposer with a fake replicator that the test controls. */
@@ -24,7 +24,7 @@ function setUp() {
   };
   const run = { member: 0, boot: 1 };
   const proposer = new Proposer({ replicator, run, clock: startIncarnation(), timeoutMs: 1_000 });
-  const answers: Answer<string>[] = [];
+  const answers: ProposalResult<string>[] = [];
   const propose = (count = 1, data: Uint8Array = new Uint8Array(0)): void => {
     for (let i = 0; i < count; i++) proposer.propose(data, (answer) => answers.push(answer));
   };
@@ -39,7 +39,7 @@ function setUp() {
   return { scheduler, sent, lowest, answers, propose, answer, succeed, failWith };
 }
 
-const errorOf = (answer: Answer<string> | undefined): KvraftError => {
+const errorOf = (answer: ProposalResult<string> | undefined): KvraftError => {
   assert.ok(answer?.ok === false && answer.error instanceof KvraftError);
   return answer.error;
 };

@@ -18,13 +18,13 @@ const PENDING_OVERHEAD_BYTES = 512;
  * The outcome of a command. `error` is what the state machine threw, or a `KvraftError` that says whether the
  * command may have been executed.
  */
-export type Answer<Result> =
+export type ProposalResult<Result> =
   { readonly ok: true; readonly result: Result } | { readonly ok: false; readonly error: unknown };
 
 interface Call<Result> {
   readonly data: Uint8Array;
   readonly deadlineMs: number;
-  readonly done: (answer: Answer<Result>) => void;
+  readonly done: (answer: ProposalResult<Result>) => void;
 }
 
 export interface ProposerOptions<Result> {
@@ -55,13 +55,13 @@ export class Proposer<Result> {
   }
 
   /** Calls `done` exactly once, asynchronously. The caller must not modify `data` afterwards. */
-  propose(data: Uint8Array, done: (answer: Answer<Result>) => void): void {
+  propose(data: Uint8Array, done: (answer: ProposalResult<Result>) => void): void {
     const { clock, timeoutMs } = this.#options;
     const bytes = data.length + PENDING_OVERHEAD_BYTES;
     const refusal = refusalOf(data, this.#pendingBytes + bytes);
     if (refusal !== null) return clock.defer(() => done({ ok: false, error: refusal }));
     this.#pendingBytes += bytes;
-    const end = (answer: Answer<Result>): void => {
+    const end = (answer: ProposalResult<Result>): void => {
       this.#pendingBytes -= bytes;
       done(answer);
     };
@@ -111,7 +111,7 @@ function refusalOf(data: Uint8Array, pendingBytes: number): KvraftError | null {
   return new KvraftError('OVERLOADED', message, { retryable: true });
 }
 
-function answerOf<Result>(outcome: ProposeOutcome<Execution<Result>>): Answer<Result> {
+function answerOf<Result>(outcome: ProposeOutcome<Execution<Result>>): ProposalResult<Result> {
   if (!outcome.ok) return outcome;
   const execution = outcome.result;
   switch (execution.status) {

@@ -8,7 +8,7 @@ import {
   setRequest,
   type StoreOptions,
 } from './request.ts';
-import { Unreachable, type Address, type Answer, type Connection } from './tcp-connection.ts';
+import { Unreachable, type Address, type ReplyOrLoss, type Connection } from './tcp-connection.ts';
 
 /** A request that gets no reply within this time is retried on another server. */
 const attemptMs = 5_000;
@@ -16,7 +16,7 @@ const pauseMs = 30;
 
 export interface Attempt {
   /** The server's response, or null if the request reached no server. */
-  readonly answer: Answer | null;
+  readonly answer: ReplyOrLoss | null;
 }
 
 export interface Outcome {
@@ -37,7 +37,7 @@ interface Surroundings {
   nowMs(): number;
   sleep(ms: number): Promise<void>;
   anyServer(): Address;
-  redirectTarget(answer: Answer & { readonly kind: 'redirect' }): Address;
+  redirectTarget(answer: ReplyOrLoss & { readonly kind: 'redirect' }): Address;
   connect(server: Address): Promise<Connection>;
   drop(connection: Connection): void;
 }

@@ -1,5 +1,5 @@
 import { showReply } from './reply.ts';
-import type { Answer } from './tcp-connection.ts';
+import type { ReplyOrLoss } from './tcp-connection.ts';
 
 /** The system under test broke a rule. The message states the request, the expected reply and the actual reply. */
 export class CheckFailure extends Error {
@@ -20,13 +20,13 @@ export type Expected =
   'ok' | 'deleted' | 'closed' | 'malformed' | 'not-found' | 'version' | { readonly value: Buffer | string };
 
 /** Throws a `CheckFailure` unless the answer is one of those expected. */
-export function expectAnswer(asked: string, answer: Answer, ...expected: readonly Expected[]): void {
+export function expectAnswer(asked: string, answer: ReplyOrLoss, ...expected: readonly Expected[]): void {
   if (expected.some((each) => fits(answer, each))) return;
   const wanted = expected.map(describe).join(' or ');
   throw new CheckFailure(`${asked}: expected ${wanted}, got ${showReply(answer)}`);
 }
 
-function fits(answer: Answer, expected: Expected): boolean {
+function fits(answer: ReplyOrLoss, expected: Expected): boolean {
   if (typeof expected === 'object') {
     if (answer.kind !== 'value' && answer.kind !== 'meta') return false;
     return answer.value.equals(bytesOf(expected.value));

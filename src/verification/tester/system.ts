@@ -5,7 +5,7 @@ import { Client } from './client.ts';
 import { CheckFailure, expectThat, Inapplicable } from './failure.ts';
 import { showReply } from './reply.ts';
 import { getRequest } from './request.ts';
-import { Connection, Unreachable, type Address, type Answer } from './tcp-connection.ts';
+import { Connection, Unreachable, type Address, type ReplyOrLoss } from './tcp-connection.ts';
 
 export interface Server extends Address {
   /** The configured ID, which redirects refer to. */
@@ -151,7 +151,11 @@ export class System {
   }
 
   /** Sends one request on a new connection and returns this server's response, without following redirects. */
-  async ask(server: Address, request: Buffer | string, timeoutMs = this.options.patienceMs): Promise<Answer> {
+  async ask(
+    server: Address,
+    request: Buffer | string,
+    timeoutMs = this.options.patienceMs,
+  ): Promise<ReplyOrLoss> {
     const connection = await this.connect(server);
     void connection.send(request);
     const answer = await connection.answer(timeoutMs);
@@ -181,7 +185,7 @@ export class System {
   }
 
   /** The server that a redirect names. */
-  redirectTarget(answer: Answer & { readonly kind: 'redirect' }): Server {
+  redirectTarget(answer: ReplyOrLoss & { readonly kind: 'redirect' }): Server {
     const server = this.servers.find((server) =>
       'id' in answer
         ? server.id === answer.id
@@ -208,7 +212,7 @@ export class System {
   }
 
   /** Like `ask`, but returns null if the server is unreachable. */
-  async tryAsk(server: Address, request: Buffer | string, timeoutMs = 2_000): Promise<Answer | null> {
+  async tryAsk(server: Address, request: Buffer | string, timeoutMs = 2_000): Promise<ReplyOrLoss | null> {
     try {
       return await this.ask(server, request, timeoutMs);
     } catch (error) {
@@ -221,8 +225,8 @@ export class System {
   async ready(): Promise<void> {
     const request = getRequest(`${this.options.keyPrefix}-nothing`);
     const servers = this.upServers;
-    let answers: (Answer | null)[] = [];
-    const serves = (answer: Answer | null): boolean =>
+    let answers: (ReplyOrLoss | null)[] = [];
+    const serves = (answer: ReplyOrLoss | null): boolean =>
       answer?.kind === 'error' && answer.error === 'not-found';
     const whatIsMissing = (): string => {
       const states = servers.map(({ id }, at) => `server ${id}: ${showState(answers[at] ?? null)}`);
@@ -238,7 +242,7 @@ export class System {
 }
 
 /** Describes how a server responded to a get of a missing key. */
-function showState(answer: Answer | null): string {
+function showState(answer: ReplyOrLoss | null): string {
   if (answer === null) return 'does not accept connections';
   if (answer.kind === 'silence') return 'does not reply';
   if (answer.kind === 'closed') return 'closes the connection';

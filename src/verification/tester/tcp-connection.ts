@@ -7,7 +7,7 @@ import type { TextDialect } from '../../server/protocols/text/wire/text-dialects
 import { ReplyReader, type Reply } from './reply.ts';
 
 /** A reply, a timeout (`silence`), or a closed connection. */
-export type Answer = Reply | { readonly kind: 'silence' } | { readonly kind: 'closed' };
+export type ReplyOrLoss = Reply | { readonly kind: 'silence' } | { readonly kind: 'closed' };
 
 export interface Address {
   readonly host: string;
@@ -99,12 +99,12 @@ export class Connection {
   }
 
   /** Returns the next reply, or `silence` if none arrives within `timeoutMs`. */
-  answer(timeoutMs: number): Promise<Answer> {
+  answer(timeoutMs: number): Promise<ReplyOrLoss> {
     const reply = this.#replies.shift();
     if (reply !== undefined) return Promise.resolve(reply);
     if (this.#closed) return Promise.resolve({ kind: 'closed' });
     return new Promise((resolve) => {
-      const settle = (answer: Answer): void => {
+      const settle = (answer: ReplyOrLoss): void => {
         this.#wake = () => undefined;
         patience.cancel();
         resolve(answer);

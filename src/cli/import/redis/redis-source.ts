@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { Redis, type RedisOptions } from 'ioredis';
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { ReplyError, type Answer, type Send } from '../../../base/collections/commands.ts';
+import { ReplyError, type RedisReply, type Send } from '../../../base/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
 import { readPem } from '../../../base/input/files.ts';
@@ -46,9 +46,9 @@ function pemOf(file: string | undefined): Buffer | undefined {
   }
 }
 
-function answerOf(reply: unknown): Answer {
+function answerOf(reply: unknown): RedisReply {
   if (Buffer.isBuffer(reply)) return reply.toString('latin1');
-  return Array.isArray(reply) ? reply.map(answerOf) : (reply as Answer);
+  return Array.isArray(reply) ? reply.map(answerOf) : (reply as RedisReply);
 }
 
 const isReplyError = (error: unknown): error is Error =>

@@ -104,14 +104,18 @@ export const encode = (value: Opened | Listen | Listening | LogLine | HttpHead):
   Buffer.from(JSON.stringify(value));
 export const decode = (payload: Buffer): unknown => JSON.parse(payload.toString());
 
-interface Answer {
+interface RelayedResponse {
   readonly status: number;
   readonly fields: OutgoingHttpHeaders;
   readonly body: Uint8Array;
 }
 
 /** Encodes a response as one JSON line with the status and headers, followed by the body. */
-export function encodeAnswer({ status, fields, body }: Omit<Answer, 'body'> & Partial<Answer>): Buffer {
+export function encodeAnswer({
+  status,
+  fields,
+  body,
+}: Omit<RelayedResponse, 'body'> & Partial<RelayedResponse>): Buffer {
   const line = `${JSON.stringify([status, fields])}\n`;
   const payload = Buffer.allocUnsafe(Buffer.byteLength(line) + (body?.length ?? 0));
   const lineBytes = payload.write(line);
@@ -119,7 +123,7 @@ export function encodeAnswer({ status, fields, body }: Omit<Answer, 'body'> & Pa
   return payload;
 }
 
-export function decodeAnswer(payload: Buffer): Answer {
+export function decodeAnswer(payload: Buffer): RelayedResponse {
   const lineEnd = payload.indexOf(0x0a);
   const [status, fields] = JSON.parse(payload.toString('utf8', 0, lineEnd)) as [number, OutgoingHttpHeaders];
   return { status, fields, body: payload.subarray(lineEnd + 1) };

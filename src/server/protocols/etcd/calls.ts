@@ -44,7 +44,7 @@ export interface Receiver<Request> {
   onCapacity(): void;
 }
 
-export type Answer<M> =
+export type MethodHandler<M> =
   M extends Unary<infer Request, infer Response>
     ? (request: Request, call: Call<Response>) => void
     : M extends Streaming<infer Request, infer Response>
@@ -53,7 +53,7 @@ export type Answer<M> =
 
 /** The handlers for the methods of a service. Omitted methods are unimplemented. */
 export type Answers<Name extends ServiceName> = {
-  readonly [Method in keyof Services[Name]]?: Answer<Services[Name][Method]>;
+  readonly [Method in keyof Services[Name]]?: MethodHandler<Services[Name][Method]>;
 };
 
 export type AllAnswers = { readonly [Name in ServiceName]?: Answers<Name> };

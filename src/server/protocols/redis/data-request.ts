@@ -1,7 +1,7 @@
 import type { Timer } from '../../../base/clock.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
-import type { Answer } from './redis-client.ts';
+import type { ResultOrTask } from './redis-client.ts';
 
 /** A blocking command that has found nothing yet. It is the first step of its connection. */
 export interface Wait extends Waiter {
@@ -24,7 +24,7 @@ export class DataRequest {
   readonly isRead: boolean;
   mayBlock = false;
   /** Turns the state machine's encoded reply into the client's, if they differ. */
-  finish: ((reply: string) => Answer) | null = null;
+  finish: ((reply: string) => ResultOrTask) | null = null;
 
   constructor(request: RedisRequest, bytes: number, isRead: boolean) {
     this.request = request;

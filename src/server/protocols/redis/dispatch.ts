@@ -19,7 +19,7 @@ import { subscribeCommands } from './commands/subscribe.ts';
 import { DataRequest } from './data-request.ts';
 import {
   NO_LOGIN,
-  type Answer,
+  type ResultOrTask,
   type PortCommand,
   type RedisClient,
   type Result,
@@ -30,7 +30,7 @@ import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
 import { describeRedis } from '../../service/kv-service.ts';
 
 /** An encoded reply, a request for the state machine, or a port command that runs once all earlier steps have completed. */
-export type Step = string | DataRequest | (() => Answer);
+export type Step = string | DataRequest | (() => ResultOrTask);
 
 type Args = readonly string[];
 
@@ -210,7 +210,7 @@ function logExcess(client: RedisClient, request: RedisRequest, bytes: number): s
   return encodeReply(refusal, client.resp);
 }
 
-function watch(client: RedisClient, [, ...names]: Args): Answer {
+function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
   if (client.transaction !== null) return error('ERR WATCH inside MULTI is not allowed');
   const keys = [...new Set(names)]
     .map((name) => databasePrefix(client.db) + name)

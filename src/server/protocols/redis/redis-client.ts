@@ -53,7 +53,7 @@ export interface RedisSetup extends Pick<
 }
 
 /** A reply, or a function that starts asynchronous work and calls back once, through the connection's guard. */
-export type Answer = Result | ((done: (result: Result) => void) => void);
+export type ResultOrTask = Result | ((done: (result: Result) => void) => void);
 export type Result = Reply | Encoded | KvraftError;
 
 /** A command that the port executes itself, after all earlier commands of the connection have completed. */
@@ -70,7 +70,7 @@ export interface PortCommand {
   readonly inMulti?: 'runs' | 'refused';
   /** A RESP2 client can send the command while it has subscriptions. */
   readonly whileSubscribed?: true;
-  run(client: RedisClient, args: readonly string[]): Answer;
+  run(client: RedisClient, args: readonly string[]): ResultOrTask;
 }
 
 /** The commands after MULTI. */
@@ -152,7 +152,7 @@ export class RedisClient {
   }
 
   /** Builds a reply behind a read barrier. */
-  read(reply: (view: ReadView) => Reply): Answer {
+  read(reply: (view: ReadView) => Reply): ResultOrTask {
     return (done) =>
       this.setup.service.read(this.principal, this.deadlineMs, (outcome) => done(readWith(outcome, reply)));
   }

@@ -22,7 +22,7 @@ import { describeClient } from './commands/connection.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { DataRequest, type Wait } from './data-request.ts';
 import { plan, type Step } from './dispatch.ts';
-import { readWith, RedisClient, type Answer, type RedisSetup, type Result } from './redis-client.ts';
+import { readWith, RedisClient, type ResultOrTask, type RedisSetup, type Result } from './redis-client.ts';
 import { RespParser } from './wire/resp-parser.ts';
 import { error, Confirmations, RespOutput } from './wire/resp-replies.ts';
 
@@ -325,7 +325,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   /** Completes the next step, now or later. */
-  #complete(answer: Answer): void {
+  #complete(answer: ResultOrTask): void {
     if (typeof answer !== 'function')
       return this.#answer(this.#state.encode(answer), answer instanceof Confirmations);
     this.#isBusy = true;

@@ -1,4 +1,4 @@
-import type { Answer, ClientRoute } from '../scenarios/client-route.ts';
+import type { ClientOutcome, ClientRoute } from '../scenarios/client-route.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Action } from './actions.ts';
@@ -95,4 +95,4 @@ export class Operator {
 
 const QUICK_SYNC_MS = 0.5;
 /** Responses are ignored here. Observers of the client transport see them. */
-const ignore = (_answer: Answer): void => undefined;
+const ignore = (_answer: ClientOutcome): void => undefined;

@@ -1,6 +1,6 @@
 import { SimFailure } from '../failure.ts';
 import type { Invocation, OperationResult } from '../../linearizability/index.ts';
-import type { Answer } from './client-route.ts';
+import type { ClientOutcome } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 
 export interface AppendersOptions<Server> {
@@ -23,7 +23,7 @@ interface Requests<Server> {
     client: string,
     servers: readonly Server[],
     invocation: Invocation,
-    done: (answer: Answer) => void,
+    done: (answer: ClientOutcome) => void,
   ): void;
 }
 

@@ -10,11 +10,11 @@ export interface Request<Server> {
 }
 
 /** The outcome of a request as its client sees it. */
-export type Answer =
+export type ClientOutcome =
   | { readonly ok: true; readonly result: OperationResult }
   | { readonly ok: false; readonly outcome: Outcome; readonly code: string };
 
 /** Carries requests from clients to servers, and responses back. `done` is called exactly once. */
 export interface ClientRoute<Server> {
-  ask(request: Request<Server>, done: (answer: Answer) => void): void;
+  ask(request: Request<Server>, done: (answer: ClientOutcome) => void): void;
 }

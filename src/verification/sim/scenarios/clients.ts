@@ -9,7 +9,7 @@ import {
 } from '../../linearizability/index.ts';
 import { SimFailure } from '../failure.ts';
 import { Appenders, type AppendersOptions } from './appenders.ts';
-import type { Answer, ClientRoute } from './client-route.ts';
+import type { ClientOutcome, ClientRoute } from './client-route.ts';
 import { SessionRoute } from './session-route.ts';
 
 const CHECK_STEPS_MAX = 5_000_000;
@@ -46,11 +46,11 @@ export class Clients<Server extends StageServer = StageServer> {
   }
 
   /** Sends one request and waits for its outcome. */
-  call(client: string, server: Server, invocation: Invocation, model: ModelName = 'append'): Answer {
-    let answer: Answer | null = null;
+  call(client: string, server: Server, invocation: Invocation, model: ModelName = 'append'): ClientOutcome {
+    let answer: ClientOutcome | null = null;
     this.send(client, server, invocation, (given) => (answer = given), model);
     this.#stage.until(`the ${invocation.kind} by ${client} completes`, () => answer !== null);
-    return answer as unknown as Answer;
+    return answer as unknown as ClientOutcome;
   }
 
   /** Like `call`, but fails the scenario unless the request succeeds. */
@@ -65,7 +65,7 @@ export class Clients<Server extends StageServer = StageServer> {
     client: string,
     server: Server,
     invocation: Invocation,
-    done: (answer: Answer) => void,
+    done: (answer: ClientOutcome) => void,
     model: ModelName = 'append',
   ): void {
     this.sendToAny(client, [server], invocation, done, model);
@@ -76,7 +76,7 @@ export class Clients<Server extends StageServer = StageServer> {
     client: string,
     servers: readonly Server[],
     invocation: Invocation,
-    done: (answer: Answer) => void,
+    done: (answer: ClientOutcome) => void,
     model: ModelName = 'append',
   ): void {
     const recorded = this.#recorder(model).call(client, invocation);

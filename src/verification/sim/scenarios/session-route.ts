@@ -1,7 +1,7 @@
 import type { Prng } from '../../../base/prng.ts';
 import type { WriteOutcome, WriteResult } from '../../../server/service/kv-service.ts';
 import { readResult, writeOp, writeResult } from '../workload.ts';
-import type { Answer, ClientRoute, Request } from './client-route.ts';
+import type { ClientOutcome, ClientRoute, Request } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 
 type Stage<Server> = Pick<ClientStage<Server>, 'world' | 'scheduler' | 'prng' | 'servers'>;
@@ -17,11 +17,11 @@ export class SessionRoute<Server extends StageServer> implements ClientRoute<Ser
     this.#delayMs = delayMs;
   }
 
-  ask(request: Request<Server>, done: (answer: Answer) => void): void {
+  ask(request: Request<Server>, done: (answer: ClientOutcome) => void): void {
     const { scheduler, world } = this.#stage;
     const server = this.#pick(request.servers);
     let isOver = false;
-    const finish = (answer: Answer): void => {
+    const finish = (answer: ClientOutcome): void => {
       if (isOver) return;
       isOver = true;
       forget();
@@ -29,7 +29,8 @@ export class SessionRoute<Server extends StageServer> implements ClientRoute<Ser
       done(answer);
     };
     const lose = (code: string): void => finish({ ok: false, outcome: 'unknown', code });
-    const reply = (answer: Answer): void => void scheduler.schedule(this.#delayMs(), () => finish(answer));
+    const reply = (answer: ClientOutcome): void =>
+      void scheduler.schedule(this.#delayMs(), () => finish(answer));
     let forget: () => unknown = () => undefined;
     const timer = scheduler.schedule(world.clientTimeoutMs, () => lose('NO_ANSWER'));
     scheduler.schedule(this.#delayMs(), () => {
@@ -40,7 +41,11 @@ export class SessionRoute<Server extends StageServer> implements ClientRoute<Ser
     });
   }
 
-  #execute(server: Server, { invocation, model }: Request<Server>, done: (answer: Answer) => unknown): void {
+  #execute(
+    server: Server,
+    { invocation, model }: Request<Server>,
+    done: (answer: ClientOutcome) => unknown,
+  ): void {
     const { service, process } = server;
     if (service === null || process === null) return;
     const deadlineMs = process.clock.monotonicMs() + this.#stage.world.requestTimeoutMs;

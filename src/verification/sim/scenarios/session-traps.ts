@@ -1,5 +1,5 @@
 import type { SimServer } from '../sim-server.ts';
-import type { Answer } from './client-route.ts';
+import type { ClientOutcome } from './client-route.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
 import { TypedRoute } from './typed-route.ts';
@@ -81,7 +81,7 @@ function cutOffClient(stage: Stage): void {
   clients.mustCall('c', asked, { kind: 'append', key: 'k', value: 'first;' });
   const release = stage.hold((_message, _from, to) => to === asked.id);
   const before = stage.cluster.commitIndex;
-  const answers: Answer[] = [];
+  const answers: ClientOutcome[] = [];
   clients.send('c', asked, { kind: 'append', key: 'k', value: 'second;' }, (answer) => answers.push(answer));
   stage.until('the write is committed', () => stage.cluster.commitIndex > before);
   asked.crash();
@@ -108,7 +108,7 @@ function cutOffClient(stage: Stage): void {
  * leader have their state from a snapshot, so only the snapshot's sessions show that the request was
  * executed. If the forwarding server's session has expired by then, the outcome is unknown.
  */
-function retriedAfterSnapshot(stage: Stage): Answer {
+function retriedAfterSnapshot(stage: Stage): ClientOutcome {
   const { clients } = stage;
   const old = stage.leader();
   const [asked, rebuilt] = stage.others(old) as [SimServer, SimServer];
@@ -116,7 +116,7 @@ function retriedAfterSnapshot(stage: Stage): Answer {
   stage.run(100);
   const release = stage.hold((_message, _from, to) => to === asked.id);
   const before = stage.cluster.commitIndex;
-  const answers: Answer[] = [];
+  const answers: ClientOutcome[] = [];
   const second = { kind: 'append', key: 'k', value: 'second;' } as const;
   clients.send('c', asked, second, (answer) => answers.push(answer));
   stage.until('the write is committed', () => stage.cluster.commitIndex > before);
@@ -138,7 +138,7 @@ function retriedAfterSnapshot(stage: Stage): Answer {
   stage.expect(isCut(asked), 'the forwarding server restored a snapshot');
   const { value } = clients.mustCall('c', rebuilt, { kind: 'get', key: 'k' });
   stage.expect(value === 'first;second;', 'every append was executed once');
-  return answers[0] as Answer;
+  return answers[0] as ClientOutcome;
 }
 
 /** Scenarios with retried requests. */

@@ -1,7 +1,7 @@
 import { SimFailure } from '../failure.ts';
 import type { SimServer } from '../sim-server.ts';
 import { appendBy, getBy, type TypedClient } from '../typed-client.ts';
-import type { Answer, ClientRoute, Request } from './client-route.ts';
+import type { ClientOutcome, ClientRoute, Request } from './client-route.ts';
 import type { Stage } from './stage.ts';
 import { TypedClients } from './typed-clients.ts';
 
@@ -19,12 +19,15 @@ export class TypedRoute implements ClientRoute<SimServer> {
     this.#clients = new TypedClients(stage);
   }
 
-  ask({ client: name, servers, invocation }: Request<SimServer>, done: (answer: Answer) => void): void {
+  ask(
+    { client: name, servers, invocation }: Request<SimServer>,
+    done: (answer: ClientOutcome) => void,
+  ): void {
     const { core, process } = this.#client(name, servers);
     const insists = servers.length > 1;
     const { requestTimeoutMs } = this.#stage.world;
     const { key, kind, value = '' } = invocation;
-    const answered = (answer: Answer): void => {
+    const answered = (answer: ClientOutcome): void => {
       if (insists && !answer.ok) throw new SimFailure(`${kind} by ${name} failed: ${answer.code}`);
       done(answer);
     };

@@ -3,7 +3,7 @@ import { expectThat } from '../failure.ts';
 import { showReply } from '../reply.ts';
 import { getRequest, setRequest } from '../request.ts';
 import type { Server, System } from '../system.ts';
-import type { Answer } from '../tcp-connection.ts';
+import type { ReplyOrLoss } from '../tcp-connection.ts';
 import { expectLinearizable, Workload } from './history.ts';
 
 const revealsLeader = (system: System): boolean => system.dialect.redirect !== null;
@@ -38,7 +38,7 @@ async function leaderAndOthers(system: System, count: number): Promise<Server[]>
 }
 
 /** True for a reply that requires a quorum. */
-const isSuccess = (answer: Answer | null): boolean =>
+const isSuccess = (answer: ReplyOrLoss | null): boolean =>
   answer !== null && ['ok', 'value', 'meta', 'deleted'].includes(answer.kind);
 
 /** Sends requests to the running servers and checks that none succeeds within `silenceMs`. */

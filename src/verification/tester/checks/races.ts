@@ -2,7 +2,7 @@ import type { Check } from '../check.ts';
 import { expectThat } from '../failure.ts';
 import { casRequest, getRequest, setRequest } from '../request.ts';
 import type { System } from '../system.ts';
-import type { Answer, Connection } from '../tcp-connection.ts';
+import type { ReplyOrLoss, Connection } from '../tcp-connection.ts';
 
 const clientsCount = 10;
 
@@ -21,12 +21,12 @@ async function race(
   system: System,
   connections: readonly Connection[],
   request: (contestant: number) => Buffer,
-): Promise<Answer[]> {
+): Promise<ReplyOrLoss[]> {
   for (const [at, connection] of connections.entries()) void connection.send(request(at));
   return Promise.all(connections.map((connection) => connection.answer(system.options.patienceMs)));
 }
 
-function expectOneWinner(what: string, answers: readonly Answer[]): number {
+function expectOneWinner(what: string, answers: readonly ReplyOrLoss[]): number {
   const winners = answers.flatMap(({ kind }, at) => (kind === 'ok' ? [at] : []));
   const losers = answers.filter((answer) => answer.kind === 'error' && answer.error === 'version');
   expectThat(winners.length === 1, `${what}: ${winners.length} of ${answers.length} clients received OK`);

@@ -2,14 +2,14 @@ import {
   fromJson,
   ReplyError,
   toJson,
-  type Answer,
-  type JsonAnswer,
+  type RedisReply,
+  type JsonRedisReply,
   type JsonBytes,
   type Send,
 } from '../../../base/collections/commands.ts';
 import { callJson } from './request.ts';
 
-function answerOf(json: JsonAnswer): Answer {
+function answerOf(json: JsonRedisReply): RedisReply {
   if (json === null || typeof json === 'number') return json;
   if (Array.isArray(json)) return json.map(answerOf);
   return typeof json === 'object' && 'error' in json
@@ -22,7 +22,7 @@ export const sendRedis =
   ({ signal, ifVersion }: { readonly signal?: AbortSignal; readonly ifVersion?: number | undefined }): Send =>
   async (db, commands) => {
     const json = { db, commands: commands.map((args) => args.map(toJson)), ifVersion };
-    const { replies } = await callJson<{ readonly replies: JsonAnswer[] }>('POST', 'v1/redis', {
+    const { replies } = await callJson<{ readonly replies: JsonRedisReply[] }>('POST', 'v1/redis', {
       json,
       signal,
     });

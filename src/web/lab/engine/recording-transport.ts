@@ -1,5 +1,9 @@
 import type { Prng } from '../../../base/prng.ts';
-import type { Answer, ClientRoute, Request } from '../../../verification/sim/scenarios/client-route.ts';
+import type {
+  ClientOutcome,
+  ClientRoute,
+  Request,
+} from '../../../verification/sim/scenarios/client-route.ts';
 import type { Stage } from '../../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { Change } from '../changes.ts';
@@ -18,7 +22,7 @@ export class RecordingTransport implements ClientRoute<SimServer> {
     this.#prng = prng;
   }
 
-  ask(request: Request<SimServer>, done: (answer: Answer) => void): void {
+  ask(request: Request<SimServer>, done: (answer: ClientOutcome) => void): void {
     const { client, servers, invocation } = request;
     // Pick the server here, as the wrapped transport would, so that the choice can be recorded.
     const server = servers[servers.length === 1 ? 0 : this.#prng.below(servers.length)] as SimServer;

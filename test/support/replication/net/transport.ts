@@ -79,8 +79,8 @@ export async function until(condition: () => boolean): Promise<void> {
  */
 export function holdLookups(t: TestContext): ((address: string) => void)[] {
   const lookups: ((address: string) => void)[] = [];
-  type Answer = (error: null, addresses: LookupAddress[]) => void;
-  t.mock.method(dns, 'lookup', (_name: string, _options: object, answer: Answer) => {
+  type LookupCallback = (error: null, addresses: LookupAddress[]) => void;
+  t.mock.method(dns, 'lookup', (_name: string, _options: object, answer: LookupCallback) => {
     lookups.push((address) => answer(null, [{ address, family: 4 }]));
   });
   return lookups;

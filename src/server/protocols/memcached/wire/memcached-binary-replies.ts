@@ -8,7 +8,7 @@ import {
 import { ReplyBuffer } from '../../../../api/wire/reply-buffer.ts';
 
 /** The fields of a reply that are not copied from its request. Absent ones are empty or 0. */
-interface Answer {
+interface ReplyFields {
   readonly status?: BinaryStatus;
   /** The key's version after the request. */
   readonly version?: number;
@@ -23,7 +23,7 @@ const nothing = new Uint8Array(0);
 
 /** The replies of memcached's binary protocol. */
 export class BinaryReplies extends ReplyBuffer {
-  answer({ opcode, opaque }: BinaryHead, answer: Answer): void {
+  answer({ opcode, opaque }: BinaryHead, answer: ReplyFields): void {
     const { status = binaryStatus.ok, version = 0, flags, key = '', value = nothing } = answer;
     const extrasBytes = flags === undefined ? 0 : FLAGS_BYTES;
     const bodyBytes = extrasBytes + key.length + value.length;

@@ -5,7 +5,7 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
-import { REDIS_VERSION, type Answer, type PortCommand, type RedisClient } from '../redis-client.ts';
+import { REDIS_VERSION, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER, SYNTAX_ERROR, verbatim } from '../wire/resp-replies.ts';
 import { unsubscribeAll } from './subscribe.ts';
 
@@ -33,7 +33,7 @@ function invalidName(what: string, name: string): RedisError | null {
 }
 
 /** Authenticates the client and replies with `succeed`. As in Redis, a failure keeps the earlier login. */
-function logIn(client: RedisClient, user: string | null, secret: string, succeed: () => Reply): Answer {
+function logIn(client: RedisClient, user: string | null, secret: string, succeed: () => Reply): ResultOrTask {
   const { principal, setup } = client;
   const { gate } = setup.service;
   const name = decodeUtf8(user ?? DEFAULT_USER);
@@ -55,12 +55,12 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
     );
 }
 
-function auth(client: RedisClient, [, first = '', second, ...more]: readonly string[]): Answer {
+function auth(client: RedisClient, [, first = '', second, ...more]: readonly string[]): ResultOrTask {
   if (more.length > 0) return SYNTAX_ERROR;
   return logIn(client, second === undefined ? null : first, second ?? first, () => OK);
 }
 
-function hello(client: RedisClient, args: readonly string[]): Answer {
+function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
   const resp = args[1] === undefined ? client.resp : parseInteger(args[1]);
   if (resp === null) return error('ERR Protocol version is not an integer or out of range');
   if (resp !== 2 && resp !== 3) return error('NOPROTO unsupported protocol version');
@@ -87,7 +87,7 @@ function hello(client: RedisClient, args: readonly string[]): Answer {
   return client.principal.isAuthenticated ? greet() : HELLO_WITHOUT_LOGIN;
 }
 
-function reset(client: RedisClient): Answer {
+function reset(client: RedisClient): ResultOrTask {
   Object.assign(client, { transaction: null, db: 0, resp: 2, name: '', mutedCommands: 0 });
   client.unwatch();
   return (done) =>
@@ -100,7 +100,7 @@ function reset(client: RedisClient): Answer {
     });
 }
 
-function quit(client: RedisClient): Answer {
+function quit(client: RedisClient): ResultOrTask {
   client.isQuitting = true;
   return OK;
 }
@@ -137,7 +137,7 @@ function onClients(
   action: ClientsRequest['action'],
   filters: Filters,
   reply: (lines: readonly string[]) => Reply,
-): Answer {
+): ResultOrTask {
   const isAdministrator = principal.enforcedPermissions?.mayAll('manage') !== false;
   const user = isAdministrator ? filters.user : principal.user;
   if ((filters.user ?? user) !== user) return reply([]);
@@ -150,7 +150,7 @@ function onClients(
 const isClientType = (type: string): boolean => /^(normal|pubsub|master|replica|slave)$/i.test(type);
 const unknownType = (type: string): Reply => error(`ERR Unknown client type '${type}'`);
 
-function listClients(client: RedisClient, [, , option = '', ...values]: readonly string[]): Answer {
+function listClients(client: RedisClient, [, , option = '', ...values]: readonly string[]): ResultOrTask {
   const [type = ''] = values;
   let filters: Filters = {};
   if (option.toLowerCase() === 'type' && values.length === 1) {
@@ -169,7 +169,7 @@ function parseId(text: string): number {
   return Math.abs(id) > Number.MAX_SAFE_INTEGER ? 0 : id;
 }
 
-function killClients(client: RedisClient, args: readonly string[]): Answer {
+function killClients(client: RedisClient, args: readonly string[]): ResultOrTask {
   const isOldForm = args.length === 3;
   let filters: Filters = isOldForm ? { address: args[2] } : { exceptId: client.id };
   for (let at = 2; at < args.length && !isOldForm; at += 2) {
@@ -204,7 +204,7 @@ function killClients(client: RedisClient, args: readonly string[]): Answer {
 function unblockClient(
   client: RedisClient,
   [, , id = '', reason = 'timeout', ...more]: readonly string[],
-): Answer {
+): ResultOrTask {
   if (more.length > 0) return SYNTAX_ERROR;
   if (!/^(timeout|error)$/i.test(reason))
     return error('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
@@ -213,13 +213,13 @@ function unblockClient(
   return onClients(client, action, { ids: [parseId(id)] }, (lines) => lines.length);
 }
 
-function setName(client: RedisClient, [, , name = '']: readonly string[]): Answer {
+function setName(client: RedisClient, [, , name = '']: readonly string[]): ResultOrTask {
   const invalid = invalidName('Client names', name);
   if (invalid === null) client.name = name;
   return invalid ?? OK;
 }
 
-function setInfo(client: RedisClient, [, , attribute = '', value = '']: readonly string[]): Answer {
+function setInfo(client: RedisClient, [, , attribute = '', value = '']: readonly string[]): ResultOrTask {
   if (!/^lib-(name|ver)$/i.test(attribute)) return error(`ERR Unrecognized option '${attribute}'`);
   const invalid = invalidName(attribute, value);
   if (invalid === null)
@@ -227,7 +227,7 @@ function setInfo(client: RedisClient, [, , attribute = '', value = '']: readonly
   return invalid ?? OK;
 }
 
-function setReplyMode(client: RedisClient, [, , mode = '']: readonly string[]): Answer {
+function setReplyMode(client: RedisClient, [, , mode = '']: readonly string[]): ResultOrTask {
   if (!/^(on|off|skip)$/i.test(mode)) return SYNTAX_ERROR;
   if (mode.toLowerCase() === 'on') client.mutedCommands = 0;
   else client.mutedCommands = mode.toLowerCase() === 'off' ? Infinity : Math.max(2, client.mutedCommands);
@@ -235,7 +235,7 @@ function setReplyMode(client: RedisClient, [, , mode = '']: readonly string[]): 
 }
 
 /** For settings that hold either way, because kvraft evicts nothing and keeps no access times. */
-const onOrOff = (_client: RedisClient, [, , mode = '']: readonly string[]): Answer =>
+const onOrOff = (_client: RedisClient, [, , mode = '']: readonly string[]): ResultOrTask =>
   /^(on|off)$/i.test(mode) ? OK : SYNTAX_ERROR;
 
 export const connectionCommands: readonly PortCommand[] = [

@@ -7,7 +7,7 @@ import type { Timer } from '../../../../base/clock.ts';
 import { CHANNEL } from '../../../../state/redis/pubsub.ts';
 import { map, NULL_ARRAY, type Reply } from '../../../../api/redis/reply.ts';
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
-import type { Answer, PortCommand, RedisAddress, RedisClient, RedisSetup } from '../redis-client.ts';
+import type { ResultOrTask, PortCommand, RedisAddress, RedisClient, RedisSetup } from '../redis-client.ts';
 import { error } from '../wire/resp-replies.ts';
 
 const CHECK_EVERY_MS = 500;
@@ -40,7 +40,7 @@ function describeMaster(client: RedisClient): Reply {
 const describeSentinels = (client: RedisClient): Reply =>
   client.setup.cluster.others().map((server) => describe(server, runIdOf(server), { flags: 'sentinel' }));
 
-function masterAddress({ setup }: RedisClient, [, , name]: readonly string[]): Answer {
+function masterAddress({ setup }: RedisClient, [, , name]: readonly string[]): ResultOrTask {
   const { host, port } = masterOf(setup);
   return name === setup.cluster.masterName ? [host, String(port)] : NULL_ARRAY;
 }

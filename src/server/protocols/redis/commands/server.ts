@@ -8,7 +8,7 @@ import { DATABASES } from '../../../../api/redis/request.ts';
 import type { CommandStatistics, ReadView } from '../../../service/kv-service.ts';
 import {
   REDIS_VERSION,
-  type Answer,
+  type ResultOrTask,
   type PortCommand,
   type RedisClient,
   type Result,
@@ -96,7 +96,7 @@ function databaseSizes(view: ReadView): Fields {
 }
 
 /** INFO uses the local state, so that it also answers during an election. */
-function info(client: RedisClient, args: readonly string[]): Answer {
+function info(client: RedisClient, args: readonly string[]): ResultOrTask {
   const { setup, principal } = client;
   const wanted = new Set(args.length === 1 ? ['default'] : args.slice(1).map((name) => name.toLowerCase()));
   const isWanted = (name: string): boolean =>
@@ -136,7 +136,7 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
 const TUNING =
   /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|slowlog-|latency-|sanitize-dump-payload$)/;
 
-function getParameters(client: RedisClient, args: readonly string[]): Answer {
+function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
     const settings = Object.entries(client.setup.service.store.settings).map(
@@ -152,7 +152,7 @@ function getParameters(client: RedisClient, args: readonly string[]): Answer {
   });
 }
 
-function setParameters(client: RedisClient, args: readonly string[]): Answer {
+function setParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
   const fixed = fixedParameters(client);
   let events: string | null = null;
@@ -200,7 +200,7 @@ function configure(
   client: RedisClient,
   action: string,
   change: (done: (result: Result) => void) => void,
-): Answer {
+): ResultOrTask {
   const { setup, principal, deadlineMs } = client;
   return (done) =>
     setup.service.authorize(principal, { type: 'admin', action }, deadlineMs, (denial) =>
@@ -208,7 +208,7 @@ function configure(
     );
 }
 
-const resetStatistics = (client: RedisClient): Answer =>
+const resetStatistics = (client: RedisClient): ResultOrTask =>
   configure(client, 'config|resetstat', (done) => {
     client.setup.service.redis.statistics.reset();
     done(OK);

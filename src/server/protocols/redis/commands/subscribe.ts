@@ -14,7 +14,7 @@ import {
 import { encodeReply, type Reply, type RespVersion } from '../../../../api/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
-import type { Answer, PortCommand, RedisClient } from '../redis-client.ts';
+import type { ResultOrTask, PortCommand, RedisClient } from '../redis-client.ts';
 import { Confirmations, error, matching, push } from '../wire/resp-replies.ts';
 
 const KINDS = [CHANNEL, PATTERN, SHARD_CHANNEL] as const;
@@ -58,7 +58,7 @@ function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
     : { type: 'keys', keys: channels.map(channelKey), action: 'subscribe' };
 }
 
-function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[]): Answer {
+function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[]): ResultOrTask {
   const { principal, setup } = client;
   const bytesMax =
     kind === PATTERN ? limits.redisPatternBytesMax : channelBytesMaxAt(setup.service.store.release);
@@ -86,7 +86,7 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
     });
 }
 
-function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly string[]): Answer {
+function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly string[]): ResultOrTask {
   const own = client.topics?.[kind];
   const names = given.length > 0 ? given : [...(own ?? [])];
   const removed: string[] = [];
