@@ -1,7 +1,7 @@
 /** The types of the operations in a batch. Their encodings and traits are in `operations.ts`. */
 import type { AccessChange } from './access-change.ts';
 import type { RedisRequest } from './redis/request.ts';
-import type { Transaction } from './transaction.ts';
+import type { TransactionRequest } from './transaction.ts';
 
 /** Whether a `set` requires the key to be absent or present. */
 export type When = 'always' | 'absent' | 'present';
@@ -201,7 +201,7 @@ export interface AccessOp {
 export interface TransactionOp {
   readonly op: 'transaction';
   /** Null if the encoded transaction was malformed: the result is `not-applied`. */
-  readonly transaction: Transaction | null;
+  readonly transaction: TransactionRequest | null;
 }
 
 /** Runs a Redis command or MULTI block atomically. `RedisExecutor.run` describes the result. */

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Transaction } from './transaction.ts';
+import type { TransactionRequest } from './transaction.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
 import { allOf } from '#test/support/state/txn/transactions.js';
 
 const value = Buffer.from('v');
 const all = { start: 'a', end: null };
 const one = { start: 'a', end: 'a\0' };
-const nothing: Transaction = { conditions: [], ifHeld: [], otherwise: [] };
+const nothing: TransactionRequest = { conditions: [], ifHeld: [], otherwise: [] };
 const bounds = { modifiedMin: 1, modifiedMax: 2, createdMin: 3, createdMax: 4 };
 
 /** Every element of a transaction, with its encoding in the log. */
-const stored: readonly (readonly [Partial<Transaction>, hex: string])[] = [
+const stored: readonly (readonly [Partial<TransactionRequest>, hex: string])[] = [
   [{}, '93909090'],
   [
     {
@@ -78,9 +78,19 @@ test('a truncated or too deeply nested transaction decodes to null', () => {
 });
 
 test('a bigint operand is valid only as a lease name in a transaction of release 3', () => {
-  const isValid = (by: 'lease' | 'created', operand: bigint, more: Partial<Transaction>): boolean[] => {
-    const inner: Transaction = { ...nothing, conditions: [{ range: one, by, relation: 'less', operand }] };
-    const outer: Transaction = { ...nothing, otherwise: [{ step: 'transaction', transaction: inner }] };
+  const isValid = (
+    by: 'lease' | 'created',
+    operand: bigint,
+    more: Partial<TransactionRequest>,
+  ): boolean[] => {
+    const inner: TransactionRequest = {
+      ...nothing,
+      conditions: [{ range: one, by, relation: 'less', operand }],
+    };
+    const outer: TransactionRequest = {
+      ...nothing,
+      otherwise: [{ step: 'transaction', transaction: inner }],
+    };
     return [inner, outer].map((each) => decodeTransaction(encodeTransaction({ ...each, ...more })) !== null);
   };
   assert.deepEqual(isValid('lease', 7n, { omitsLarge: true }), [true, true]);

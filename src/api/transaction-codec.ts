@@ -16,7 +16,7 @@ import {
   type KeyRange,
   type Selection,
   type StepResult,
-  type Transaction,
+  type TransactionRequest,
   type TransactionResult,
   type TransactionStep,
 } from './transaction.ts';
@@ -32,10 +32,10 @@ const wanted = ['all', 'keys', 'count'] as const;
 /** The bound of a range may be one byte longer than any key. */
 const BOUND_BYTES_MAX = limits.keyBytesCeiling + 1;
 
-export const encodeTransaction = (transaction: Transaction): Uint8Array =>
+export const encodeTransaction = (transaction: TransactionRequest): Uint8Array =>
   packr.pack(transaction.omitsLarge ? [...fieldsOf(transaction), true] : fieldsOf(transaction));
 
-const fieldsOf = ({ conditions, ifHeld, otherwise }: Transaction): unknown[] => [
+const fieldsOf = ({ conditions, ifHeld, otherwise }: TransactionRequest): unknown[] => [
   conditions.map(({ range, by, relation, operand }) => [
     ...rangeFields(range),
     ...[comparedBy.indexOf(by), relations.indexOf(relation), operand],
@@ -71,7 +71,7 @@ function stepFields(step: TransactionStep): unknown[] {
 }
 
 /** Returns null if the bytes are not a valid transaction. Its values are views of the bytes. */
-export function decodeTransaction(bytes: Uint8Array): Transaction | null {
+export function decodeTransaction(bytes: Uint8Array): TransactionRequest | null {
   try {
     const fields: unknown = packr.unpack(bytes);
     if (!Array.isArray(fields)) return null;
@@ -86,7 +86,7 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | null {
   }
 }
 
-const comparesLeaseNames = ({ conditions, ifHeld, otherwise }: Transaction): boolean =>
+const comparesLeaseNames = ({ conditions, ifHeld, otherwise }: TransactionRequest): boolean =>
   conditions.some(({ operand }) => typeof operand === 'bigint') ||
   [...ifHeld, ...otherwise].some(
     (step) => step.step === 'transaction' && comparesLeaseNames(step.transaction),
@@ -95,7 +95,7 @@ const comparesLeaseNames = ({ conditions, ifHeld, otherwise }: Transaction): boo
 function parse(
   [conditions, ifHeld, otherwise, ...rest]: readonly unknown[],
   depth: number,
-): Transaction | null {
+): TransactionRequest | null {
   if (depth === 0 || rest.length > 0) return null;
   const parsed = {
     conditions: parseAll(conditions, parseComparison),
@@ -215,7 +215,7 @@ type Found = readonly [Uint8Array, Uint8Array, number, number, number, number];
  * of the bytes.
  */
 export function decodeResult(
-  transaction: Transaction,
+  transaction: TransactionRequest,
   version: number,
   bytes: Uint8Array,
 ): TransactionResult {
@@ -241,7 +241,7 @@ export const withOutcomes = (ops: readonly Op[], stored: readonly OpResult[]): O
   });
 
 function readResult(
-  transaction: Transaction,
+  transaction: TransactionRequest,
   version: number,
   fields: readonly unknown[],
 ): TransactionResult {

@@ -73,12 +73,12 @@ export type TransactionStep =
       readonly withPrevious: boolean;
     }
   | { readonly step: 'delete'; readonly range: KeyRange; readonly withPrevious: boolean }
-  | { readonly step: 'transaction'; readonly transaction: Transaction };
+  | { readonly step: 'transaction'; readonly transaction: TransactionRequest };
 
 /**
  * Runs `ifHeld` or `otherwise`. All conditions, including nested ones, see the keys as they are before any step runs.
  */
-export interface Transaction {
+export interface TransactionRequest {
   /** `ifHeld` runs only if all conditions hold. */
   readonly conditions: readonly Comparison[];
   readonly ifHeld: readonly TransactionStep[];
@@ -130,7 +130,11 @@ export interface Touched {
 }
 
 /** Yields every range that a transaction may access in either branch. */
-export function* touchedBy({ conditions, ifHeld, otherwise }: Transaction): Generator<Touched, undefined> {
+export function* touchedBy({
+  conditions,
+  ifHeld,
+  otherwise,
+}: TransactionRequest): Generator<Touched, undefined> {
   for (const { range } of conditions) yield { right: 'read', range };
   for (const step of [...ifHeld, ...otherwise]) {
     switch (step.step) {

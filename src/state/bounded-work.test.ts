@@ -7,7 +7,7 @@ import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, Client, expire, open, type Opened, run, set } from '#test/support/state/kv.js';
 import type { Op } from '../api/ops.ts';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
-import type { Transaction } from '../api/transaction.ts';
+import type { TransactionRequest } from '../api/transaction.ts';
 
 /** Returns the number of entries that the storage's scans yield during an action. */
 function scannedBy({ storage }: Opened, action: () => void): number {
@@ -28,7 +28,7 @@ function scannedBy({ storage }: Opened, action: () => void): number {
 const puts = (prefix: string, count: number, value = ''): Op[] =>
   Array.from({ length: count }, (_, i) => set(prefix + i, value));
 
-const transaction = (fields: Partial<Transaction>): Op => ({
+const transaction = (fields: Partial<TransactionRequest>): Op => ({
   op: 'transaction',
   transaction: { conditions: [], ifHeld: [], otherwise: [], ...fields },
 });

@@ -1,4 +1,4 @@
-import type { Transaction, TransactionStep } from '#dist/api/transaction.js';
+import type { TransactionRequest, TransactionStep } from '#dist/api/transaction.js';
 import { assert } from '#dist/base/assert.js';
 import type { Prng } from '#dist/base/prng.js';
 import { type AccessChange } from '#dist/api/access-change.js';
@@ -31,7 +31,7 @@ const makeChange = (prng: Prng): AccessChange =>
     { action: 'switch', on: prng.chance(0.5) },
   ]);
 
-function makeTransaction(prng: Prng): Transaction {
+function makeTransaction(prng: Prng): TransactionRequest {
   const key = makeKey(prng);
   const put: TransactionStep = {
     step: 'put',

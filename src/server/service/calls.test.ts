@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
 import { append, set } from '#test/support/state/kv.js';
 import type { Op } from '../../api/ops.ts';
-import { oneKey, type Transaction } from '../../api/transaction.ts';
+import { oneKey, type TransactionRequest } from '../../api/transaction.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import type { WriteOutcome } from './requests.ts';
@@ -12,11 +12,14 @@ const KIB = 1_024;
 const value = Buffer.alloc(100 * KIB);
 const long = 'k'.repeat(1_000);
 const hundred = <T>(item: T): T[] => Array.from({ length: 100 }, () => item);
-const transaction = (parts: Partial<Transaction>): Transaction => ({
+const transaction = (parts: Partial<TransactionRequest>): TransactionRequest => ({
   ...{ conditions: [], ifHeld: [], otherwise: [] },
   ...parts,
 });
-const run = (parts: Partial<Transaction>): Op => ({ op: 'transaction', transaction: transaction(parts) });
+const run = (parts: Partial<TransactionRequest>): Op => ({
+  op: 'transaction',
+  transaction: transaction(parts),
+});
 const put = { step: 'put', key: 'k', value, lease: 0, withPrevious: false } as const;
 
 /** Operations of about 100 KiB. */

@@ -2,7 +2,7 @@ import { KvraftError } from '../../base/errors.ts';
 import { encodeAccessChange } from '../../api/access-change.ts';
 import { leavesNothing, readsBack } from '../../api/operations.ts';
 import { requestBytes } from '../../api/redis/request.ts';
-import type { KeyRange, Transaction } from '../../api/transaction.ts';
+import type { KeyRange, TransactionRequest } from '../../api/transaction.ts';
 import type { Principal } from './access/principal.ts';
 import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
 
@@ -75,7 +75,7 @@ function opBytes(op: WriteOp): number {
 /** The approximate size of a condition or step, apart from its keys and values. */
 const STEP_BYTES = 16;
 
-function transactionBytes({ conditions, ifHeld, otherwise }: Transaction): number {
+function transactionBytes({ conditions, ifHeld, otherwise }: TransactionRequest): number {
   let bytes = STEP_BYTES * (conditions.length + ifHeld.length + otherwise.length);
   for (const { range, operand } of conditions)
     bytes += rangeBytes(range) + (typeof operand === 'object' ? operand.length : 0);

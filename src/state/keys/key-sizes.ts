@@ -3,7 +3,7 @@ import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { supports, versionFor } from '../../base/releases.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
-import { touchedBy, type Transaction } from '../../api/transaction.ts';
+import { touchedBy, type TransactionRequest } from '../../api/transaction.ts';
 
 export function keyBytesCeilingAt(release: number): number {
   if (supports(release, 'longKeys')) return limits.keyBytesCeiling;
@@ -31,7 +31,7 @@ export function longestKeyOf(op: Op): number {
   return op.op === 'transaction' && op.transaction !== null ? longestKeyIn(op.transaction) : 0;
 }
 
-function longestKeyIn(transaction: Transaction): number {
+function longestKeyIn(transaction: TransactionRequest): number {
   let longest = 0;
   // The bound of a range may be one byte longer than any key.
   for (const { range } of touchedBy(transaction))

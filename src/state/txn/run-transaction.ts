@@ -14,7 +14,7 @@ import {
   type KeyRange,
   type Selection,
   type StepResult,
-  type Transaction,
+  type TransactionRequest,
   type TransactionResult,
   type TransactionStep,
 } from '../../api/transaction.ts';
@@ -68,7 +68,7 @@ interface Branch {
 }
 
 /** All conditions, including nested ones, see the keys as they are before the first step. */
-function choose(txn: Txn, { conditions, ifHeld, otherwise }: Transaction): Branch {
+function choose(txn: Txn, { conditions, ifHeld, otherwise }: TransactionRequest): Branch {
   const held = conditions.every((condition) => holds(txn, condition));
   const steps = held ? ifHeld : otherwise;
   return {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Op } from '../../api/ops.ts';
-import type { Transaction } from '../../api/transaction.ts';
+import type { TransactionRequest } from '../../api/transaction.ts';
 import { checkSaved, remove, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { allOf, everything } from '#test/support/state/txn/transactions.js';
@@ -12,7 +12,7 @@ const KEYS = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 const VALUE = 'x'.repeat(2_000);
 const PAGE = { ...everything, limit: 100, bytesMax: Infinity };
 
-const transaction = (fields: Partial<Transaction>): Op => ({
+const transaction = (fields: Partial<TransactionRequest>): Op => ({
   op: 'transaction',
   transaction: { conditions: [], ifHeld: [], otherwise: [], omitsLarge: true, ...fields },
 });

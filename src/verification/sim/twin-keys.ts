@@ -1,6 +1,11 @@
 import type { Prng } from '../../base/prng.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
-import { oneKey, type Selection, type Transaction, type TransactionStep } from '../../api/transaction.ts';
+import {
+  oneKey,
+  type Selection,
+  type TransactionRequest,
+  type TransactionStep,
+} from '../../api/transaction.ts';
 import type { WriteOp, WriteResult } from '../../server/service/kv-service.ts';
 
 const TWINS = ['twin-a', 'twin-b'] as const;
@@ -39,7 +44,7 @@ export class TwinKeys {
       lease: 0,
       withPrevious: false,
     }));
-    const transaction: Transaction = {
+    const transaction: TransactionRequest = {
       conditions: [{ range: oneKey(TWINS[1]), by: 'changes', relation: 'greater', operand: bound }],
       ifHeld: gets,
       otherwise: [...gets, ...puts],

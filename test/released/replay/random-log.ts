@@ -10,7 +10,7 @@ import type { BatchCommand, Op } from '#dist/api/ops.js';
 import type { KvOptions } from '#dist/state/options.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
 import { comparedBy, oneKey, relations } from '#dist/api/transaction.js';
-import type { Comparison, KeyRange, Transaction, TransactionStep } from '#dist/api/transaction.js';
+import type { Comparison, KeyRange, TransactionRequest, TransactionStep } from '#dist/api/transaction.js';
 import type { Twins } from './twins.ts';
 
 const KEYS = ['a', 'a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'];
@@ -149,7 +149,7 @@ export class RandomLog {
     ]);
   }
 
-  #transaction(depth: number): Transaction {
+  #transaction(depth: number): TransactionRequest {
     const steps = (): TransactionStep[] => this.#repeat(4, () => this.#step(depth));
     return { conditions: this.#repeat(2, () => this.#comparison()), ifHeld: steps(), otherwise: steps() };
   }

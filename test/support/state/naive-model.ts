@@ -7,7 +7,7 @@ import type { QuotaLimits, Usage } from '#dist/api/access-change.js';
 import { bytes } from './kv.ts';
 import type { Fence, KeyOp, Op } from '#dist/api/ops.js';
 import type { OpResult } from '#dist/api/replies.js';
-import type { FoundKey, Transaction } from '#dist/api/transaction.js';
+import type { FoundKey, TransactionRequest } from '#dist/api/transaction.js';
 import { decodeResult, encodeResult, OWN_VERSION } from '#dist/api/transaction-codec.js';
 import { decide, putsOf, runPlainly, type PlainKeys } from './txn/transactions.ts';
 
@@ -110,7 +110,7 @@ export class NaiveModel {
     });
   }
 
-  #transact(transaction: Transaction | null, stampMs: number): OpResult {
+  #transact(transaction: TransactionRequest | null, stampMs: number): OpResult {
     if (transaction === null) return { status: 'not-applied', version: 0 };
     this.state.expiredAtMs = Math.max(this.state.expiredAtMs, stampMs);
     const held = decide(this.#found(Infinity), transaction);

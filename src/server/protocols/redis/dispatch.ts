@@ -23,7 +23,7 @@ import {
   type PortCommand,
   type RedisClient,
   type Result,
-  type Transaction,
+  type MultiBlock,
 } from './redis-client.ts';
 import { commandBytes, RespFault } from './wire/resp-parser.ts';
 import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
@@ -230,7 +230,7 @@ function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
   });
 }
 
-function enqueue(client: RedisClient, transaction: Transaction, own: PortCommand | null, args: Args): string {
+function enqueue(client: RedisClient, transaction: MultiBlock, own: PortCommand | null, args: Args): string {
   if (own?.inMulti === 'refused')
     return reject(client, args, error('ERR Command not allowed inside a transaction'));
   if (own !== null && ++transaction.portCommands > QUEUED_PORT_COMMANDS_MAX)
@@ -248,7 +248,7 @@ function enqueue(client: RedisClient, transaction: Transaction, own: PortCommand
   return QUEUED;
 }
 
-function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Transaction): Step {
+function exec(client: RedisClient, { commands: queued, bytes, isAborted }: MultiBlock): Step {
   const { db: database, resp, principal, setup, watchedBytes } = client;
   const watched = [...(client.watched?.values() ?? [])];
   endTransaction(client);

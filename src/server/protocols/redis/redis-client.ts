@@ -74,7 +74,7 @@ export interface PortCommand {
 }
 
 /** The commands after MULTI. */
-export interface Transaction {
+export interface MultiBlock {
   readonly commands: (readonly string[])[];
   bytes: number;
   /** The number of port commands among them. */
@@ -109,7 +109,7 @@ export class RedisClient {
   /** True once the connection has closed. Commands that had arrived can still be executing. */
   isGone = false;
   isBlocked = false;
-  transaction: Transaction | null = null;
+  transaction: MultiBlock | null = null;
   watched: Map<string, WatchedKey> | null = null;
   watchedBytes = 0;
   /** The subscribed channels and patterns, including those that are not yet confirmed. */

@@ -3,7 +3,7 @@ import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { readsBack } from '../../../api/operations.ts';
 import { isKeyOp } from '../../../api/ops.ts';
-import type { Transaction, TransactionStep } from '../../../api/transaction.ts';
+import type { TransactionRequest, TransactionStep } from '../../../api/transaction.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply, type RpcStatus } from '../../../api/rpc/rpc-replies.ts';
@@ -311,7 +311,9 @@ type SizeLimits = Pick<RpcServiceOptions, 'keyBytesMax' | 'valueBytesMax' | 'red
 /** The largest key and value that any protocol can store. */
 const ceilings = { keyBytesMax: limits.keyBytesCeiling, valueBytesMax: limits.valueBytesCeiling } as const;
 
-function* putsOf(transaction: Transaction | null): Generator<Extract<TransactionStep, { step: 'put' }>> {
+function* putsOf(
+  transaction: TransactionRequest | null,
+): Generator<Extract<TransactionStep, { step: 'put' }>> {
   for (const step of transaction === null ? [] : [...transaction.ifHeld, ...transaction.otherwise]) {
     if (step.step === 'put') yield step;
     else if (step.step === 'transaction') yield* putsOf(step.transaction);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type AccessChange } from '../../../api/access-change.ts';
-import { oneKey, type Transaction } from '../../../api/transaction.ts';
+import { oneKey, type TransactionRequest } from '../../../api/transaction.ts';
 import type { WriteOp } from '../kv-service.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
@@ -65,7 +65,7 @@ test('each condition and step of a transaction is audited once, with its operati
     step: 'transaction',
     transaction: { conditions, ifHeld: [remove], otherwise: [] },
   } as const;
-  const transactions: Transaction[] = [
+  const transactions: TransactionRequest[] = [
     { conditions: [], ifHeld: [put], otherwise: [] },
     { conditions, ifHeld: [{ ...put, withPrevious: false }], otherwise: [nested] },
   ];

@@ -5,7 +5,7 @@ import { rowOf } from '../../../api/operations.ts';
 import { isKeyOp, type Op } from '../../../api/ops.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys, type NamedKey } from '../../../state/redis/table.ts';
-import { oneKey, onlyKeyOf, type Transaction } from '../../../api/transaction.ts';
+import { oneKey, onlyKeyOf, type TransactionRequest } from '../../../api/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
 
@@ -152,7 +152,7 @@ interface Part {
   readonly previous?: true | undefined;
 }
 
-function* partsOf({ conditions, ifHeld, otherwise }: Transaction, outer?: string): Generator<Part> {
+function* partsOf({ conditions, ifHeld, otherwise }: TransactionRequest, outer?: string): Generator<Part> {
   for (const { range } of conditions) yield { operation: 'compare', range, branch: outer };
   for (const [name, steps] of [
     ['success', ifHeld],

@@ -5,7 +5,7 @@ import { keyTooLong, longestKeyOf } from '../../../state/keys/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
 import { isKeyOp, SHARED_OWNER, type LeaseOp, type Op, type StateOp } from '../../../api/ops.ts';
-import { prefixEnd, onlyKeyOf, touchedBy, type Transaction } from '../../../api/transaction.ts';
+import { prefixEnd, onlyKeyOf, touchedBy, type TransactionRequest } from '../../../api/transaction.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys, scannedPrefixes, usesScripts } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
@@ -208,7 +208,7 @@ function attachedTo(op: Op): readonly number[] {
   return op.op === 'transaction' && op.transaction !== null ? leasesOfPuts(op.transaction) : NO_LEASES;
 }
 
-const leasesOfPuts = ({ ifHeld, otherwise }: Transaction): number[] =>
+const leasesOfPuts = ({ ifHeld, otherwise }: TransactionRequest): number[] =>
   [...ifHeld, ...otherwise].flatMap((step) => {
     if (step.step === 'transaction') return leasesOfPuts(step.transaction);
     return step.step === 'put' && step.lease ? step.lease : [];

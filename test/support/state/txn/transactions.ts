@@ -8,7 +8,7 @@ import {
   type KeyRange,
   type Selection,
   type StepResult,
-  type Transaction,
+  type TransactionRequest,
   type TransactionResult,
   type TransactionStep,
 } from '#dist/api/transaction.js';
@@ -34,7 +34,7 @@ export const allOf = (range: KeyRange, more: Partial<Selection> = {}): Selection
 export function transactions(
   { key, value, version, lease }: TransactionParts,
   depth = 2,
-): fc.Arbitrary<Transaction> {
+): fc.Arbitrary<TransactionRequest> {
   const range: fc.Arbitrary<KeyRange> = fc.oneof(
     { weight: 3, arbitrary: key.map((start) => ({ start, end: `${start}\0` })) },
     { weight: 1, arbitrary: fc.record({ start: key, end: fc.option(key) }) },
@@ -108,7 +108,7 @@ export interface PlainKeys {
 }
 
 /** Whether the conditions hold, for a transaction and each of its nested transactions. */
-export type Held = ReadonlyMap<Transaction, boolean>;
+export type Held = ReadonlyMap<TransactionRequest, boolean>;
 
 const isIn = (range: KeyRange) => (found: FoundKey) =>
   found.key >= range.start && (range.end === null || found.key < range.end);
@@ -117,7 +117,7 @@ const orderOf = (a: string | number | Uint8Array, b: string | number | Uint8Arra
   typeof a === 'object' ? Buffer.compare(a, b as Uint8Array) : a < b ? -1 : a > b ? 1 : 0;
 
 /** Evaluates all conditions, including nested ones, against the keys before any step runs. */
-export function decide(all: readonly FoundKey[], transaction: Transaction): Held {
+export function decide(all: readonly FoundKey[], transaction: TransactionRequest): Held {
   const holds = ({ range, by, relation, operand }: Comparison): boolean => {
     const found = all.filter(isIn(range)).map((each) => each[by]);
     if (found.length === 0 && by === 'value') return false;
@@ -126,8 +126,8 @@ export function decide(all: readonly FoundKey[], transaction: Transaction): Held
       return { equal: order === 0, greater: order > 0, less: order < 0, 'not-equal': order !== 0 }[relation];
     });
   };
-  const held = new Map<Transaction, boolean>();
-  const decide = (each: Transaction): void => {
+  const held = new Map<TransactionRequest, boolean>();
+  const decide = (each: TransactionRequest): void => {
     held.set(each, each.conditions.every(holds));
     for (const step of [...each.ifHeld, ...each.otherwise])
       if (step.step === 'transaction') decide(step.transaction);
@@ -137,7 +137,7 @@ export function decide(all: readonly FoundKey[], transaction: Transaction): Held
 }
 
 /** Returns the keys that the chosen branches put. */
-export const putsOf = (transaction: Transaction, held: Held): string[] =>
+export const putsOf = (transaction: TransactionRequest, held: Held): string[] =>
   (held.get(transaction) === true ? transaction.ifHeld : transaction.otherwise).flatMap((step) => {
     if (step.step === 'transaction') return putsOf(step.transaction, held);
     return step.step === 'put' ? [step.key] : [];
@@ -146,7 +146,7 @@ export const putsOf = (transaction: Transaction, held: Held): string[] =>
 /** A simple model of a transaction. Returns a status if a step fails, and the caller must then roll the store back. */
 export function runPlainly(
   keys: PlainKeys,
-  transaction: Transaction,
+  transaction: TransactionRequest,
   held: Held,
 ): TransactionResult | OpStatus {
   const within = (range: KeyRange): FoundKey[] => keys.all().filter(isIn(range));
@@ -167,7 +167,7 @@ export function runPlainly(
     const reported = what === 'keys' ? found.map((each) => ({ ...each, value: Buffer.alloc(0) })) : found;
     return { step: 'get', found: reported, isMore: found.length < chosen.length, count: all.length };
   };
-  const run = (each: Transaction): TransactionResult => {
+  const run = (each: TransactionRequest): TransactionResult => {
     const isTrue = held.get(each) === true;
     return { held: isTrue, results: (isTrue ? each.ifHeld : each.otherwise).map(doStep) };
   };

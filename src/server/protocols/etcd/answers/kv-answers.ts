@@ -3,7 +3,7 @@ import { supports } from '../../../../base/releases.ts';
 import {
   onlyKeyOf,
   type FoundKey,
-  type Transaction,
+  type TransactionRequest,
   type TransactionResult,
 } from '../../../../api/transaction.ts';
 import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service.ts';
@@ -45,12 +45,12 @@ export function kvAnswers(
   /** Writes a transaction through the log, and then reads what its result lacks. */
   const transact = (
     request: TxnRequest,
-    steps: Transaction,
+    steps: TransactionRequest,
     call: Reader,
     done: (result: TransactionResult, version: number) => void,
     hasEarlierRanges = false,
   ): void => {
-    const transaction: Transaction = supports(store.release, 'omittedLargeValues')
+    const transaction: TransactionRequest = supports(store.release, 'omittedLargeValues')
       ? { ...steps, omitsLarge: true }
       : steps;
     carryOut({ op: 'transaction', transaction }, call, ({ status, version, outcome }) => {
@@ -88,7 +88,7 @@ export function kvAnswers(
     return first;
   };
 
-  const checked = (request: TxnRequest): Transaction => {
+  const checked = (request: TxnRequest): TransactionRequest => {
     const transaction = transactionOf(request, store);
     checkKeys(transaction);
     return transaction;
@@ -104,7 +104,7 @@ export function kvAnswers(
   const readTxn = (request: TxnRequest, call: Call<TxnResponse>, isStale: boolean): void => {
     // Reject an invalid request without contacting other servers.
     checked(request);
-    const evaluate = (view: ReadView, transaction: Transaction): void => {
+    const evaluate = (view: ReadView, transaction: TransactionRequest): void => {
       checkEarlier([...request.success, ...request.failure], view, call);
       const { version } = store;
       const reader = new RangeReader(clock, paced, memory);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { limits } from '../../../../base/limits.ts';
-import type { KeyRange, Transaction, TransactionStep } from '../../../../api/transaction.ts';
+import type { KeyRange, TransactionRequest, TransactionStep } from '../../../../api/transaction.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import { backendOf, bytesOf, openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import type { Draft } from '../wire/message.ts';
@@ -17,7 +17,11 @@ const put = (key: string): TransactionStep => ({
   withPrevious: false,
 });
 const remove = (range: KeyRange): TransactionStep => ({ step: 'delete', range, withPrevious: false });
-const all = (ifHeld: readonly TransactionStep[]): Transaction => ({ conditions: [], ifHeld, otherwise: [] });
+const all = (ifHeld: readonly TransactionStep[]): TransactionRequest => ({
+  conditions: [],
+  ifHeld,
+  otherwise: [],
+});
 const inner = (steps: readonly TransactionStep[]): TransactionStep => ({
   step: 'transaction',
   transaction: all(steps),

@@ -1,5 +1,5 @@
 import { limits } from '../../../../base/limits.ts';
-import type { KeyRange, Transaction } from '../../../../api/transaction.ts';
+import type { KeyRange, TransactionRequest } from '../../../../api/transaction.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 
@@ -51,12 +51,12 @@ function contains(ranges: readonly KeyRange[], key: string): boolean {
 }
 
 /** Throws if a transaction could put the same key twice, or both put and delete it. */
-export function checkKeys({ ifHeld, otherwise }: Transaction): void {
+export function checkKeys({ ifHeld, otherwise }: TransactionRequest): void {
   writtenBy(ifHeld);
   writtenBy(otherwise);
 }
 
-function writtenBy(steps: Transaction['ifHeld']): Written {
+function writtenBy(steps: TransactionRequest['ifHeld']): Written {
   // etcd does not check deletes without an end.
   let deletes = merged(
     steps.flatMap((step) => (step.step === 'delete' && step.range.end !== null ? [step.range] : [])),

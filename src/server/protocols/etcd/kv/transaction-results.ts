@@ -8,7 +8,7 @@ import {
   type KeyRange,
   type Selection,
   type StepResult,
-  type Transaction,
+  type TransactionRequest,
   type TransactionResult,
 } from '../../../../api/transaction.ts';
 import { scopeOf, type KvService, type ReadView } from '../../../service/kv-service.ts';
@@ -79,7 +79,7 @@ export class ResultReader {
   }
 
   /** Runs a transaction without writes on the state at a version. */
-  *evaluate(request: TxnRequest, transaction: Transaction, at: number): Reading<TransactionResult> {
+  *evaluate(request: TxnRequest, transaction: TransactionRequest, at: number): Reading<TransactionResult> {
     return yield* this.complete(request, yield* this.#choose(transaction, at));
   }
 
@@ -89,7 +89,7 @@ export class ResultReader {
     return yield* this.#complete(request, result);
   }
 
-  *#choose({ conditions, ifHeld, otherwise }: Transaction, at: number): Reading<TransactionResult> {
+  *#choose({ conditions, ifHeld, otherwise }: TransactionRequest, at: number): Reading<TransactionResult> {
     let held = true;
     for (const condition of conditions) {
       const scan = this.#view.scan(condition.range, { isStep: true });

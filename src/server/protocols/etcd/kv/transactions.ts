@@ -6,7 +6,7 @@ import type {
   FoundKey,
   Selection,
   StepResult,
-  Transaction,
+  TransactionRequest,
   TransactionResult,
   TransactionStep,
 } from '../../../../api/transaction.ts';
@@ -83,7 +83,10 @@ export function deleteOf(
   return { step: 'delete', range: rangeOf(request, store.release), withPrevious: request.prev_kv };
 }
 
-export const transactionOf = ({ compare, success, failure }: TxnRequest, store: Store): Transaction => ({
+export const transactionOf = (
+  { compare, success, failure }: TxnRequest,
+  store: Store,
+): TransactionRequest => ({
   conditions: compare.map((one) => comparisonOf(one, store)),
   ifHeld: success.map((op) => stepOf(op, store)),
   otherwise: failure.map((op) => stepOf(op, store)),
