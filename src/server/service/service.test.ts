@@ -254,6 +254,27 @@ for (const path of ['write', 'batch'] as const) {
   }
 }
 
+for (const isOn of [false, true]) {
+  test(`a session belongs to a user that a lagging server did not know, with authentication ${isOn ? 'on' : 'off'}`, () => {
+    const bench = new Bench();
+    const { store } = bench;
+    store.change({ action: 'switch', on: false });
+    const propose = store.propose.bind(store);
+    store.propose = (...proposal) => {
+      store.propose = propose;
+      store.change({ action: 'set-user', user: 'new', roles: ['app'] }, { action: 'switch', on: isOn });
+      propose(...proposal);
+    };
+    const owner = bench.as('new');
+    const session = Number(bench.submit(owner, { command: 'register' }));
+    store.change({ action: 'switch', on: true });
+    const ops = [set('app/2', 'v')];
+    const batch = { command: 'batch', session, number: 1, lowest: 1, atomic: false, ops } as const;
+    assert.equal(bench.submit(bench.as('app'), batch), 'session-expired');
+    assert.equal(bench.submit(owner, batch), 'ok');
+  });
+}
+
 test('a scan stays within its range, and a partial one within the current permissions', () => {
   const bench = new Bench();
   const view = bench.view(bench.as('app'));

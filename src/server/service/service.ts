@@ -229,12 +229,15 @@ export class Service {
       if (refusal !== null) return done({ ok: false, error: refusal });
       if (command.command === 'batch' && this.#isWindowFull(command))
         return done({ ok: true, result: { status: 'window-full' } });
+      const { userId } = principal;
       const ended = (outcome: ProposeOutcome<Reply>): void => {
         const { guard } = principal;
         if (!outcome.ok) return guard.run(done, outcome);
         const { result } = outcome;
-        if (result.status === 'access-changed') {
-          // The command was not executed. It was counted and audited, so only its permissions are checked again.
+        // A lagging server may not have known the client's user. The first user to write in that session would own it.
+        const hasWrongOwner = result.status === 'registered' && principal.userId !== userId;
+        if (result.status === 'access-changed' || hasWrongOwner) {
+          // The command must be repeated. It was counted and audited, so only its permissions are checked again.
           if (this.#policy.denial(principal, request) === null) guard.run(propose, null);
           else this.authorize(principal, request, deadlineMs, propose);
         } else if (result.status === 'ok' && command.command === 'batch') {
