@@ -9,7 +9,10 @@ export interface ServerEndpoints {
 
 /** The endpoints that a server advertises in its handshake. */
 export interface OwnAddress extends ServerEndpoints {
-  /** Whether the cluster uses the addresses in its replicated state instead of those in each server's configuration. */
+  /**
+   * Whether the cluster uses the addresses in its replicated state instead of those in each server's configuration, or
+   * is about to.
+   */
   readonly isReplicated: boolean;
 }
 

@@ -141,14 +141,19 @@ export function decodeEntry(data: Uint8Array): EntryContent {
   );
 }
 
+/** The record in an entry, or null if it has another kind of content. */
+export function recordOf({ type, data }: Entry): ReplicaRecord | null {
+  if (type !== 'normal' || data[0] !== KIND_RECORD) return null;
+  const content = decodeEntry(data);
+  return content.kind === 'record' ? content.record : null;
+}
+
 /** The newest release that these entries upgrade to, or null if they contain no release record. */
 export function releaseNeededBy(entries: readonly Entry[]): ReleaseNeed | null {
   let need: ReleaseNeed | null = null;
-  for (const { type, data } of entries) {
-    if (type !== 'normal' || data[0] !== KIND_RECORD) continue;
-    const content = decodeEntry(data);
-    if (content.kind !== 'record' || content.record.record !== 'release') continue;
-    if (need === null || content.record.release > need.release) need = content.record;
+  for (const entry of entries) {
+    const record = recordOf(entry);
+    if (record?.record === 'release' && (need === null || record.release > need.release)) need = record;
   }
   return need;
 }

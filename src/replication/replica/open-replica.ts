@@ -49,6 +49,7 @@ export function openReplica<Machine extends StateMachine>(
     uncommittedBytesMax: options.uncommittedBytesMax,
   });
   const addressBook = new AddressBook(store, configured);
+  addressBook.logged(initial.entries);
   const parts = { ...setup, ...opened, node, membership, addressBook };
   return { ...opened, addressBook, replica: new Replica(parts, (loop) => new RaftEngine(parts, loop)) };
 }

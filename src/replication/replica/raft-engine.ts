@@ -239,7 +239,11 @@ export class RaftEngine implements ReplicaEngine {
     this.node.propose(encodeRecord(record), this.#loop.logTime.nowMs());
   }
 
-  // Committed entries and snapshots.
+  // Entries and snapshots.
+
+  appended(entries: readonly Entry[]): void {
+    this.#parts.addressBook.logged(entries);
+  }
 
   execute(entry: Entry, record: MembersRecord | null): void {
     const { membership, addressBook } = this.#parts;

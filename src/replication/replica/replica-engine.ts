@@ -89,6 +89,8 @@ export interface ReplicaEngine {
   /** Handles a message that is specific to this engine. */
   onMessage(from: MemberId, message: PeerMessage): void;
 
+  /** Called with the entries that are about to be written to the log. They may not be committed. */
+  appended?(entries: readonly Entry[]): void;
   /** Applies an entry without proposals. `record` is the membership record that it contains, if any. */
   execute?(entry: Entry, record: MembersRecord | null): void;
   /** Called after a snapshot up to `index` has replaced the state. */

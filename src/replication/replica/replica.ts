@@ -446,6 +446,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const { clock } = this.#parts;
     const needs = releaseNeededBy(entries);
     if (needs !== null) this.#release.need(needs);
+    this.engine.appended?.(entries);
     this.#writer.write(ready, messages.length > 0, () => {
       if (this.#stopped) return;
       this.#node.persisted(seq);

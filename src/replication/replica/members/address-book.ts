@@ -4,9 +4,9 @@ import {
   type OwnAddress,
   type ServerEndpoints,
 } from '../../net/server-address.ts';
-import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
+import { serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
-import type { ServerEntry, ServersRecord } from '../envelope.ts';
+import { recordOf, type ServerEntry, type ServersRecord } from '../envelope.ts';
 import { isLatest, membersOf } from './membership.ts';
 
 const PREFIX = `${namespaces.replica}member/`;
@@ -42,6 +42,8 @@ export class AddressBook {
    * move two incarnations run, either of which may be the leader or still have clients.
    */
   readonly #heard = new Map<MemberId, OwnAddress>();
+  /** Whether the log has had a record with addresses, which may not be applied yet. */
+  #isLogged = false;
   /** Called when the set of servers or any of their addresses has changed. */
   onChange: () => void = () => undefined;
 
@@ -58,9 +60,17 @@ export class AddressBook {
     return this.#entries.size > 0;
   }
 
+  /**
+   * Whether a server may have moved, so that announced addresses are needed. A move can be committed although no
+   * running server knows that, and they cannot find out without a leader.
+   */
+  get #mayHaveMoves(): boolean {
+    return this.isReplicated || this.#isLogged;
+  }
+
   /** The address that this server announces in handshakes. */
   get own(): OwnAddress | undefined {
-    return this.#own && { ...this.#own, isReplicated: this.isReplicated };
+    return this.#own && { ...this.#own, isReplicated: this.#mayHaveMoves };
   }
 
   /** Sets the announced address when this server turns out to be reachable at another one than it started with. */
@@ -109,7 +119,7 @@ export class AddressBook {
     add(entry?.at);
     add(entry?.to);
     for (const [member, endpoints] of this.#heard)
-      if (serverOf(member) === server && (endpoints.isReplicated || this.isReplicated)) add(endpoints);
+      if (serverOf(member) === server && (endpoints.isReplicated || this.#mayHaveMoves)) add(endpoints);
     if (entry === undefined || this.#changed.has(server)) add(this.#configured.get(server));
     return addresses;
   }
@@ -117,6 +127,13 @@ export class AddressBook {
   /** Reloads the addresses from the state after a snapshot is installed. */
   load(): void {
     this.#read();
+    this.onChange();
+  }
+
+  /** Takes note of log entries that are not applied yet: those found at the start, and those appended since. */
+  logged(entries: readonly Entry[]): void {
+    if (this.#mayHaveMoves || !entries.some(hasAddresses)) return;
+    this.#isLogged = true;
     this.onChange();
   }
 
@@ -184,3 +201,5 @@ export class AddressBook {
     }
   }
 }
+
+const hasAddresses = (entry: Entry): boolean => recordOf(entry)?.record === 'servers';

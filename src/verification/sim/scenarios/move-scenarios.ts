@@ -58,6 +58,36 @@ function metBeforeTheyKnew(stage: Stage): void {
   stage.until('the wiped server votes again', () => !lost.isRebuilt);
 }
 
+/** The leader commits a cluster's first move with one follower, and crashes before any follower learns of the commit. */
+function commitFirstMove(stage: Stage, leader: SimServer, moving: SimServer): void {
+  const { replica, addressBook } = leader.open as NonNullable<SimServer['open']>;
+  const { lastIndex } = replica.node;
+  const release = stage.hold((_message, from) => from === leader.id && replica.node.commitIndex > lastIndex);
+  const change = { kind: 'move', server: moving.serverId, place: moving.nextEndpoints } as const;
+  leader.run(() => replica.engine.changeMembers(change, Infinity, () => undefined));
+  stage.until('the move is committed', () => addressBook.isReplicated);
+  leader.crash();
+  release('drop');
+}
+
+/**
+ * A server moves with its data while another is down. The remaining two need each other for an election, and neither
+ * has applied the move. `holder` is the one that has it in its log.
+ */
+function movedBeforeApplied(stage: Stage, holder: 'moving' | 'staying' | 'restarted'): void {
+  const leader = stage.leader();
+  const [follower, absent] = stage.others(leader) as [SimServer, SimServer];
+  stage.run(MEET_MS);
+  absent.crash();
+  const moving = holder === 'moving' ? follower : absent;
+  commitFirstMove(stage, leader, moving);
+  if (holder !== 'staying') follower.crash();
+  moving.move();
+  follower.start();
+  absent.start();
+  stage.leader([follower, absent]);
+}
+
 /** No mixed releases: cluster version 1 does not support moves, and cannot be upgraded while a server is down. */
 const OPTIONS = { servers: 3, hasSecondMachines: true, mixesReleases: false };
 
@@ -74,5 +104,23 @@ export const moveScenarios: readonly Scenario[] = [
     about: 'a server that joins at a new address is found by one that it met when neither had data',
     options: OPTIONS,
     play: metBeforeTheyKnew,
+  },
+  {
+    name: 'MovedBeforeApplied',
+    about: 'a server that has moved is found although only its own log has the move, which is not applied',
+    options: { ...OPTIONS, hasSecondMachines: false },
+    play: (stage) => movedBeforeApplied(stage, 'moving'),
+  },
+  {
+    name: 'PeerMovedBeforeApplied',
+    about: 'a server finds a peer whose move is in its log, but is not applied',
+    options: { ...OPTIONS, hasSecondMachines: false },
+    play: (stage) => movedBeforeApplied(stage, 'staying'),
+  },
+  {
+    name: 'PeerMovedBeforeRestart',
+    about: 'a restarted server finds a peer whose move is in its log, but is not applied',
+    options: { ...OPTIONS, hasSecondMachines: false },
+    play: (stage) => movedBeforeApplied(stage, 'restarted'),
   },
 ];
