@@ -76,6 +76,30 @@ test('a transaction without a response took effect completely or not at all', ()
   assert.equal(verdictOf(lost, of('x', [1, 2], seen('1', 3)), of('y', [3, 4], missing)), 'illegal');
 });
 
+test('a value that both branches write does not reveal the branch of a transaction without a response', () => {
+  for (const when of ['absent', 'present'] as const) {
+    const branches = { ifHeld: [set('y', '1')], otherwise: [set('y', '1')] };
+    const lost = operation('l', [0], { kind: 'transaction', conditions: [{ key: 'x', when }], ...branches });
+    assert.equal(verdictOf(lost, operation('r', [1, 2], getm('y'), seen('1', 1))), 'ok', when);
+  }
+});
+
+for (const ttlMs of [0, 10]) {
+  test(`a transaction without a response ${ttlMs > 0 ? 'can' : 'cannot'} find a key expired whose TTL is ${ttlMs}`, () => {
+    const writes = [
+      operation('a', [0, 1], { ...set('x', '1'), ttlMs }, made(1)),
+      operation('a', [2, 3], set('y', '1'), made(2)),
+    ];
+    const conditions = [{ key: 'x', when: 'absent' }] as const;
+    const ifHeld = [{ kind: 'delete', key: 'y' }] as const;
+    for (const otherwise of [[], [set('z', '1')]]) {
+      const lost = operation('l', [20], { kind: 'transaction', conditions, ifHeld, otherwise });
+      const verdict = verdictOf(...writes, lost, operation('r', [21, 22], getm('y'), missing));
+      assert.equal(verdict, ttlMs > 0 ? 'ok' : 'illegal', JSON.stringify(otherwise));
+    }
+  });
+}
+
 test('transactions with unknown branches cannot make a check exceed its step budget', () => {
   const lost = Array.from({ length: 24 }, (_, i) =>
     operation(`l${i}`, [i], {

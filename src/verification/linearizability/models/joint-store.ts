@@ -177,12 +177,13 @@ export class JointStore implements PreparedModel<Joints> {
 
   /** Steps through a transaction. Keys can expire before or after a transaction, but not during it. */
   #transact(joint: Joint, i: number, plan: Plan): Joint[] {
-    const { returnMs } = this.#candidates[i] as Candidate;
+    const { operation, returnMs } = this.#candidates[i] as Candidate;
     const keys = this.#keys[i] ?? [];
     if (keys.some((key) => returnMs < (joint[key] as VersionedState).notBeforeMs)) return [];
     const reached = this.#run(joint, plan);
-    // If the transaction leaves the state unchanged, any expiry can be deferred.
-    if (reached.length === 1 && reached[0] === joint) return reached;
+    // If the transaction leaves the state unchanged, any expiry can be deferred. Without a response, an expiry may
+    // also select another branch.
+    if (operation.outcome === 'ok' && reached.length === 1 && reached[0] === joint) return reached;
     let before: Joint[] = [joint];
     for (const key of keys)
       before = before.flatMap((each) => {

@@ -50,12 +50,15 @@ export function narrowByReads(candidates: readonly Candidate[]): readonly Candid
   return spans.apply(candidates).map((candidate) => {
     const { operation } = candidate;
     if (operation.kind !== 'transaction' || operation.result !== undefined) return candidate;
-    const held = [true, false].find((branch) =>
-      takenBranch(operation, branch).some((step) =>
-        [...written(step)].some((each) => seen.has(JSON.stringify(each))),
-      ),
-    );
-    // A read of a value that the transaction wrote reveals which branch it took.
+    const writtenIn = (branch: boolean): string[] =>
+      takenBranch(operation, branch).flatMap((step) =>
+        [...written(step)].map((each) => JSON.stringify(each)),
+      );
+    // A read of a value that only one branch writes reveals that the transaction took that branch.
+    const held = [true, false].find((branch) => {
+      const other = new Set(writtenIn(!branch));
+      return writtenIn(branch).some((name) => seen.has(name) && !other.has(name));
+    });
     return held === undefined
       ? candidate
       : { ...candidate, operation: { ...operation, result: { status: 'ok', held } } };

@@ -29,7 +29,8 @@ export const absentFromStart: VersionedState = {
 /** Returns the state after the key expires, or undefined if it cannot have expired by `ms`. */
 export function expiredBy(state: VersionedState, ms: number): VersionedState | undefined {
   const { floor, notBeforeMs, expiryFromMs } = state;
-  if (ms < expiryFromMs) return undefined;
+  // `ms` is infinite for an operation without a response.
+  if (ms < expiryFromMs || expiryFromMs === Infinity) return undefined;
   return { ...absentFromStart, floor, notBeforeMs: Math.max(notBeforeMs, expiryFromMs) };
 }
 
