@@ -33,7 +33,9 @@ function figure8(stage: Stage): void {
   const value = 'x'.repeat(LARGE_BYTES);
   const answer = { ok: false };
   stage.clients.send('c', s1, { kind: 'append', key: 'k', value }, ({ ok }) => (answer.ok = ok));
-  stage.until('the entry is on two servers', () => s2.open?.wal.durableIndex === index);
+  stage.until('the entry is on two servers', () =>
+    [s1, s2].every(({ open }) => open?.wal.durableIndex === index),
+  );
   const term = termOf(s1);
   s1.crash();
   stage.say('(b) a new leader without the entry appends its own');
@@ -157,7 +159,8 @@ function twoChanges(stage: Stage): void {
   const [a, b, c] = stage.others(s1) as [SimServer, SimServer, SimServer];
   stage.partition([s1], [a, b, c]);
   stage.expect(remove(s1, c) === base + 1, 'the first leader appends a removal to its own log');
-  stage.until("the change is on the first leader's disk", () => s1.open?.wal.durableIndex === base + 1);
+  // The leader may append more entries in the same write, such as an upgrade of the cluster version.
+  stage.until("the change is on the first leader's disk", () => (s1.open?.wal.durableIndex ?? 0) > base);
   s1.crash();
   const next = winner(stage, [a, b, c], term);
   const [friend, third] = stage.others(s1, next) as [SimServer, SimServer];

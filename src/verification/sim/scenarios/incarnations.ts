@@ -18,6 +18,8 @@ const VALUE_BYTES = 8_000;
 const SNAPSHOT_MS_MAX = 600_000;
 /** The wall time between the loss of a cluster and its restore. */
 const BETWEEN_MS = 1_000;
+/** How long servers may run older builds. Until they are upgraded, the cluster may refuse a backup or a restore. */
+const MIXED_MS = 10_000;
 
 const STAGE: StageOptions = {
   servers: 3,
@@ -277,6 +279,9 @@ class Trouble {
 
   constructor(stage: Stage) {
     this.#stage = stage;
+    stage.scheduler.schedule(MIXED_MS, () => {
+      if (!this.#isOver) for (const server of stage.servers) server.upgrade();
+    });
     this.#later();
   }
 

@@ -1,3 +1,4 @@
+import { supports } from '../../../base/releases.ts';
 import type { ChangeAnswer } from '../../../replication/replica/members/changes.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
@@ -118,6 +119,7 @@ export function moveBeside(stage: Stage, server: SimServer): void {
     const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + 200;
     leader?.run(() =>
       leader.open?.replica.engine.changeMembers(change, deadlineMs, ({ state }) => {
+        stage.expect(state !== 'refused', `the move of server ${server.id} is allowed`);
         isDone ||= state === 'done';
       }),
     );
@@ -134,6 +136,11 @@ export function moveBeside(stage: Stage, server: SimServer): void {
  * its clients.
  */
 function movesBesideItself(stage: Stage): void {
+  const canMove = (): boolean =>
+    supports(stage.cluster.leader()?.open?.machine.release ?? 1, 'replicatedAddresses');
+  stage.leader();
+  if (!canMove()) for (const server of stage.servers) server.upgrade();
+  stage.until('the cluster version supports moves', canMove);
   for (const server of stage.servers.filter(({ isSecond }) => !isSecond)) {
     const work = stage.clients.append({ clients: 5, servers: [server], thinkMs: 1 });
     work.progress(20);
