@@ -83,7 +83,8 @@ function firstIncarnation(stage: Stage, history: History): Backup {
   writer.write(KEYS);
   let backup: Backup | null = null;
   const take = (): void => {
-    takeBackup(clients.open(), history.wallMs + stage.scheduler.nowMs, writer, stage.prng, (taken) => {
+    const takenAtMs = Math.floor(history.wallMs + stage.scheduler.nowMs);
+    takeBackup(clients.open(), takenAtMs, writer, stage.prng, (taken) => {
       if (taken === null) stage.scheduler.schedule(RETRY_MS, take);
       else backup = taken;
     });
