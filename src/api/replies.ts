@@ -21,6 +21,7 @@ const statusCodes = {
   deferred: 12,
   'quota-exceeded': 13,
   'wrong-type': 14,
+  'no-space': 15,
   won: 20,
 } as const;
 
@@ -41,6 +42,7 @@ export type OpStatus = keyof typeof statusCodes;
  * - `reply-too-large`: the values returned by the batch would be too large. Retry in another batch.
  * - `deferred`: the log entry has used up its budget for large values. Retry in another entry.
  * - `quota-exceeded`: the write would exceed the quota on a prefix of the key.
+ * - `no-space`: the write would add data, and the servers' disks are nearly full.
  * - `wrong-type`: the operation needs the old value, but the key is a Redis collection.
  * - `won`: a visit succeeded, and this client must recompute the value.
  * - `fenced`: the batch's lock is no longer held under its token, so none of the batch was applied.

@@ -81,6 +81,8 @@ const FEATURES = {
   stallNotices: 4,
   /** The stored size of a collection, which quotas count, is at least one byte for each element. */
   emptyElementsCounted: 4,
+  /** Servers report their disk space to each other, and writes that add data are refused while it is nearly used up. */
+  spaceReserve: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -25,6 +25,18 @@ export interface ClockReading {
   readonly isAfterDowntime: boolean;
 }
 
+/** How full a disk is, best first. While space is `short`, servers free what they can. On a `nearly-full` disk, only the reserve is left. */
+export const SPACE_LEVELS = ['ample', 'short', 'nearly-full'] as const;
+export type SpaceLevel = (typeof SPACE_LEVELS)[number];
+
+/** Lets a state machine adapt to the disk space. It can use this in its `deadlineCommand`, but the result of a command must not depend on it. */
+export interface SpaceUser {
+  /** Receives the level of this server's disk, and the best level that a quorum has. */
+  report(local: SpaceLevel, cluster: SpaceLevel): void;
+  /** Makes the next checkpoints free the space that is not in use. */
+  reclaim(): void;
+}
+
 /**
  * A state machine driven by the log. It must be deterministic, with no clock, randomness or I/O of its own.
  * All its state is in its storage, or is written there by `save`.
@@ -52,6 +64,7 @@ export interface StateMachine<Result = unknown> {
   readonly isWatched?: boolean;
   /** An estimate of the time that the commands since the last `save` took beyond what their size suggests. Default: 0. */
   readonly replayMs?: number;
+  readonly space?: SpaceUser;
   /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */
   load(): void;
   /** Digest of the whole state, as 16 hexadecimal digits; equal on all replicas at the same index. */

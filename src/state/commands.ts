@@ -84,6 +84,8 @@ export type Command =
       readonly oldest?: number;
       /** Discards the history of Redis keys before this version. From release 4. */
       readonly oldestRedis?: number;
+      /** Starts or stops refusing the writes that add data. From release 4. */
+      readonly isNearlyFull?: boolean;
       /** Lowers the number of records that the purge after a flush examines. From release 2. */
       readonly purges?: number;
     };
@@ -183,7 +185,9 @@ const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
   packr.pack(access === undefined ? fields : [...fields, access]);
 
-function expireFields({ walks, oldest, purges, oldestRedis }: ExpireCommand): unknown[] {
+function expireFields({ walks, oldest, purges, oldestRedis, isNearlyFull }: ExpireCommand): unknown[] {
+  if (isNearlyFull !== undefined)
+    return [walks ?? true, oldest ?? null, purges ?? null, oldestRedis ?? null, isNearlyFull];
   if (oldestRedis !== undefined) return [walks ?? true, oldest ?? null, purges ?? null, oldestRedis];
   if (purges !== undefined) return [walks ?? true, oldest ?? null, purges];
   if (oldest !== undefined) return [walks ?? true, oldest];
@@ -228,6 +232,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
       : decoded;
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
+  if (command !== null && 'isNearlyFull' in command && !supports(clusterRelease, 'spaceReserve')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
   if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
@@ -263,7 +268,7 @@ function parseCommand(fields: readonly unknown[]): Command | null {
     case CODE.endSession:
       return parseSession('end-session', fields);
     case CODE.expire:
-      return fields.length === 5 ? parseRedisExpire(fields.slice(1)) : parseExpire(fields.slice(1));
+      return fields.length >= 5 ? parseLongExpire(fields.slice(1)) : parseExpire(fields.slice(1));
     case CODE.resume:
       return parseResume(fields);
     case CODE.clock:
@@ -293,16 +298,20 @@ function parseExpire([walks, oldest, purges, ...more]: readonly unknown[]): Comm
   return isUint(oldest) ? { ...command, oldest, purges } : null;
 }
 
-/** Parses an expire command with `oldestRedis`, whose other numbers can be null. */
-function parseRedisExpire([walks, oldest, purges, oldestRedis]: readonly unknown[]): Command | null {
-  if (typeof walks !== 'boolean' || !isUint(oldestRedis)) return null;
+/** Parses an expire command that ends with `oldestRedis` or `isNearlyFull`. The numbers before its last field can be null. */
+function parseLongExpire(fields: readonly unknown[]): Command | null {
+  const [walks, oldest, purges, oldestRedis, isNearlyFull] = fields;
+  const hasFlag = fields.length === 5 && typeof isNearlyFull === 'boolean';
+  if (typeof walks !== 'boolean' || !(hasFlag || fields.length === 4)) return null;
+  if (!(isUint(oldestRedis) || (oldestRedis === null && hasFlag))) return null;
   if (!(oldest === null || isUint(oldest)) || !(purges === null || isId(purges))) return null;
   return {
     command: 'expire',
     ...(!walks && { walks }),
     ...(oldest !== null && { oldest }),
     ...(purges !== null && { purges }),
-    oldestRedis,
+    ...(oldestRedis !== null && { oldestRedis }),
+    ...(hasFlag && { isNearlyFull }),
   };
 }
 

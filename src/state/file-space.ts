@@ -1,10 +1,13 @@
+import type { SpaceLevel, SpaceUser } from '../base/state-machine.ts';
 import type { History } from './history/history.ts';
 import type { ValueStorage } from './values/value-storage.ts';
 
 /** The disk space of the state machine's files. It differs between servers, and no command depends on it. */
-export class FileSpace {
+export class FileSpace implements SpaceUser {
   readonly #values: ValueStorage;
   readonly #history: History;
+  /** True if this server, as the leader, wants writes that add data to be refused. */
+  isNearlyFull = false;
 
   constructor(values: ValueStorage, history: History) {
     this.#values = values;
@@ -17,6 +20,17 @@ export class FileSpace {
     const redis = this.#history.redis.uncompacted;
     const valueBytes = this.#values.bytesInUse(main.position, redis.position);
     return main.bytes + redis.bytes + valueBytes - main.removedValueBytes - redis.removedValueBytes;
+  }
+
+  report(local: SpaceLevel, cluster: SpaceLevel): void {
+    this.isNearlyFull = cluster === 'nearly-full';
+    this.#history.conserveSpace(local !== 'ample' || cluster !== 'ample', cluster !== 'ample');
+  }
+
+  /** Like `defragment`, but watches keep their most recent changes. */
+  reclaim(): void {
+    this.#history.dropCompacted();
+    this.#values.defragment();
   }
 
   /** Starts freeing unused space now. The work is done by checkpoints, until `isDefragmenting` becomes false. */

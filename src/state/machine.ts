@@ -17,7 +17,7 @@ import { lastingPin } from './history/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { Revisions } from './history/revisions.ts';
 import { type HistoryScope, scopeOf, scopeOfKey } from './history/shares.ts';
-import { FileSpace } from './file-space.ts';
+import type { FileSpace } from './file-space.ts';
 import { Listings } from './listings.ts';
 import type { KeySpace } from './keys/key-space.ts';
 import type { Lease } from './leases/leases.ts';
@@ -84,7 +84,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.redis = parts.redisExecutor;
     this.revisions = new Revisions(parts.past, this);
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
-    this.space = new FileSpace(parts.storage, parts.history);
+    this.space = parts.space;
     this.pubsub = parts.redis.pubsub;
   }
 
@@ -133,6 +133,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** True while records from an earlier release are being migrated to the current format. */
   get isMigrating(): boolean {
     return this.#parts.migration.nextMs !== null;
+  }
+
+  /** True while writes that add data are refused, because the servers' disks are nearly full. */
+  get isNearlyFull(): boolean {
+    return this.#parts.nearlyFull.value === true;
   }
 
   /** True while a backup is only partly restored, and the state must not be read. */
@@ -382,6 +387,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.access.load();
     this.#parts.quotas.load();
     this.#parts.settings.load();
+    this.#parts.nearlyFull.load();
     this.#parts.redis.load();
     this.onChange();
   }
@@ -448,7 +454,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     // The sender may have lost the permission since the command was authorized.
     if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
     if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
-    this.#parts.known.compact(command.version);
+    if (command.version <= this.version) this.#parts.known.compact(command.version);
     return { status: 'compacted', version: this.oldestVersionIn('main') };
   }
 

@@ -3,11 +3,13 @@ import type { StateStorage } from '../replication/store/store.ts';
 import type { Access } from './access/access.ts';
 import type { AtomicRemoval } from './keys/atomic-removal.ts';
 import type { ExpireCommand } from './commands.ts';
+import type { FileSpace } from './file-space.ts';
 import type { History } from './history/history.ts';
 import type { KeySpace } from './keys/key-space.ts';
 import type { KnownChanges } from './known-changes.ts';
 import type { ExpiryMigration } from './legacy/expiry-migration.ts';
 import type { Migration } from './legacy/migration.ts';
+import type { MetadataEntry } from './metadata.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas } from './keys/quotas.ts';
 import type { RedisState } from './redis/state.ts';
@@ -37,6 +39,8 @@ interface MaintenanceParts {
   readonly sessions: Sessions;
   readonly access: Access;
   readonly redis: RedisState;
+  readonly space: FileSpace;
+  readonly nearlyFull: MetadataEntry<boolean>;
 }
 
 /**
@@ -57,6 +61,7 @@ export class Maintenance {
   /** The log time of the next deadline, or null. */
   nextMs(): number | null {
     const { keys, removal, access, migration, quotas, sessions, history, redis } = this.#parts;
+    if (this.#hasSpaceChanged) return 0;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
@@ -77,18 +82,23 @@ export class Maintenance {
   /** Builds the expire command for log time `nowMs` at this cluster version. */
   command(nowMs: number, release: number): ExpireCommand {
     if (!supports(release, 'extendedCommands')) return { command: 'expire' };
-    const { history, removal } = this.#parts;
+    const { history, removal, space } = this.#parts;
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
       command: 'expire',
       ...(this.#mayScan ? {} : { walks: false }),
       ...history.dueCompaction(nowMs),
+      ...(this.#hasSpaceChanged ? { isNearlyFull: space.isNearlyFull } : {}),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
 
-  run({ walks, oldest, oldestRedis, purges = Infinity }: ExpireCommand, stampMs: number): Reply {
+  run(
+    { walks, oldest, oldestRedis, isNearlyFull, purges = Infinity }: ExpireCommand,
+    stampMs: number,
+  ): Reply {
     const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
+    if (isNearlyFull !== undefined) this.#parts.nearlyFull.value = isNearlyFull;
     if (oldest !== undefined) known.compact(oldest);
     if (oldestRedis !== undefined) this.#parts.history.compactRedis(oldestRedis);
     const before = keys.count;
@@ -102,6 +112,11 @@ export class Maintenance {
       quotas.run(stampMs, options, keys);
     }
     return { status: 'expired', keys: before - keys.count, sessions: sessions.expireDue(stampMs) };
+  }
+
+  get #hasSpaceChanged(): boolean {
+    const { space, nearlyFull } = this.#parts;
+    return space.isNearlyFull !== (nearlyFull.value === true);
   }
 
   /** True if the local storage can scan a batch in time proportional to the records that it returns. */

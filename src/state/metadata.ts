@@ -7,6 +7,7 @@ const names = [
   'backup',
   'clock',
   'expiryMigration',
+  'nearlyFull',
   'redisCompaction',
   'restore',
   'tombstones',

@@ -3,6 +3,7 @@ import type { StateStorage } from '../replication/store/store.ts';
 import { Access } from './access/access.ts';
 import { AtomicRemoval } from './keys/atomic-removal.ts';
 import { ClusterClock } from './clock.ts';
+import { FileSpace } from './file-space.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { PagedValues } from './history/paged-values.ts';
 import { KeySpace } from './keys/key-space.ts';
@@ -11,6 +12,7 @@ import { Leases } from './leases/leases.ts';
 import { ChangeLog } from './legacy/change-log.ts';
 import { ExpiryMigration } from './legacy/expiry-migration.ts';
 import { Migration } from './legacy/migration.ts';
+import { MetadataEntry } from './metadata.ts';
 import type { KvOptions } from './options.ts';
 import { Quotas } from './keys/quotas.ts';
 import { RedisExecutor } from './redis/executor.ts';
@@ -66,6 +68,8 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     migration,
     redis,
     settings,
+    space: new FileSpace(storage, history),
+    nearlyFull: new MetadataEntry<boolean>(storage, hash, 'nearlyFull'),
   };
   const keys = new KeySpace(base);
   const past = { storage: records, history, clock, leases, tombstones: keys.tombstones };

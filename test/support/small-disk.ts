@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const MIB = 1024 * 1024;
@@ -26,12 +27,12 @@ export class SmallDisk {
     return bavail * bsize;
   }
 
-  /** Fills all free space. */
-  fill(): void {
-    const file = openSync(join(this.folder, 'ballast'), 'w');
+  /** Fills the free space, except for about `leftBytes`. */
+  fill(leftBytes = 0): void {
+    const file = openSync(join(this.folder, 'ballast'), 'a');
     const chunk = Buffer.alloc(MIB);
     try {
-      for (;;) writeSync(file, chunk);
+      while (this.freeBytes > leftBytes) writeSync(file, chunk);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
     } finally {
@@ -52,5 +53,19 @@ export class SmallDisk {
   /** Unmounts lazily, because an exiting server may still have files open. */
   [Symbol.dispose](): void {
     execFileSync('umount', ['-l', this.folder]);
+  }
+}
+
+/** The reason to skip a test if mounting is not possible, or false. */
+export function cannotMount(): string | false {
+  const folder = join(tmpdir(), `kvraft-test-mount-${process.pid}`);
+  mkdirSync(folder);
+  try {
+    SmallDisk.mount(folder, 1)[Symbol.dispose]();
+    return false;
+  } catch (error) {
+    return `needs permission to mount a file system: ${String(error)}`;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
   }
 }

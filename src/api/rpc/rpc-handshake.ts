@@ -45,6 +45,8 @@ export const clientFeature = {
   collections: 8,
   /** The cluster's wall-clock time in the reply that opens a backup. */
   backupTime: 16,
+  /** The `no-space` status. */
+  noSpace: 32,
 } as const;
 
 const allOf = (bits: Readonly<Record<string, number>>): number =>

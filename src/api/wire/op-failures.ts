@@ -1,5 +1,5 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError, type KvraftErrorOptions } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { Op } from '../ops.ts';
 import type { OpResult } from '../replies.ts';
@@ -25,6 +25,12 @@ export function batchFailureOf(ops: readonly Op[], results: readonly OpResult[])
   if (!results.some(({ status }) => status === 'not-applied')) return null;
   return new KvraftError('INTERNAL', 'the batch was not applied, and the server gave no reason');
 }
+
+export const nearlyFull = (options?: KvraftErrorOptions): KvraftError =>
+  new KvraftError('NO_SPACE', "the servers' disks are nearly full: remove data or add disk space", {
+    ...options,
+    retryable: true,
+  });
 
 function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftError {
   const key = 'key' in op ? `key ${JSON.stringify(decodeUtf8(op.key))}` : op.op;
@@ -53,6 +59,8 @@ function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftE
     }
     case 'quota-exceeded':
       return new KvraftError('QUOTA_EXCEEDED', `${key}: the write would exceed a quota`, details);
+    case 'no-space':
+      return nearlyFull(details);
     case 'reply-too-large':
       return new KvraftError('TOO_LARGE', `the value to return for ${key} is too large`, details);
     case 'lease-not-found':

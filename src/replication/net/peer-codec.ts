@@ -1,3 +1,4 @@
+import { SPACE_LEVELS } from '../../base/state-machine.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import { assert } from '../../base/assert.ts';
 import { limits } from '../../base/limits.ts';
@@ -233,6 +234,11 @@ const codecs: Codecs = {
     type: 24,
     fields: (m) => [m.elapsedMs],
     parse: (f) => ({ type: 'Stalled', elapsedMs: f.uint() }),
+  },
+  DiskSpace: {
+    type: 25,
+    fields: (m) => [SPACE_LEVELS.indexOf(m.level)],
+    parse: (f) => ({ type: 'DiskSpace', level: f.choice(SPACE_LEVELS) }),
   },
   Prepare: {
     type: 32,

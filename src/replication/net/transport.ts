@@ -1,3 +1,4 @@
+import type { SpaceLevel } from '../../base/state-machine.ts';
 import type { ReleaseNeed } from '../../base/releases.ts';
 import type { Ping, ServerMessage, ViewNotice } from '../primary-backup/types.ts';
 import type { MemberId, Message } from '../raft/types.ts';
@@ -83,6 +84,12 @@ export interface StallNotice {
   readonly elapsedMs: number;
 }
 
+/** Reports how full the sender's disk is. It is sent once a second, unless the sender has always had ample space. Since release 4. */
+export interface SpaceNotice {
+  readonly type: 'DiskSpace';
+  readonly level: SpaceLevel;
+}
+
 /** Any message between servers. */
 export type PeerMessage =
   | Message
@@ -97,7 +104,8 @@ export type PeerMessage =
   | LogTimeNotice
   | ClockRequest
   | ClockResponse
-  | StallNotice;
+  | StallNotice
+  | SpaceNotice;
 
 /** Whether the message belongs to the Raft protocol. */
 export const isRaftMessage = (message: PeerMessage): message is Message =>

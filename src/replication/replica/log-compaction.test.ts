@@ -10,6 +10,7 @@ test("a checkpoint is forced when the store's dirty bytes exceed the replica's l
     ({
       node: { logBytes: 0, indexFromEnd: () => 2 },
       store: { dirtyBytes, checkpoint, position: { index: 1 }, durablePosition: { index: 0 } },
+      wal: { wantedCut: null },
       machine: { replayMs },
       prng: createPrng(1),
       options: { logBytesMax: 100, dirtyBytesMax: 100 },
@@ -43,7 +44,7 @@ test('an idle server compacts a log that it would keep under load', () => {
         position: { index: logBytes + dirty },
         durablePosition: { index: logBytes },
       },
-      wal: { compact: () => undefined },
+      wal: { wantedCut: null, compact: () => undefined },
       machine: {},
       prng: createPrng(1),
       options: { logBytesMax: 100, dirtyBytesMax: 100 },
@@ -79,7 +80,7 @@ test("an idle or nearly idle server limits its log to a share of the state's siz
         position: { index: logBytes },
         durablePosition: { index: logBytes - dirtyBytes },
       },
-      wal: { compact: () => undefined },
+      wal: { wantedCut: null, compact: () => undefined },
       machine: {},
       prng: createPrng(1),
       options: { logBytesMax: 192 * MIB, dirtyBytesMax: 100 },
@@ -112,7 +113,7 @@ test('the compaction threshold varies randomly but never exceeds the limit', () 
   const compaction = new LogCompaction({
     node,
     store: { dirtyBytes: 1, bytesOnDisk: 0, position: { index: 0 }, durablePosition: { index: Infinity } },
-    wal: { compact: () => undefined },
+    wal: { wantedCut: null, compact: () => undefined },
     machine: {},
     prng: createPrng(1),
     options: { logBytesMax: 1_000, dirtyBytesMax: 100 },
@@ -123,4 +124,24 @@ test('the compaction threshold varies randomly but never exceeds the limit', () 
   }
   assert.ok(lengths.every((length) => length >= 750 && length <= 1_001));
   assert.ok(new Set(lengths).size > lengths.length / 2);
+});
+
+test('a log that conserves disk space is compacted as soon as the state allows, and stays in memory', () => {
+  const stepsAt = (applied: number, durable: number): string[] => {
+    const steps: string[] = [];
+    const compaction = new LogCompaction({
+      node: { logBytes: 0, termAt: () => 3, indexFromEnd: () => 1, compact: () => steps.push('memory') },
+      store: {
+        ...{ dirtyBytes: 0, bytesOnDisk: 0, checkpoint: () => steps.push('checkpoint') },
+        ...{ position: { index: applied }, durablePosition: { index: durable } },
+      },
+      wal: { wantedCut: 10, compact: (index: number, term: number) => steps.push(`disk ${index} ${term}`) },
+      machine: {},
+      prng: createPrng(1),
+      options: { logBytesMax: 1_000, dirtyBytesMax: 100 },
+    } as unknown as ConstructorParameters<typeof LogCompaction>[0]);
+    if (compaction.isDue) compaction.run(Infinity);
+    return steps;
+  };
+  assert.deepEqual([stepsAt(9, 0), stepsAt(10, 9), stepsAt(12, 10)], [[], ['checkpoint'], ['disk 10 3']]);
 });

@@ -66,7 +66,8 @@ export class LogCompaction {
 
   /** False if `run` would do nothing. */
   get isDue(): boolean {
-    return this.#parts.node.logBytes > this.#bytesMin || this.#needsCheckpoint;
+    const { node, wal } = this.#parts;
+    return node.logBytes > this.#bytesMin || this.#needsCheckpoint || wal.wantedCut !== null;
   }
 
   /** The store's own checkpoint threshold may be above the limit at which the replica stops applying entries. */
@@ -79,6 +80,7 @@ export class LogCompaction {
   run(heldIndex: number): void {
     const { node, store, wal, prng, options } = this.#parts;
     if (this.#needsCheckpoint) store.checkpoint();
+    if (wal.wantedCut !== null) this.#freeSegments(wal.wantedCut);
     const cutAboveBytes = this.#isIdle() ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
     let neededIndex = Infinity;
@@ -107,6 +109,16 @@ export class LogCompaction {
     node.compact(plan.index);
     wal.compact(plan.index, term);
     this.#cutShare = drawCutShare(prng);
+  }
+
+  /** Compacts only the log on disk. The entries stay in memory, because a snapshot for a lagging follower would need far more space. */
+  #freeSegments(index: number): void {
+    const { node, store, wal } = this.#parts;
+    if (store.position.index < index) return;
+    if (store.durablePosition.index < index) return store.checkpoint();
+    const term = node.termAt(index);
+    // Otherwise a snapshot has replaced the log, which the disk is about to follow.
+    if (term !== undefined) wal.compact(index, term);
   }
 
   #isIdle(): boolean {

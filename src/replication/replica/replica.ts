@@ -19,6 +19,7 @@ import type { ReplicaStatus } from './replica-status.ts';
 import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Sender } from './replicator.ts';
 import { Requests, stoppedError, type Measures } from './requests.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
+import { SpaceReserve } from './space-reserve.ts';
 import type { StateMachine } from '../../base/state-machine.ts';
 import { Stalls } from './stalls.ts';
 import { StateHolds } from './state-holds.ts';
@@ -50,6 +51,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #snapshots: SnapshotTraffic;
   readonly #unapplied: Unapplied;
   readonly #longWork: LongWork;
+  readonly #reserve: SpaceReserve;
   readonly #holds: StateHolds;
   readonly #writer: LogWriter;
   readonly #compaction: LogCompaction;
@@ -122,6 +124,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       onProgress: () => this.onProgress(),
       onEnd: () => this.#requests.reportStall(),
     });
+    this.#reserve = new SpaceReserve(parts, { engine: this.engine, release: releaseNow });
     const { heartbeats } = this.#longWork;
     store.onAccess = () => heartbeats.step();
     const onCheckpoint = store.onCheckpoint;
@@ -291,6 +294,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#timeBroadcaster.onConnected(peer);
     this.#requests.clockKeeper.onConnected();
     this.#snapshots.onConnected(peer);
+    this.#reserve.onConnected(peer);
     this.engine.onConnected(peer);
     this.#schedule();
   }
@@ -336,6 +340,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
         break;
       case 'ClockResponse':
         this.#requests.clockKeeper.onResponse(from, message);
+        break;
+      case 'DiskSpace':
+        this.#reserve.onNotice(from, message.level);
         break;
       case 'Stalled':
         this.stalls.observe(message.elapsedMs, from === this.#node.leaderId);
@@ -405,6 +412,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
     if (this.isLeader) this.#schedule();
     space.tick();
+    this.#reserve.tick(nowMs);
     this.#timeBroadcaster.tick(nowMs);
     this.#longWork.tick(nowMs, isFull(this.#parts));
     this.#requests.tick(nowMs);
@@ -531,6 +539,7 @@ const isIdleTraffic = ({ type }: PeerMessage): boolean =>
   type === 'Heartbeat' ||
   type === 'HeartbeatResponse' ||
   type === 'LogTime' ||
+  type === 'DiskSpace' ||
   type === 'ClockRequest' ||
   type === 'ClockResponse';
 

@@ -59,6 +59,8 @@ export interface StoreBackend {
   readonly bytesOnDisk: number;
   /** See `Store.entryBytesOnDisk`. */
   readonly entryBytesOnDisk: number;
+  /** See `Store.freePageBytes`. Default: 0. */
+  readonly freePageBytes?: number;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
   readonly files:
     (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;

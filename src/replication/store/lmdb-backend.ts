@@ -102,6 +102,10 @@ class LmdbBackend implements StoreBackend {
     return usedBytes(this.#env);
   }
 
+  get freePageBytes(): number {
+    return dataFileBytes(this.#path) - usedBytes(this.#env);
+  }
+
   unwritten(): Generation | null {
     return this.#record.hasJournal ? readJournal(this.#path) : null;
   }
@@ -209,8 +213,7 @@ class LmdbBackend implements StoreBackend {
 
   /** Whether the file can be shrunk, and its free pages take at least this many bytes and this share of it. */
   #hasFree(bytesMin: number, shareMin: number): boolean {
-    const bytes = dataFileBytes(this.#path);
-    return CAN_SHRINK && bytes - usedBytes(this.#env) >= Math.max(bytesMin, shareMin * bytes);
+    return CAN_SHRINK && this.freePageBytes >= Math.max(bytesMin, shareMin * dataFileBytes(this.#path));
   }
 
   #shrinkIfSparse(): void {

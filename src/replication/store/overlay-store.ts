@@ -172,6 +172,10 @@ export class OverlayStore implements Store {
     return this.#backend.entryBytesOnDisk;
   }
 
+  get freePageBytes(): number {
+    return this.#backend.freePageBytes ?? 0;
+  }
+
   get checkpointError(): Error | null {
     return this.#checkpointError;
   }

@@ -175,6 +175,8 @@ export interface Store extends StateStorage {
   readonly bytesOnDisk: number;
   /** The part of `bytesOnDisk` that holds entries. It excludes free pages and `files`. */
   readonly entryBytesOnDisk: number;
+  /** The part of `bytesOnDisk` that free pages take. */
+  readonly freePageBytes: number;
   /**
    * The error of the last checkpoint attempt (usually a full disk), or null if it succeeded. The checkpoint is retried.
    */

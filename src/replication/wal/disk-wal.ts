@@ -37,6 +37,8 @@ const WRITE_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The next segment is created once this share of the current one is written, so a small log needs only one file. */
 const RESERVE_SHARE = 1 / 16;
+/** While space is short, the log waits this long for an old segment that it can reuse. */
+const LATE_RESERVE_SHARE = 3 / 4;
 
 /** The delay before the durability marker is written. */
 const MARK_DELAY_MS = 50;
@@ -196,6 +198,16 @@ export class DiskWal implements Wal {
     this.#pump();
   }
 
+  conserveSpace(isOn: boolean): void {
+    if (this.#failed === null && this.#closing === null) this.#reserver.conserveSpace(isOn);
+  }
+
+  get wantedCut(): number | null {
+    if (!this.#reserver.conservesSpace) return null;
+    const index = Math.max(0, ...this.#segments.slice(0, -1).map(({ lastIndex }) => lastIndex));
+    return index > Math.max(this.#state.baseIndex, this.#cut?.index ?? 0) ? index : null;
+  }
+
   close(done: Done): void {
     assert(this.#closing === null, 'the log is closed once');
     this.#closing = done;
@@ -290,7 +302,9 @@ export class DiskWal implements Wal {
   /** Reserves the next segment early, so that a full disk is detected while the current segment still has space. */
   #reserveInTime(): void {
     const current = this.#current;
-    if (current === null || current.end >= current.size * RESERVE_SHARE) this.#reserveNext();
+    const awaitsOld = this.#reserver.conservesSpace && this.#segments.length + this.#obsolete.length > 1;
+    const share = awaitsOld ? LATE_RESERVE_SHARE : RESERVE_SHARE;
+    if (current === null || current.end >= current.size * share) this.#reserveNext();
   }
 
   #reserveNext(): void {

@@ -70,6 +70,7 @@ export class SegmentReserver {
   #retry: Timer | null = null;
   /** Paths of the retired files that are kept for reuse. */
   readonly #spares: string[];
+  #conservesSpace = false;
   #closed: (() => void) | null = null;
 
   constructor(vfs: Vfs, directory: VfsDirectory, options: ReserverOptions, events: ReserverEvents) {
@@ -93,6 +94,19 @@ export class SegmentReserver {
   /** True if no segment is ready or requested. */
   get idle(): boolean {
     return this.#ready === null && this.#wanted === null;
+  }
+
+  get conservesSpace(): boolean {
+    return this.#conservesSpace;
+  }
+
+  /** See `Wal.conserveSpace`. A spare file stays only if it will become the next segment. */
+  conserveSpace(isOn: boolean): void {
+    this.#conservesSpace = isOn;
+    if (!isOn) return;
+    // If a file cannot be removed, the next start finds it again.
+    for (const path of this.#spares.splice(this.#ready === null && !this.#busy ? 1 : 0))
+      this.#attempt(() => this.#vfs.remove(path));
   }
 
   /** Takes over a segment that a previous process reserved. */

@@ -60,6 +60,10 @@ export interface Wal {
   append(batch: WalBatch, done: () => void): void;
   /** Removes the segments that hold no entry above `index`. `term` is the term of the entry at `index`. */
   compact(index: number, term: number): void;
+  /** While this is on, the log keeps no spare files, and prefers reusing an old segment to creating another. */
+  conserveSpace(isOn: boolean): void;
+  /** While space is conserved, the index up to which a compaction would free all old segments. Null if none is needed. */
+  readonly wantedCut: number | null;
   /**
    * Discards all entries, so that the log continues after a snapshot at (index, term). Queued in order with appends.
    */

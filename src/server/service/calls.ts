@@ -3,6 +3,7 @@ import { encodeAccessChange } from '../../api/access-change.ts';
 import { leavesNothing, readsBack } from '../../api/operations.ts';
 import { requestBytes } from '../../api/redis/request.ts';
 import type { KeyRange, TransactionRequest } from '../../api/transaction.ts';
+import { nearlyFull } from '../../api/wire/op-failures.ts';
 import type { Principal } from './access/principal.ts';
 import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
 
@@ -124,6 +125,18 @@ export function answer(calls: readonly Call[], results: readonly WriteResult[], 
     }
   }
   return deferred;
+}
+
+const lacksSpace = ({ status }: WriteResult): boolean => status === 'no-space';
+
+/** Reports a nearly full disk as an error, like a full one. With `isWhole`, the operations can only fail together. */
+export function withSpaceErrors(outcome: WriteOutcome, isWhole: boolean): WriteOutcome {
+  if (!outcome.ok || !outcome.results.some(lacksSpace)) return outcome;
+  const error = nearlyFull();
+  if (isWhole) return { ok: false, error };
+  const refusals = new Map(outcome.refusals);
+  for (const [at, result] of outcome.results.entries()) if (lacksSpace(result)) refusals.set(at, error);
+  return { ...outcome, refusals };
 }
 
 /** Fails a call. If some of its operations have already executed, the outcome is reported as unknown. */

@@ -16,6 +16,7 @@ const REMEDIES = {
   keyBytesMax:
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
   storageQuota: 'delete keys, or raise the quota with kvraft quota set',
+  diskSpace: 'remove data, or add disk space to the servers',
   rateQuota: 'raise the quota with kvraft quota set --requests',
   watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
   requestSize: 'send smaller requests; no setting raises this limit',
@@ -26,6 +27,7 @@ export type Limit = SettingName | keyof typeof REMEDIES;
 
 const LIMIT_OF_STATUS: Readonly<Partial<Record<OpStatus, Limit>>> = {
   'quota-exceeded': 'storageQuota',
+  'no-space': 'diskSpace',
   'too-large': 'valueBytesMax',
   'reply-too-large': 'replySize',
 };

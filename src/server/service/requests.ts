@@ -18,7 +18,7 @@ export type WriteOutcome =
   | {
       readonly ok: true;
       readonly results: readonly WriteResult[];
-      /** The operations that the policy refused, by index. Their results are `not-applied`. */
+      /** The operations that the policy or a nearly full disk refused, by index. They were not applied. */
       readonly refusals?: ReadonlyMap<number, KvraftError>;
       readonly stampMs: number;
     }

@@ -7,6 +7,7 @@ import type { KvStateMachine } from '../../state/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
 import type { RequestOrigin } from '../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
+import { nearlyFull } from '../../api/wire/op-failures.ts';
 import { usesScripts } from '../../state/redis/table.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import type { LeaderView } from '../../replication/replica/leader-contact.ts';
@@ -21,7 +22,7 @@ import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
-import { callOf, fail, type Call } from './calls.ts';
+import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
 import { RedisService, type WriteAlone } from './redis/redis-service.ts';
@@ -202,7 +203,8 @@ export class Service {
       ops.every(isPlainWrite) && !(hasRedis && (this.gate.auditor !== null || !this.#machine.quotas.isEmpty));
     const answer = (outcome: WriteOutcome): void => {
       if (outcome.ok) this.gate.refusals.recordResults(ops, outcome.results, principal);
-      done(isPlain ? outcome : this.#completed(ops, outcome, principal));
+      const completed = isPlain ? outcome : this.#completed(ops, outcome, principal);
+      done(withSpaceErrors(completed, ops.length === 1 || terms?.isAtomic === true));
     };
     const checkedAt = this.#machine.access.version;
     // A batch of the server's session has one user, the server, so a Redis request names its own.
@@ -227,6 +229,8 @@ export class Service {
     const request = requestOf(command);
     const propose = (refusal: KvraftError | null): void => {
       if (refusal !== null) return done({ ok: false, error: refusal });
+      if (command.command === 'restore-block' && this.#machine.isNearlyFull)
+        return done({ ok: false, error: nearlyFull() });
       if (command.command === 'batch' && this.#isWindowFull(command))
         return done({ ok: true, result: { status: 'window-full' } });
       const { userId } = principal;

@@ -43,8 +43,7 @@ const INITIAL_MOMENT: Moment = {
 export class HistoryLog {
   readonly #storage: ValueStorage;
   readonly #share: Share;
-  readonly #segmentBytes: number;
-  readonly #watchedBytes: number;
+  sizes: LogSizes;
   /** The segments, oldest first. Only the last one grows. Empty while there is no history. */
   readonly #segments: Segment[] = [];
   /** The file number of the first segment. */
@@ -59,7 +58,7 @@ export class HistoryLog {
   /** The history before this version has been compacted. */
   compactedTo = 0;
 
-  constructor(storage: ValueStorage, share: Share, { segmentBytes, watchedBytes }: LogSizes) {
+  constructor(storage: ValueStorage, share: Share, sizes: LogSizes) {
     this.#storage = storage;
     this.#share = share;
     const values: SegmentContext['values'] = {
@@ -70,8 +69,7 @@ export class HistoryLog {
       },
     };
     this.#context = { buffers: new Buffers(), values };
-    this.#segmentBytes = segmentBytes;
-    this.#watchedBytes = watchedBytes;
+    this.sizes = sizes;
   }
 
   /** The moment after the last entry. It changes with the next one. */
@@ -101,7 +99,7 @@ export class HistoryLog {
 
   /** Changes before this version will soon be unavailable to watches if many more arrive. */
   get safeFrom(): number {
-    const position = this.#positionOfLast(this.#watchedBytes / 2);
+    const position = this.#positionOfLast(this.sizes.watchedBytes / 2);
     if (position <= this.start) return this.firstChange;
     const at = this.#indexOf(position);
     // Prefer the next segment's start, because a lookup in a sealed segment would load its index.
@@ -160,7 +158,7 @@ export class HistoryLog {
   }
 
   /** Removes the files of compacted segments, except those that hold the last `keptBytes` of changes, for watches. */
-  dropCompacted(keptBytes = this.#watchedBytes): void {
+  dropCompacted(keptBytes = this.sizes.watchedBytes): void {
     const kept = this.#positionOfLast(keptBytes);
     while (this.#segments.length > 1) {
       if (this.#firstSegmentEnd >= this.compactedTo || this.#at(1).first.position > kept) return;
@@ -175,6 +173,11 @@ export class HistoryLog {
     return this.#segments.length > 1 && this.#firstSegmentEnd >= this.compactedTo
       ? this.#firstSegmentEnd + 1
       : null;
+  }
+
+  /** The log time of the last entry in the oldest segment, which must not be the only segment. */
+  get firstSegmentEndMs(): number {
+    return this.#at(1).first.stampMs;
   }
 
   /**
@@ -337,7 +340,7 @@ export class HistoryLog {
 
   #append(type: number, key: StateKey, value: Uint8Array | null): void {
     let segment = this.#at(this.#segments.length - 1);
-    if (segment.bytes >= this.#segmentBytes) {
+    if (segment.bytes >= this.sizes.segmentBytes) {
       segment.seal();
       this.#sealedBytes += segment.bytes;
       segment = this.#beginSegment();

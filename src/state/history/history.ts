@@ -5,7 +5,7 @@ import { MetadataEntry } from '../metadata.ts';
 import type { StateHash } from '../state-hash.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { entryType, type EntryType, takesVersion } from './entry-log.ts';
-import { HistoryLog, type StartState } from './history-log.ts';
+import { HistoryLog, type LogSizes, type StartState } from './history-log.ts';
 import { cursorAt, GAP, mergeLogs, type ScanCursor } from './merged-scan.ts';
 import type { Moment } from './moment.ts';
 import type { HistoryEntry, KeyEntry } from './segment.ts';
@@ -40,6 +40,11 @@ const COMPACTIONS_PER_RETENTION = 8;
 /** The part of the size limit that each log may keep only for watches. */
 const WATCHED_SHARE = 1 / 4;
 
+/** While disk space is short, small segments let the history shrink to a few megabytes. */
+const SMALL_SIZES: LogSizes = { segmentBytes: 2 * 1024 * 1024, watchedBytes: 1024 * 1024 };
+/** Even then, open watches get this long to read a change. */
+const KEPT_MS_MIN = 1_000;
+
 const EMPTY_STORE: StartState = { version: 0, goneThroughMs: 0, flushedThrough: 0 };
 
 /**
@@ -60,7 +65,9 @@ export class History {
   readonly redis: HistoryLog;
   readonly #release: () => number;
   readonly #limits: HistoryLimits;
-  readonly #segmentBytes: number;
+  readonly #sizes: LogSizes;
+  /** True if this server, as the leader, compacts all that it can to free disk space. */
+  #isShrinking = false;
   /** The history of Redis keys before this version has been compacted. */
   readonly #redisCompaction: MetadataEntry<number>;
   /** Caches the log time of the first change that is kept after `version`, which determines the next compaction by age. */
@@ -80,13 +87,12 @@ export class History {
   constructor({ storage, hash, release }: HistoryHost, limits: HistoryLimits, watchedBytes: number) {
     this.#release = release;
     this.#limits = limits;
-    this.#segmentBytes = Math.min(SEGMENT_BYTES_MAX, limits.bytesMax / SEGMENTS);
-    const sizes = {
-      segmentBytes: this.#segmentBytes,
+    this.#sizes = {
+      segmentBytes: Math.min(SEGMENT_BYTES_MAX, limits.bytesMax / SEGMENTS),
       watchedBytes: Math.min(watchedBytes, WATCHED_SHARE * limits.bytesMax),
     };
-    this.main = new HistoryLog(storage, 'main', sizes);
-    this.redis = new HistoryLog(storage, 'redis', sizes);
+    this.main = new HistoryLog(storage, 'main', this.#sizes);
+    this.redis = new HistoryLog(storage, 'redis', this.#sizes);
     this.#redisCompaction = new MetadataEntry(storage, hash, 'redisCompaction');
   }
 
@@ -158,16 +164,23 @@ export class History {
       for (const each of [this.main, this.redis]) each.hide(this.version);
   }
 
-  /** Discards the history before this version. A future version is ignored. */
+  /** With `hasSmallFiles`, this server keeps little that is compacted. With `isShrinking`, it compacts regardless of the limits if it leads. */
+  conserveSpace(hasSmallFiles: boolean, isShrinking: boolean): void {
+    const isSmaller = hasSmallFiles && SMALL_SIZES.segmentBytes < this.#sizes.segmentBytes;
+    this.main.sizes = this.redis.sizes = isSmaller ? SMALL_SIZES : this.#sizes;
+    this.#isShrinking = isShrinking;
+  }
+
+  /** Discards the history before this version. A version above `#cutMax` is ignored. */
   compact(version: number): void {
-    if (!this.isOn || version <= this.compactedTo || version > this.version) return;
+    if (!this.isOn || version <= this.compactedTo || version > this.#cutMax) return;
     this.compactedTo = version;
     this.dropCompacted();
   }
 
   /** Like `compact`, for Redis keys only. */
   compactRedis(version: number): void {
-    if (version <= this.redis.compactedTo || version > this.version) return;
+    if (version <= this.redis.compactedTo || version > this.#cutMax) return;
     this.#redisCompaction.value = version;
     this.redis.compactedTo = version;
     this.redis.dropCompacted();
@@ -183,6 +196,8 @@ export class History {
   nextMs(): number | null {
     if (!this.isOn) return null;
     if (this.#sizeCut !== null) return 0;
+    const shrunk = this.#shrunk;
+    if (shrunk !== null) return shrunk.firstSegmentEndMs + KEPT_MS_MIN;
     const version = this.oldestVersion('main');
     if (this.#limits.msMax === Infinity || version >= this.version) return null;
     const redisStart = this.redis.start;
@@ -195,9 +210,10 @@ export class History {
   dueCompaction(nowMs: number): Compaction {
     const next = this.nextMs();
     if (next === null || next > nowMs) return {};
-    const bySize = this.#sizeCut ?? 0;
+    const log = this.#sizeCut === null ? this.#shrunk : this.#larger;
+    const bySize = log?.nextCut ?? 0;
     const byTime = this.#limits.msMax === Infinity ? 0 : (this.versionAt(nowMs - this.#limits.msMax) ?? 0);
-    if (bySize === 0 || this.#larger === this.main) return { oldest: Math.max(bySize, byTime) };
+    if (log !== this.redis) return { oldest: Math.max(bySize, byTime) };
     return { ...(byTime !== 0 && { oldest: byTime }), oldestRedis: bySize };
   }
 
@@ -324,13 +340,25 @@ export class History {
     return cursor.stampMs;
   }
 
+  /** The last change can be compacted too, because it may hold all the space while no other write is accepted. */
+  get #cutMax(): number {
+    return supports(this.#release(), 'spaceReserve') ? this.version + 1 : this.version;
+  }
+
+  /** While the history is shrinking, the log that drops its oldest segment next, if any. */
+  get #shrunk(): HistoryLog | null {
+    if (!this.#isShrinking) return null;
+    const logs = [this.#larger, this.main, this.redis];
+    return logs.find(({ nextCut }) => nextCut !== null && nextCut <= this.#cutMax) ?? null;
+  }
+
   get #larger(): HistoryLog {
     return this.redis.bytes > this.main.bytes ? this.redis : this.main;
   }
 
   /** If the history is near its size limit, the version to which the larger log must be compacted. */
   get #sizeCut(): number | null {
-    if (this.main.bytes + this.redis.bytes <= this.#limits.bytesMax - this.#segmentBytes) return null;
+    if (this.main.bytes + this.redis.bytes <= this.#limits.bytesMax - this.#sizes.segmentBytes) return null;
     const version = this.#larger.nextCut;
     return version !== null && version <= this.version ? version : null;
   }

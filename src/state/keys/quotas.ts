@@ -298,6 +298,10 @@ const growthOf = (key: string, old: Uint8Array | undefined, next: Uint8Array | u
   bytes: sizeOf(key, next) - sizeOf(key, old),
 });
 
+/** How many more bytes the keys take after these changes. */
+export const addedBytes = (changes: readonly RecordChange[]): number =>
+  changes.reduce((sum, { key, old, record }) => sum + growthOf(key, old, record).bytes, 0);
+
 const ifCounted = ({ countsFrom }: Quota, record: Uint8Array | undefined): Uint8Array | undefined =>
   countsFrom !== undefined && record !== undefined && recordVersion(record) < countsFrom ? undefined : record;
 

@@ -120,7 +120,7 @@ export class RedisExecutor {
    *
    * - `ok`, also for an error reply.
    * - `not-found`: a blocking command found nothing. `blocked` says what to wait for, unless the result is a recorded one.
-   * - `quota-exceeded` or `deferred`, without a reply: nothing was changed.
+   * - `quota-exceeded`, `no-space` or `deferred`, without a reply: nothing was changed.
    */
   run(request: RedisRequest): OpResult {
     const { txn, keys, state, clock, access } = this.#parts;

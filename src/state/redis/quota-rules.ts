@@ -1,5 +1,5 @@
 /**
- * Which Redis requests a storage quota can refuse. A consumer often stores more than it removes, for example a pending entry, so
+ * Which Redis requests a storage quota or a nearly full disk can refuse. A consumer often stores more than it removes, for example a pending entry, so
  * refusing all growth would keep a full queue full. The rules follow those of Redis at `maxmemory`.
  */
 import type { QuotaRule } from '../keys/quotas.ts';

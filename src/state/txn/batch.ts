@@ -57,13 +57,13 @@ function runAtomic(txn: Txn, ops: readonly KeyOp[]): OpResult[] {
   }
   const isFailure = (result: OpResult, i: number): boolean => !isSuccess(ops[i] as KeyOp, result);
   if (!results.some(isFailure)) {
-    const overQuota = txn.stepOverQuota();
-    if (overQuota === null) {
+    const excess = txn.excess();
+    if (excess === null) {
       const { status } = txn.commit(DONE);
       assert(status === 'ok', 'the steps have passed all limits');
       return results;
     }
-    results[overQuota] = failed('quota-exceeded');
+    results[excess.step] = failed(excess.status);
   }
   // The result of a failed batch must not report a version that a later change will get.
   const reported = ({ status, version }: OpResult): OpResult =>

@@ -14,7 +14,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { BatchCommand, KeyOp } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
-import type { QuotaRule, Quotas, RecordChange } from '../keys/quotas.ts';
+import { addedBytes, type QuotaRule, type Quotas, type RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
 import {
   pagedBytes,
@@ -39,6 +39,7 @@ interface TxnState {
   readonly options: KvOptions;
   readonly keys: KeySpace;
   readonly quotas: Quotas;
+  readonly nearlyFull: { readonly value: boolean | null };
   readonly leases: Leases;
   readonly removal: Removal;
   readonly atomicRemoval: AtomicRemoval;
@@ -67,6 +68,11 @@ interface Write extends RecordChange {
   /** The store's version after this write. */
   readonly version: number;
   /** The index of the `step` call that made this write. */
+  readonly step: number;
+}
+
+interface Excess {
+  readonly status: 'quota-exceeded' | 'no-space';
   readonly step: number;
 }
 
@@ -356,16 +362,23 @@ export class Txn {
     return result;
   }
 
-  /** The index of the step to blame if the buffered writes together exceed a quota; otherwise null. */
-  stepOverQuota(rule: QuotaRule = 'enforced'): number | null {
-    const { quotas } = this.#state;
+  /** If a quota or the disk space does not allow the buffered writes, returns the status and the index of the step to blame. */
+  excess(rule: QuotaRule = 'enforced'): Excess | null {
+    const { quotas, nearlyFull } = this.#state;
+    if (nearlyFull.value === true && rule === 'enforced') {
+      const changes = this.#writes.filter(({ kind }) => kind !== 'touch');
+      const put = changes.findLast(({ record }) => record !== undefined);
+      // Even a value of the same size needs new disk space.
+      if (put !== undefined && addedBytes(changes) >= 0) return { status: 'no-space', step: put.step };
+    }
     const index = quotas.isEmpty ? null : quotas.firstExcess(this.#writes, rule);
-    return index === null ? null : (this.#writes[index] as Write).step;
+    return index === null ? null : { status: 'quota-exceeded', step: (this.#writes[index] as Write).step };
   }
 
   /** Applies the buffered writes and returns the result, or aborts and returns the limit that they or the result exceed. */
   commit(result: OpResult, quotaRule: QuotaRule = 'enforced'): OpResult {
-    if (this.stepOverQuota(quotaRule) !== null) return this.abort(failed('quota-exceeded'));
+    const excess = this.excess(quotaRule);
+    if (excess !== null) return this.abort(failed(excess.status));
     const replyBytes = result.value?.length ?? 0;
     if (!this.fitsReply(replyBytes)) return this.abort(failed('reply-too-large'));
     const charged = this.#hidden.length === 0 ? this.#charge() : this.#chargeWithTombstones();

@@ -19,6 +19,8 @@ export function describePeerMessage(from: number, to: number, message: PeerMessa
       return `${from}->${to} ClockRequest`;
     case 'ClockResponse':
       return `${from}->${to} ClockResponse ${message.wallMs}`;
+    case 'DiskSpace':
+      return `${from}->${to} DiskSpace ${message.level}`;
     case 'Stalled':
       return `${from}->${to} Stalled for ${message.elapsedMs} ms`;
     case 'Join':

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { closeSync, existsSync, mkdirSync, openSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
-import { SmallDisk } from '../../support/small-disk.ts';
+import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
 useProductionTimeouts();
 
@@ -20,19 +19,6 @@ const DISK_MIB = 200;
 const settings = { logBytesMax: MIB, requestTimeoutMs: 5_000 };
 const value = Buffer.alloc(64 * 1024, 'v');
 
-/** The reason to skip these tests if mounting is not possible, or false. */
-function cannotMount(): string | false {
-  const folder = join(tmpdir(), `kvraft-test-mount-${process.pid}`);
-  mkdirSync(folder);
-  try {
-    SmallDisk.mount(folder, 1)[Symbol.dispose]();
-    return false;
-  } catch (error) {
-    return `needs permission to mount a file system: ${String(error)}`;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
 const skip = cannotMount();
 const skipLong = skip || (!full && 'only in the full tests');
 
@@ -48,28 +34,34 @@ async function fill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promi
   disk.fill();
 }
 
-/** Writes until all changes are refused, and returns the number of acknowledged writes. */
-async function writeUntilRefused(cluster: ProcessCluster, server: number): Promise<number> {
+/**
+ * Writes until even deletes are refused, and returns the number of acknowledged writes. The servers give up what space they can, so
+ * their disks are filled again and again.
+ */
+async function writeUntilRefused(
+  cluster: ProcessCluster,
+  server: number,
+  disks: readonly SmallDisk[],
+): Promise<number> {
   const client = await cluster.client(server);
-  for (let i = 0; ;) {
-    const reply = await client.set(`key-${i}`, value);
+  for (let written = 0, attempts = 0; ;) {
+    assert.ok(++attempts < 4_000, 'a full disk stops accepting changes');
+    for (const disk of disks) disk.fill();
+    const reply = await client.set(`key-${written}`, value);
     if (reply.startsWith('OK ')) {
-      assert.ok(++i < 4_000, 'a full disk stops accepting writes');
+      written++;
       continue;
     }
     assert.equal(reply, 'ERR_INTERNAL');
     const began = performance.now();
-    if ((await client.delete('not-there')) !== 'ERR_INTERNAL') {
-      // Servers checkpoint at different times, so a new leader may not have hit its full disk yet.
-      assert.ok(cluster.ids.length > 1, 'every change is refused');
-      continue;
-    }
+    // Deletes are accepted until the log or a checkpoint hits the full disk.
+    if ((await client.delete('not-there')) !== 'ERR_INTERNAL') continue;
     assert.ok(
       performance.now() - began < settings.requestTimeoutMs / 2,
       'a write that was definitely not applied is refused immediately',
     );
     client.close();
-    return i;
+    return written;
   }
 }
 
@@ -113,9 +105,11 @@ test(
     using disk = mountFor(cluster, 0);
     cluster.startAll();
     await cluster.leader();
+    const text = await cluster.client(0);
+    assert.match(await text.set('key-0', value), /^OK /);
+    text.close();
     await fill(cluster, 0, disk);
-    const written = await writeUntilRefused(cluster, 0);
-    assert.ok(written > 0);
+    const written = Math.max(1, await writeUntilRefused(cluster, 0, [disk]));
     await until('the full disk is logged', async () => saysFull(cluster));
     const { stdout } = await kvraft('status', '--config', cluster.configFile);
     assert.match(stdout, /^server 0 rejects writes: .*the disk is full/m);
@@ -135,8 +129,7 @@ test(
     assert.equal((await cluster.status(0))?.keys, written + 1, 'refused writes were not applied');
 
     // The server also recovers from a crash while the disk is full.
-    disk.fill();
-    await writeUntilRefused(cluster, 0);
+    await writeUntilRefused(cluster, 0, [disk]);
     await cluster.kill('SIGKILL', 0);
     cluster.startAll();
     await cluster.leader();
@@ -163,7 +156,7 @@ test(
     cluster.startAll();
     await cluster.leader();
     await Promise.all(disks.map((disk, id) => fill(cluster, id, disk)));
-    const written = await writeUntilRefused(cluster, 0);
+    const written = await writeUntilRefused(cluster, 0, disks);
     for (const id of cluster.ids) await assertAllThere(cluster, id, Math.min(written, 10));
     for (const disk of disks) disk.free();
     for (const id of cluster.ids) await takesWrites(cluster, id);
@@ -202,12 +195,13 @@ test('a leader whose disk is full steps down, and catches up once space is freed
 test('a snapshot that does not fit on the disk is logged and retried', { skip: skipLong }, async () => {
   await using cluster = await ProcessCluster.create(3, settings);
   using disk = mountFor(cluster, 2);
-  disk.remount('size=80m');
+  const keys = Array.from({ length: 400 }, (_, i) => `key-${i}`);
+  // The values alone do not fit, whatever the log takes.
+  disk.remount(`size=${keys.length * value.length - MIB}`);
   cluster.startAll();
   await cluster.up();
   await cluster.kill('SIGKILL', 2);
   const client = await cluster.client(await cluster.leader());
-  const keys = Array.from({ length: 400 }, (_, i) => `key-${i}`);
   for (const reply of await Promise.all(keys.map((key) => client.set(key, value))))
     assert.match(reply, /^OK /);
   client.close();

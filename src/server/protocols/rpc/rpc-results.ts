@@ -8,12 +8,15 @@ import type { CommandOutcome } from '../../service/kv-service.ts';
 
 const isUnusual = ({ status, value }: OpResult): boolean =>
   status === 'quota-exceeded' ||
+  status === 'no-space' ||
   status === 'wrong-type' ||
   (value !== undefined && fittingReply(value) !== value);
 
 /** Adapts a result to the client. An older one would treat an unknown status as corruption. */
 function sentResult(result: OpResult, host: RpcExecutionHost): OpResult {
   const { status, value } = result;
+  if (status === 'no-space' && !host.canRead(clientFeature.noSpace))
+    return sentResult({ ...result, status: 'quota-exceeded' }, host);
   if (status === 'quota-exceeded' && !host.canRead(clientFeature.quotas))
     return { ...result, status: 'too-large' };
   if (status === 'wrong-type' && !host.canRead(clientFeature.collections))

@@ -1,3 +1,4 @@
+import { SPACE_LEVELS } from '#dist/base/state-machine.js';
 import * as fc from 'fast-check';
 import type { AppendEntries, Entry } from '#dist/replication/raft/types.js';
 import type { PeerMessage } from '#dist/replication/net/transport.js';
@@ -135,6 +136,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint, isContinuous: bool }),
   ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
   ClockResponse: of<Of<'ClockResponse'>>('ClockResponse', { term: uint, logTimeMs: uint, wallMs: uint }),
+  DiskSpace: of<Of<'DiskSpace'>>('DiskSpace', { level: fc.constantFrom(...SPACE_LEVELS) }),
   Stalled: of<Of<'Stalled'>>('Stalled', { elapsedMs: uint }),
   SnapshotChunk: of<Of<'SnapshotChunk'>>('SnapshotChunk', {
     transfer: uint,
