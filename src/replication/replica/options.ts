@@ -24,7 +24,7 @@ export interface ReplicaOptions {
   readonly uncommittedBytesMax: number;
   /**
    * Larger commands are replicated in slices of this size, which smaller commands can overtake. By default,
-   * commands over 1.25 MiB are sliced.
+   * commands over 1.25 MiB are sliced. A command over half a log segment always is.
    */
   readonly sliceBytes?: number;
   /**

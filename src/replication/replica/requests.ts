@@ -99,15 +99,17 @@ export class Requests<Result> {
     this.#parts = parts;
     this.#hooks = hooks;
     this.#sliced = new SlicedCommands(store);
-    const entryBytes = Math.min(limits.appendBytesMax, wal.segmentBytes / 2);
+    // An entry must fit into a segment.
+    const fittingBytes = wal.segmentBytes / 2;
+    const entryBytes = Math.min(limits.appendBytesMax, fittingBytes);
     this.#router = new ProposalRouter({
       node,
       transport,
       clock,
       boot: prng.uint32(),
       entryBytes,
-      wholeBytesMax: options.sliceBytes ?? WHOLE_BYTES_MAX,
-      sliceBytes: options.sliceBytes ?? Math.min(SLICE_BYTES, entryBytes),
+      wholeBytesMax: Math.min(options.sliceBytes ?? WHOLE_BYTES_MAX, fittingBytes),
+      sliceBytes: Math.min(options.sliceBytes ?? SLICE_BYTES, fittingBytes),
       sliced: () => (supports(release(), 'slicedCommands') ? this.#sliced : null),
       logTimeMs: () => logTime.nowMs(),
       backlog: () => store.dirtyBytes / options.dirtyBytesMax,

@@ -91,14 +91,15 @@ export interface WorldOptions {
 }
 
 /**
- * The default state machine limits. They are small, so that writes are sometimes deferred, and expired
- * and deleted keys wait to be removed.
+ * The default state machine limits. They are small, so that writes are sometimes deferred, expired
+ * and deleted keys wait to be removed, and Redis requests spill their pages.
  */
 const SMALL_LIMITS: Partial<KvOptions> = {
   longValueBytes: 40,
   rewrittenBytesMax: 200,
   expiredKeysMax: 1,
   eagerKeysMax: 2,
+  workingSetBytes: 4_000,
   separatedBytesMin: 40,
   valueFileBytesMin: 2_000,
 };
@@ -188,8 +189,8 @@ export function drawWorld(seed: number): WorldOptions {
   const newcomers = prng.chance(0.25) ? 1 + prng.below(2) : 0;
   const etcdClients = prng.chance(0.4) ? 1 + prng.below(3) : 0;
   const hasSecondMachines = moves !== false && prng.chance(0.5);
-  // Often small, so that most commands are split across entries. An entry must fit into a segment.
-  const sliceBytes = Math.min(pick(60, 400, 200_000), world.segmentBytes / 2);
+  // Often small, so that most commands are split across entries.
+  const sliceBytes = pick(60, 400, 200_000);
   return {
     ...world,
     ...drawRedis(seed),

@@ -31,7 +31,7 @@ export const SMALL_LOG: WorldOptions['replica'] = {
   uncommittedBytesMax: 1_000_000,
   foundingWaitMs: 0,
   finishUpgradeMs: 0,
-  // Never split a command across entries, so that scenarios can predict its index.
+  // Split no command that fits into half a segment, so that scenarios can predict its index.
   sliceBytes: Infinity,
 };
 
