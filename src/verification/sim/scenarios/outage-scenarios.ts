@@ -199,7 +199,8 @@ export const outageScenarios: readonly Scenario[] = [
   ...Object.entries(outages).map(([name, outage]) => ({
     name: `leases-through-${name}`,
     about: 'an outage does not count against leases, and their clients get time to reconnect',
-    options,
+    // Releases 1 and 2 do not extend leases.
+    options: { ...options, mixesReleases: false },
     play: (stage: Stage) => leasesThrough(stage, outage),
   })),
   {
