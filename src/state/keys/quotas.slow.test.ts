@@ -163,9 +163,27 @@ const action = fc.oneof(
   { weight: 4, arbitrary: fc.constantFrom('step' as const, 'restart' as const) },
 );
 
+/** For each prefix, the unlimited quotas that cover the same keys. They are set first, so they always have the whole usage. */
+const METERS: Readonly<Record<string, readonly string[]>> = {
+  '': ['a', 'c', 'd'],
+  'a/': ['a'],
+  'a/b/': ['a/b'],
+  'd\xff': ['d'],
+};
+
+/** Swaps a key that is not counted yet for one that is, in a full quota. */
+const SWAP = [
+  { ops: [set('a/1', ''), set('a/3', ''), set('a/b/1', '')], atomic: false },
+  { prefix: '', keys: 0, bytes: undefined } as const,
+  'step' as const,
+  { ops: [remove('a/b/1'), set('a/5', '')], atomic: true },
+];
+
 test('during incremental counting, every change is counted once and no write exceeds a quota', () => {
   const property = fc.property(fc.array(action, { maxLength: 60, size: 'max' }), (actions) => {
     const bench = new Bench();
+    for (const prefix of new Set(Object.values(METERS).flat())) bench.quota(prefix, {});
+    bench.settle();
     for (const action of actions) {
       const before = new Map([...bench.machine.quotas].map((quota) => [quota.prefix, quota]));
       if (action === 'step') bench.step();
@@ -174,11 +192,16 @@ test('during incremental counting, every change is counted once and no write exc
       else {
         const isAtomic = action.atomic && action.ops.every(({ op }) => op !== 'flush');
         bench.client.batch(bench.stampMs, action.ops, isAtomic);
-        for (const { prefix, used, limits } of bench.machine.quotas) {
-          const old = before.get(prefix)?.used ?? used;
-          assert(used.keys <= Math.max(old.keys, limits.keys ?? Infinity), `keys of '${prefix}'`);
-          assert(used.bytes <= Math.max(old.bytes, limits.bytes ?? Infinity), `bytes of '${prefix}'`);
-        }
+        for (const { prefix, used, limits } of bench.machine.quotas)
+          for (const unit of ['keys', 'bytes'] as const) {
+            const counted = (of: string): number => before.get(of)?.used[unit] ?? 0;
+            const growthOf = (meter: string): number => (bench.used(meter)?.[unit] ?? 0) - counted(meter);
+            const growth = (METERS[prefix] ?? [prefix]).reduce((sum, meter) => sum + growthOf(meter), 0);
+            if (before.get(prefix)?.isCounted === true) assert.equal(used[unit], counted(prefix) + growth);
+            // An atomic batch can replace a key that is not counted yet with one that is. That raises the count, but not the usage.
+            const checked = isAtomic ? counted(prefix) + growth : used[unit];
+            assert(checked <= Math.max(counted(prefix), limits[unit] ?? Infinity), `${unit} of '${prefix}'`);
+          }
       }
       // Recounts the usage from the storage and compares it.
       checkSaved(bench.opened);
@@ -191,5 +214,9 @@ test('during incremental counting, every change is counted once and no write exc
       assert.deepEqual({ isCounted, ...used }, { isCounted: true, keys: own.length, bytes });
     }
   });
-  fc.assert(property, { seed: 41, numRuns: process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 5_000 });
+  fc.assert(property, {
+    seed: 41,
+    examples: [[SWAP]],
+    numRuns: process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 5_000,
+  });
 });
