@@ -67,6 +67,16 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ command: fc.constant('expire' as const), walks: fc.constant(false as const), oldest: uint }),
   fc.record({ command: fc.constant('expire' as const), purges: fc.integer({ min: 1 }) }),
   fc.record({ command: fc.constant('expire' as const), oldest: uint, purges: fc.integer({ min: 1 }) }),
+  fc.record(
+    {
+      command: fc.constant('expire' as const),
+      walks: fc.constant(false as const),
+      oldest: uint,
+      purges: fc.integer({ min: 1 }),
+      oldestRedis: uint,
+    },
+    { requiredKeys: ['command', 'oldestRedis'], noNullPrototype: true },
+  ),
   fc
     .tuple(
       fc.oneof(
@@ -157,6 +167,13 @@ test('commands with a single invalid field are rejected as malformed', () => {
     [2, true],
     [2, 0, 0],
     [5, 0],
+    [5, true],
+    [5, false, null],
+    [5, true, 1, null],
+    [5, true, null, 0],
+    [5, true, 1, 1, null],
+    [5, true, 1, 1, -1],
+    [5, true, 1, 1, 1, 1],
     [3],
     [3, -1],
     [3, 1.5],

@@ -268,7 +268,7 @@ function parseCommand(fields: readonly unknown[]): Command | null {
     case CODE.endSession:
       return parseSession('end-session', fields);
     case CODE.expire:
-      return fields.length >= 5 ? parseLongExpire(fields.slice(1)) : parseExpire(fields.slice(1));
+      return parseExpire(fields.slice(1));
     case CODE.resume:
       return parseResume(fields);
     case CODE.clock:
@@ -287,32 +287,21 @@ function parseCommand(fields: readonly unknown[]): Command | null {
   }
 }
 
-function parseExpire([walks, oldest, purges, ...more]: readonly unknown[]): Command | null {
-  if (walks === undefined) return { command: 'expire' };
-  if (typeof walks !== 'boolean' || more.length > 0) return null;
-  const command: Command = walks ? { command: 'expire' } : { command: 'expire', walks };
-  if (oldest === undefined) return walks ? null : command;
-  if (purges === undefined) return isUint(oldest) ? { ...command, oldest } : null;
-  if (!isUint(purges) || purges === 0) return null;
-  if (oldest === null) return { ...command, purges };
-  return isUint(oldest) ? { ...command, oldest, purges } : null;
-}
-
-/** Parses an expire command that ends with `oldestRedis` or `isNearlyFull`. The numbers before its last field can be null. */
-function parseLongExpire(fields: readonly unknown[]): Command | null {
-  const [walks, oldest, purges, oldestRedis, isNearlyFull] = fields;
-  const hasFlag = fields.length === 5 && typeof isNearlyFull === 'boolean';
-  if (typeof walks !== 'boolean' || !(hasFlag || fields.length === 4)) return null;
-  if (!(isUint(oldestRedis) || (oldestRedis === null && hasFlag))) return null;
-  if (!(oldest === null || isUint(oldest)) || !(purges === null || isId(purges))) return null;
-  return {
+function parseExpire(fields: readonly unknown[]): Command | null {
+  const [walks = true, oldest = null, purges = null, oldestRedis = null, isNearlyFull = null] = fields;
+  if (typeof walks !== 'boolean' || !(oldest === null || isUint(oldest))) return null;
+  if (!(isNearlyFull === null || typeof isNearlyFull === 'boolean')) return null;
+  if (!(purges === null || isId(purges)) || !(oldestRedis === null || isUint(oldestRedis))) return null;
+  const command: ExpireCommand = {
     command: 'expire',
     ...(!walks && { walks }),
     ...(oldest !== null && { oldest }),
     ...(purges !== null && { purges }),
     ...(oldestRedis !== null && { oldestRedis }),
-    ...(hasFlag && { isNearlyFull }),
+    ...(isNearlyFull !== null && { isNearlyFull }),
   };
+  // Trailing fields with their default values are invalid, as are unknown ones.
+  return expireFields(command).length === fields.length ? command : null;
 }
 
 const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): Command | null =>
