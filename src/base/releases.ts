@@ -83,6 +83,10 @@ const FEATURES = {
   emptyElementsCounted: 4,
   /** Servers report their disk space to each other, and writes that add data are refused while it is nearly used up. */
   spaceReserve: 4,
+  /** A Redis request in the log that throws an unexpected exception replies with an internal error, instead of blaming damage. */
+  internalErrorReplies: 4,
+  /** RENAME, MOVE and COPY give the destination the lease and the memcached flags of the source. */
+  transferredAttachments: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -87,6 +87,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     storage,
     txn,
     keys,
+    leases,
     clock,
     access,
     settings,

@@ -79,6 +79,7 @@ export class SavedCollections implements Disposable {
       ...{ release: RELEASE, permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
       offsets: NO_OFFSETS,
       mayHaveDeletedIn: () => false,
+      sharedKeysOf: () => [],
     };
     return async (database, commands) => {
       const db = new Database({ ...context, work: new Work(() => undefined) }, database, 2);

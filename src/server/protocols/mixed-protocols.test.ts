@@ -181,12 +181,21 @@ const steps: Readonly<Record<string, Step>> = {
   RENAME({ model, redis, name, other, old }) {
     if (old === undefined) return undefined;
     model.items.delete(name);
-    model.put(other, old.value, { ticks: old.ticks });
+    model.put(other, old.value, old);
     return redis.call(`rename ${name} ${other}`);
   },
   COPY({ model, redis, name, other, old }) {
-    if (old !== undefined) model.put(other, old.value, { ticks: old.ticks });
+    if (old !== undefined) model.put(other, old.value, old);
     return redis.call(`copy ${name} ${other} replace`);
+  },
+  'MOVE and back'({ redis, name, old }) {
+    const moved = old === undefined ? ':0' : ':1';
+    return redis.expect(
+      [`move ${name} 1`, moved],
+      ['select 1', '+OK'],
+      [`move ${name} 0`, moved],
+      ['select 0', '+OK'],
+    );
   },
   tick({ model, store }) {
     model.tick();

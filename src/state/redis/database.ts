@@ -56,6 +56,9 @@ export interface Slot {
   isChanged: boolean;
 }
 
+/** What other protocols have attached to a key. */
+export type Attachments = Readonly<Pick<Slot, 'flags' | 'lease'>>;
+
 /** The slots of each database, by the key without its prefix. Consecutive requests of a batch share them. */
 export type KnownSlots = (Map<string, Slot> | undefined)[];
 
@@ -86,6 +89,8 @@ export interface Context {
   readonly isLocal?: boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
+  /** The keys of a lease that has `SHARED_OWNER`; none for any other lease. */
+  sharedKeysOf(lease: number): Iterable<string>;
 }
 
 export const wrongType = (): RedisError =>
@@ -329,6 +334,24 @@ export class Database {
     slot.expiresAtMs = atMs === null ? 0 : Math.max(1, Math.min(atMs, Number.MAX_SAFE_INTEGER) - epochMs);
     slot.isAbsolute = isAbsolute;
     slot.isChanged = true;
+  }
+
+  /** Returns the key's attachments, so that another key can get them. Throws if the user is not allowed to attach keys to its lease. */
+  attachments(key: string): Attachments {
+    const { flags, lease } = this.#slot(key);
+    const { permissions } = this.context;
+    // As in the other protocols, a user must not add a key that keeps the users of a shared lease from revoking it.
+    if (permissions?.mayAll('write') === false)
+      for (const member of this.context.sharedKeysOf(lease)) {
+        this.work.charge(COST.element);
+        if (!permissions.may('write', member)) throw this.denial(`the lease of the '${key}' key`);
+      }
+    return { flags, lease };
+  }
+
+  /** Call this after `set`. */
+  attach(key: string, attachments: Attachments): void {
+    Object.assign(this.#slot(key), attachments);
   }
 
   /**

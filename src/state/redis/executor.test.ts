@@ -4,7 +4,8 @@ import * as fc from 'fast-check';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from '../backup/backup.ts';
 import { append, cas, checkSaved, open, remove, run, set, textOf } from '#test/support/state/kv.js';
-import type { Op } from '../../api/ops.ts';
+import { SHARED_OWNER, type Op } from '../../api/ops.ts';
+import { RELEASE } from '../../base/releases.ts';
 import { collectionOfPage } from '../pages/pages.ts';
 import {
   assertError,
@@ -379,6 +380,42 @@ test('the state machine checks the permissions of every key that a command reach
   redis.user = 'čĊ';
   for (const line of ['get shared', 'dbsize', 'publish c x'])
     assertError(call(line), /^NOPERM User \xc4\x8d\xc4\x8a has no permissions/);
+});
+
+test('from release 4, RENAME, MOVE and COPY pass on the lease and the flags, also of a paged string', () => {
+  for (const release of [3, RELEASE]) {
+    const redis = new Redis({}, release);
+    const { machine } = redis.opened;
+    const lease = redis.client.do(1, { op: 'lease-grant', ttlMs: 500 }).lease ?? 0;
+    redis.client.do(1, set('redis/0/a', 'x', { lease, flags: 7 }));
+    redis.block(['setrange a 20000 x', 'rename a b', 'copy b c', 'renamenx c d', 'move d 1']);
+    const keys = ['redis/0/b', 'redis/1/d'];
+    assert.deepEqual([...machine.leaseKeys(lease)], release === 3 ? [] : keys);
+    for (const key of keys) assert.equal(machine.get(key)?.flags, release === 3 ? 0 : 7);
+    checkSaved(redis.opened);
+    redis.settle();
+    assert.deepEqual([machine.keyCount, redis.pageCount], [release === 3 ? 2 : 0, 0]);
+  }
+});
+
+test('only a user who can write all keys of a shared lease can rename or copy one of them', () => {
+  const redis = new Redis();
+  const lease =
+    redis.client.do(1, { op: 'lease-open', ttlMs: 500, name: 9n, owner: SHARED_OWNER }).lease ?? 0;
+  redis.client.batch(1, [set('redis/0/a', 'x', { lease }), set('other', 'x', { lease })]);
+  for (const change of [
+    { action: 'set-role', role: 'r', grants: { read: [], write: ['redis/'], manage: [] } },
+    { action: 'set-user', user: 'u', roles: ['r'] },
+    { action: 'set-user', user: 'root', roles: ['admin'] },
+    { action: 'switch', on: true },
+  ] as const)
+    redis.client.do(1, { op: 'access', change });
+  redis.user = 'u';
+  for (const line of ['rename a b', 'copy a b', 'move a 1'])
+    assertError(redis.call(...line.split(' ')), /^NOPERM .* the lease of the 'a' key$/);
+  redis.client.do(1, remove('other'));
+  assert.deepEqual(redis.block(['exists b', 'rename a b']), [0, 'OK']);
+  assert.deepEqual([...redis.opened.machine.leaseKeys(lease)], ['redis/0/b']);
 });
 
 test('other protocols see the type and length of a collection, and cannot corrupt it', () => {

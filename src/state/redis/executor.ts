@@ -7,6 +7,7 @@ import { rangeOf, type Permissions } from '../access/permissions.ts';
 import type { ClusterClock } from '../clock.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
+import type { Leases } from '../leases/leases.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
 import { namespaces } from '../namespaces.ts';
 import {
@@ -20,6 +21,7 @@ import {
   timeBase,
   type CollectionType,
 } from '../keys/records.ts';
+import { SHARED_OWNER } from '../../api/ops.ts';
 import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts';
 import type { Settings } from '../settings.ts';
 import { put } from '../txn/run-op.ts';
@@ -49,6 +51,7 @@ const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
 const DONE: OpResult = { status: 'ok', version: 0, value: OK_BYTES, flags: 0 };
 
 const DAMAGED = 'ERR internal error: a collection is damaged, so the request was not executed';
+const INTERNAL_ERROR = "ERR internal error: the request was not executed; see the server's log";
 
 /** Encoding more keys than this can take long enough to need heartbeats. */
 const PULSED_KEYS_MIN = 64;
@@ -58,6 +61,7 @@ const STOPPED = /* @__PURE__ */ new Aborted('ERR the request was stopped');
 interface ExecutorParts {
   readonly txn: Txn;
   readonly keys: KeySpace;
+  readonly leases: Leases;
   readonly state: RedisState;
   readonly clock: ClusterClock;
   readonly access: AccessView;
@@ -155,6 +159,7 @@ export class RedisExecutor {
       record: this.#current,
       scan: this.#scanCurrent,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, this.#known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
@@ -219,6 +224,7 @@ export class RedisExecutor {
       scan: this.#scanVisible,
       isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
     const reply = execute(db, request, this.#abortRead);
@@ -247,20 +253,22 @@ export class RedisExecutor {
     return isGrowing ? new Work(pulse) : new Release3Work(pulse);
   }
 
-  /** The reply is stored in the session, so it must be the one that release 3 gives, even if a bug is the cause. */
+  /** The reply is stored in the session, so it depends on the cluster version, and never includes the exception's message. */
   readonly #abortLogged = (error: TypeError): Aborted => {
     this.onException(error);
-    return new Aborted(DAMAGED);
+    return new Aborted(supports(this.#parts.release(), 'internalErrorReplies') ? INTERNAL_ERROR : DAMAGED);
   };
   readonly #abortRead = (error: TypeError): Aborted => {
     this.onException(error);
-    return new Aborted("ERR internal error: the request was not executed; see the server's log");
+    return new Aborted(INTERNAL_ERROR);
   };
 
   readonly #visible: Context['record'] = (key) => this.#parts.keys.visible(key);
   readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
   readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
     this.#parts.keys.mayHaveDeletedIn(range);
+  readonly #sharedKeysOf: Context['sharedKeysOf'] = (lease) =>
+    this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */
   readonly #current: Context['record'] = (key) => this.#parts.txn.removeIfExpired(key, true);
   readonly #scanCurrent: Context['scan'] = (range, onHidden) => {

@@ -1,4 +1,5 @@
 /** Commands for keys of any type, for whole databases, and the few without keys that blocks and scripts may call. */
+import { supports } from '../../../base/releases.ts';
 import {
   arityError,
   choice,
@@ -77,16 +78,18 @@ function dbsize(db: Database): Reply {
   return db.size;
 }
 
-/** Gives the value and expiry of an existing key to a key of any database. */
+/** Gives the value, expiry, lease and flags of an existing key to a key of any database. */
 function transfer(db: Database, from: string, index: number, to: string, isCopy: boolean): void {
   const value = db.value(from) ?? '';
   const expiry = db.expiry(from);
   const isAbsolute = db.hasAbsoluteExpiry(from);
+  const attachments = supports(db.context.release, 'transferredAttachments') ? db.attachments(from) : null;
   if (!isCopy) db.delete(from, null);
   db.within(index, () => {
     db.delete(to, null);
     db.set(to, isCopy && typeof value !== 'string' ? value.copy() : value);
     db.setExpiry(to, expiry, isAbsolute);
+    if (attachments !== null) db.attach(to, attachments);
   });
 }
 
