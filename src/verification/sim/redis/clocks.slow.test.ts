@@ -1,0 +1,96 @@
+/** The invariants of docs/adr/0041-one-clock.md under random faults, while wall clocks are wrong and jump. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { redisWorld } from '#test/support/verification/sim/redis/world.js';
+import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
+import { createPrng } from '../../../base/prng.ts';
+import { PrimaryBackupCluster } from '../primary-backup/cluster.ts';
+import { drawPrimaryBackupWorld } from '../primary-backup/world-options.ts';
+import { SimCluster } from '../sim-cluster.ts';
+import type { SimServer } from '../sim-server.ts';
+import { World } from '../world.ts';
+import { drawWorld, type WorldOptions } from '../world-options.ts';
+import { ClockClients } from './clock-clients.ts';
+
+const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 15 : 2;
+const HOUR_MS = 3_600_000;
+/** The offset of a correct wall clock from the scheduler's time. */
+const TRUE_OFFSET_MS = 1_000 * HOUR_MS;
+const JUMP_EVERY_MS_MAX = 400;
+const RUNNING_FAULTS = { partition: 0.7, 'isolate-leader': 0.7, pause: 0.5 };
+
+const CASES = [
+  // A clock that is behind can hide a downtime, which the next restart then counts.
+  {
+    name: 'one clock that is ahead never moves the time ahead or shortens a TTL',
+    isOneWrong: true,
+    // A primary without a backup follows its own clock while it reaches no peer.
+    engines: ['Raft'],
+    rates: {
+      ...RUNNING_FAULTS,
+      'hand-over': 1,
+      crash: 1,
+      'power-loss': 0.5,
+      'cluster-power-loss': 0.3,
+      wipe: 0.3,
+    },
+  },
+  // A restart would count a step of most clocks as downtime.
+  {
+    name: 'no step of any clock shortens a relative TTL',
+    isOneWrong: false,
+    engines: ['Raft', 'primary-backup'],
+    rates: RUNNING_FAULTS,
+  },
+] as const;
+
+const ENGINES = {
+  Raft(seed: number, options: Partial<WorldOptions>) {
+    const world = { ...drawWorld(seed), ...options };
+    return {
+      world,
+      simulation: new World<SimServer, SimCluster>(world, {}, (...parts) => new SimCluster(world, ...parts)),
+    };
+  },
+  'primary-backup'(seed: number, options: Partial<WorldOptions>) {
+    const world = { ...drawPrimaryBackupWorld(seed), ...options };
+    return {
+      world,
+      simulation: new World(world, {}, (...parts) => new PrimaryBackupCluster(world, ...parts)),
+    };
+  },
+};
+
+for (const { name, isOneWrong, engines, rates } of CASES)
+  for (const engine of engines)
+    test(`${name} with the ${engine} engine`, () => {
+      let locks = 0;
+      runSeeds(SEEDS, (seed) => {
+        const { world, simulation } = ENGINES[engine](seed, {
+          ...redisWorld,
+          redisClients: 0,
+          faultMs: 4_000,
+          rates,
+        });
+        const { scheduler, cluster } = simulation;
+        const { servers, network, machines } = cluster;
+        const prng = createPrng(seed);
+        const wrongId = servers[prng.below(servers.length)]?.id;
+        const trueMs = isOneWrong ? () => scheduler.nowMs + TRUE_OFFSET_MS : null;
+        const clients = new ClockClients({ network, scheduler, world, servers, prng, trueMs });
+        const jump = (): void => {
+          if (scheduler.nowMs >= world.faultMs) return clients.stop();
+          for (const { id, skew } of machines) {
+            const rangeMs = isOneWrong && id !== wrongId ? 0 : prng.chance(0.5) ? 20 * HOUR_MS : 2_000;
+            skew.wallOffsetMs =
+              TRUE_OFFSET_MS + Math.round((prng.float() - (isOneWrong ? 0 : 0.5)) * rangeMs);
+          }
+          scheduler.schedule(prng.float() * JUMP_EVERY_MS_MAX, jump);
+        };
+        jump();
+        const result = simulation.run();
+        locks += clients.locksTaken;
+        return result;
+      });
+      assert.ok(locks > 2 * SEEDS, `only ${locks} locks were taken`);
+    });
