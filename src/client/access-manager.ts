@@ -10,6 +10,7 @@ import {
   checkedRole,
   checkedTokenId,
   emptyQuota,
+  settingsUnsupported,
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
@@ -232,11 +233,7 @@ export class SettingsManager implements Settings {
   async list(options: CallOptions = {}): Promise<SettingInfo[]> {
     checkOptions(options, optionNames.call);
     const { settings } = await pageFrom(this.#sender, '', options);
-    if (settings === undefined)
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        'replicated settings require servers with kvraft 0.4.0 or newer',
-      );
+    if (settings === undefined) throw settingsUnsupported();
     return Object.entries(SETTINGS).flatMap(([name, { default: byDefault, unit, description }]) => {
       const value = settings[name];
       return value === undefined ? [] : [{ name, value, default: byDefault, unit, description }];

@@ -35,6 +35,12 @@ export function checkedTokenId(id: unknown): string {
 export const emptyQuota = (): KvraftError =>
   invalid('a quota must set at least one of keys, bytes and requests');
 
+export const settingsUnsupported = (): KvraftError =>
+  new KvraftError(
+    'UNSUPPORTED_VERSION',
+    'changing or listing replicated settings requires version 0.4.0 or newer on the servers',
+  );
+
 /** Returns the error for a change that the state machine rejected, or null if it succeeded. */
 export function accessFailure(change: AccessChange, status: OpStatus): KvraftError | null {
   if (status === 'ok') return null;
@@ -42,6 +48,8 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
   if (status === 'not-found') return new KvraftError('NOT_FOUND', missingFor(change));
   if (status === 'exists' && change.action === 'set-user')
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
+  // An older server does not apply a change that it cannot decode.
+  if (status === 'not-applied' && change.action === 'set-settings') return settingsUnsupported();
   if (status === 'not-applied')
     return invalid(
       'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
