@@ -188,26 +188,31 @@ describe('a damaged data directory', () => {
   });
 });
 
-test('a deleted state is rebuilt from a log that was never compacted', async () => {
-  await using cluster = await ProcessCluster.create(1);
-  cluster.startAll();
-  await cluster.leader();
-  const client = await cluster.client(0);
-  for (let i = 0; i < 20; i++) assert.match(await client.set(`key-${i}`, 'v'), /^OK/);
-  const { stateHash, lastApplied } = await cluster.converged();
-  client.close();
-  assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
-  rmSync(join(cluster.folder, 'data', 'server-0', 'state'), { recursive: true });
-  cluster.startAll();
-  // A new leader applies the log only once it has committed an entry of its own term.
-  await until(
-    'the log is replayed',
-    async () => ((await cluster.status(0))?.lastApplied ?? 0) >= lastApplied,
-  );
-  const status = await cluster.converged();
-  assert.equal(status.keys, 20);
-  assert.equal(status.stateHash, stateHash);
-});
+for (const size of [1, 3])
+  test(`a deleted state is rebuilt from a log that was never compacted, in a cluster of ${size}`, async () => {
+    await using cluster = await ProcessCluster.create(size);
+    cluster.startAll();
+    await cluster.leader();
+    const keys = Array.from({ length: 20 }, (_, at) => `key-${at}`);
+    const client = await cluster.client(0);
+    for (const key of keys) assert.match(await client.set(key, `of ${key}`), /^OK/);
+    const { lastApplied } = await cluster.converged();
+    client.close();
+    assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
+    rmSync(join(cluster.folder, 'data', 'server-0', 'state'), { recursive: true });
+    cluster.start(0);
+    // A new leader applies the log only once it has committed an entry of its own term.
+    await until(
+      'the log is replayed',
+      async () => ((await cluster.status(0))?.lastApplied ?? 0) >= lastApplied,
+    );
+    // This compares the state hash with the other servers'. The earlier hash no longer holds, because the state records downtime.
+    assert.equal((await cluster.converged()).keys, keys.length);
+    assert.doesNotMatch(cluster.logs.get(0) ?? '', /installed a snapshot/);
+    const reader = await cluster.client(0);
+    for (const key of keys) assert.equal(await reader.get(key), `of ${key}`);
+    reader.close();
+  });
 
 test('a server that restarts with an empty data directory is rejected and does not vote', async () => {
   await using cluster = await ProcessCluster.create(3);

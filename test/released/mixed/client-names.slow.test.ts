@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { supports } from '#dist/base/releases.js';
 import { connect } from '#dist/client/index.js';
 import type { HoldingPage } from '#dist/server/cluster/holders.js';
 import { freePorts } from '../../support/ports.ts';
@@ -40,13 +41,14 @@ for (const { release, commit } of earlierReleases) {
     assert.ok((await ofOld.get('b'))?.ttl, 'the older server knows the lease');
     await cluster.converged();
 
+    const knowsNames = supports(release, 'leaseClientNames');
     const { rows } = JSON.parse(await read(NEW, 'holders?what=leases')) as HoldingPage;
     assert.deepEqual(
       rows.map(({ clientName }) => clientName),
-      [null, `client of ${NEW}`],
+      [knowsNames ? `client of ${OLD}` : null, `client of ${NEW}`],
     );
     await until('a request has a name', async () => (await read(NEW, 'slow')).includes(`client of ${NEW}`));
-    // An older server would not hide names from other users.
-    assert.doesNotMatch(await read(OLD, 'slow'), /client of/);
+    // A server that does not know names would not hide them from other users.
+    if (!knowsNames) assert.doesNotMatch(await read(OLD, 'slow'), /client of/);
   });
 }
