@@ -57,8 +57,13 @@ test(
       if (await isMigrating()) interrupted++;
       // Kill either all servers or one.
       const lost = prng.chance(0.4) ? servers.ids : [prng.below(servers.ids.length)];
+      const others = servers.ids.filter((id) => !lost.includes(id));
       await servers.kill('SIGKILL', ...lost);
+      // The others are paused, or they would finish the migration during a few restarts.
+      for (const id of others) servers.signal('SIGSTOP', id);
       servers.start(...lost);
+      for (const id of lost) await until('the server has restarted', () => servers.status(id));
+      for (const id of others) servers.signal('SIGCONT', id);
     }
     async function isMigrating(): Promise<boolean> {
       return (await servers.status(await servers.leader()))?.migrating !== false;
