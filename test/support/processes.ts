@@ -279,16 +279,20 @@ export class ProcessCluster {
   }
 
   /** Waits until all running servers have applied the same index, then checks that their states are equal. */
-  async converged(): Promise<ServerStatus> {
-    const rows = await until('all servers have applied the same index', async () => {
-      const all = await Promise.all(this.running.map((id) => this.status(id)));
-      const first = all[0];
-      const same = all.every(
-        (row) =>
-          row !== null && row.lastApplied === first?.lastApplied && row.commitIndex === row.lastApplied,
-      );
-      return same ? all : null;
-    });
+  async converged(timeoutMs = TIMEOUT_MS): Promise<ServerStatus> {
+    const rows = await until(
+      'all servers have applied the same index',
+      async () => {
+        const all = await Promise.all(this.running.map((id) => this.status(id)));
+        const first = all[0];
+        const same = all.every(
+          (row) =>
+            row !== null && row.lastApplied === first?.lastApplied && row.commitIndex === row.lastApplied,
+        );
+        return same ? all : null;
+      },
+      timeoutMs,
+    );
     const [first] = rows;
     if (first === null || first === undefined) throw new Error('no server is running');
     for (const row of rows) {

@@ -12,6 +12,7 @@ const START_MS_MAX = 60_000;
 
 export interface ServerProcess {
   readonly pid: number;
+  readonly port: number;
   /** Waits until the server listens. */
   connect(): Promise<Socket>;
   close(): Promise<void>;
@@ -20,28 +21,19 @@ export interface ServerProcess {
 export async function startRedis(program: string, findPorts: FindPorts): Promise<ServerProcess> {
   const [port = 0] = await findPorts(1);
   const config = `bind ${HOST}\nport ${port}\nsave ""\nloglevel warning\nlocale-collate C\n`;
-  return start([program, 'config'], config, port, DATA_PARENT);
+  return start([program, 'config'], config, port);
 }
 
-/** `build` is the directory of a built kvraft. Its data goes into a new directory in `parent`. */
-export async function startKvraft(
-  build: string,
-  findPorts: FindPorts,
-  parent = DATA_PARENT,
-): Promise<ServerProcess> {
+/** `build` is the directory of a built kvraft. */
+export async function startKvraft(build: string, findPorts: FindPorts): Promise<ServerProcess> {
   const [logPort, clientPort, redisPort = 0] = await findPorts(3);
   const servers = [{ id: 0, hostname: HOST, logPort, clientPort, redisPort }];
   const command = [process.execPath, join(build, 'bin', 'kvraft.js'), 'server', '0', '--config', 'config'];
-  return start(command, JSON.stringify({ path: 'data', servers }), redisPort, parent);
+  return start(command, JSON.stringify({ path: 'data', servers }), redisPort);
 }
 
-function start(
-  [program = '', ...args]: readonly string[],
-  config: string,
-  port: number,
-  parent: string,
-): ServerProcess {
-  const cwd = mkdtempSync(join(parent, 'kvraft-differential-'));
+function start([program = '', ...args]: readonly string[], config: string, port: number): ServerProcess {
+  const cwd = mkdtempSync(join(DATA_PARENT, 'kvraft-differential-'));
   writeFileSync(join(cwd, 'config'), config);
   const server = spawn(program, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   let log = '';
@@ -56,6 +48,7 @@ function start(
   const deadlineMs = nodeClock.monotonicMs() + START_MS_MAX;
   return {
     pid: server.pid ?? 0,
+    port,
     async connect() {
       while (server.exitCode === null && nodeClock.monotonicMs() < deadlineMs) {
         const socket = connect({ host: HOST, port, noDelay: true });

@@ -1,21 +1,19 @@
 /** What the size test measures: server processes for time and memory, and the state machine for counts that never vary. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import type { Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { encodeReply } from '#dist/api/redis/reply.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { Work } from '#dist/state/redis/work.js';
 import { parseFrame, type Frame } from '#dist/verification/sim/redis/resp-frames.js';
+import type { RedisProcess } from '../../../support/observed-cluster.ts';
+import { anonymousBytesOf, processorMsOf } from '../../../support/process-usage.ts';
 import { Redis } from '../../../support/state/redis/redis.ts';
-import { sleep } from '../../server/fuzzed-server.ts';
+import { HOST, sleep } from '../../server/fuzzed-server.ts';
 import type { Args } from '../endpoints.ts';
-import type { ServerProcess } from '../server-process.ts';
 
 const END = 'end of the reply';
 const END_REPLY = encodeReply(END, 2);
 const SAMPLE_MS = 5;
-/** Linux counts processor time in hundredths of a second. */
-const TICK_MS = 10;
 
 /** Returns the unparsed reply. An ECHO marks its end, so that a large reply is not parsed again with each chunk. */
 function exchange(socket: Socket, args: Args): Promise<string> {
@@ -51,16 +49,14 @@ export class MeasuredServer {
   readonly #client: Socket;
   readonly #bystander: Socket;
 
-  private constructor(pid: number, client: Socket, bystander: Socket) {
+  constructor({ pid, port }: RedisProcess) {
+    const open = (): Socket =>
+      connect({ host: HOST, port, noDelay: true })
+        .setEncoding('latin1')
+        .on('error', () => undefined);
     this.#pid = pid;
-    this.#client = client;
-    this.#bystander = bystander;
-  }
-
-  static async connect(server: ServerProcess): Promise<MeasuredServer> {
-    const open = async (): Promise<Socket> =>
-      (await server.connect()).setEncoding('latin1').on('error', () => undefined);
-    return new MeasuredServer(server.pid, await open(), await open());
+    this.#client = open();
+    this.#bystander = open();
   }
 
   async call(args: Args): Promise<Frame> {
@@ -68,14 +64,14 @@ export class MeasuredServer {
   }
 
   async measure(args: Args): Promise<Measurement> {
-    const before = this.#processorMs;
+    const before = processorMsOf(this.#pid);
     const run = { isOver: false, memoryBytes: 0, pauseMs: 0 };
     const repeat = async (action: () => unknown): Promise<void> => {
       for (; !run.isOver; await sleep(SAMPLE_MS)) await action();
     };
     const [text] = await Promise.all([
       exchange(this.#client, args).finally(() => (run.isOver = true)),
-      repeat(() => (run.memoryBytes = Math.max(run.memoryBytes, this.#memoryBytes))),
+      repeat(() => (run.memoryBytes = Math.max(run.memoryBytes, anonymousBytesOf(this.#pid)))),
       repeat(async () => {
         const startMs = nodeClock.monotonicMs();
         await exchange(this.#bystander, ['GET', 'bystander']);
@@ -83,21 +79,11 @@ export class MeasuredServer {
       }),
     ]);
     return {
-      processorMs: this.#processorMs - before,
+      processorMs: processorMsOf(this.#pid) - before,
       memoryBytes: run.memoryBytes,
       pauseMs: run.pauseMs,
       reply: frameOf(text),
     };
-  }
-
-  get #processorMs(): number {
-    const stat = readFileSync(`/proc/${this.#pid}/stat`, 'latin1');
-    const [user, system] = stat.slice(stat.lastIndexOf(')')).split(' ').slice(12, 14);
-    return TICK_MS * (Number(user) + Number(system));
-  }
-
-  get #memoryBytes(): number {
-    return 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${this.#pid}/status`, 'latin1'))?.[1]);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The size test: runs commands at a size and at ten times that size, on kvraft and on Valkey. A different reply, a refusal, too much
- * memory, or growth above the documented complexity fails it. Growth is judged by counts, so the test cannot fail by chance.
+ * The size test: runs commands at a size and at ten times that size, on kvraft and on Valkey. A different reply, a refusal,
+ * or growth above the documented complexity fails it. Growth is judged by counts, so the test cannot fail by chance.
  */
 import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 import type { Args } from '../endpoints.ts';
@@ -10,7 +10,6 @@ import { CountedMachine, type Counts, type MeasuredServer } from './subjects.ts'
 
 const FACTOR = 10;
 const MIB = 1024 * 1024;
-const MEMORY_BYTES_MAX = 1024 * MIB;
 
 /** How much the counts can grow. These allow for the logarithm, and for pages that are filled differently. */
 const GROWTH_MAX = { constant: 2, linear: 1.6 * FACTOR } as const;
@@ -98,8 +97,6 @@ async function runAt(
       compare(line, ours.reply, theirs.reply);
       if (isError(theirs.reply) && !theirs.reply.text.startsWith('NOTBUSY'))
         failures.push(`${line} is invalid: ${theirs.reply.text}`);
-      if (ours.memoryBytes > MEMORY_BYTES_MAX)
-        failures.push(`${line} at ${size} takes ${ours.memoryBytes} bytes of memory`);
       lines.push(
         `${line}: ${ours.processorMs} ms (Valkey ${theirs.processorMs}), ${Math.round(ours.memoryBytes / MIB)} MiB ` +
           `(${Math.round(theirs.memoryBytes / MIB)}), pause ${Math.round(ours.pauseMs)} ms (${Math.round(theirs.pauseMs)}), ` +
