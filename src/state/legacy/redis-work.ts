@@ -60,6 +60,10 @@ export class Release3Work extends Work {
 
   override compiled(): void {}
 
+  override removing<T>(run: () => T): T {
+    return run();
+  }
+
   /** Only the finished reply is checked. */
   override collect(): void {}
 

@@ -24,10 +24,13 @@ import {
   type Node,
 } from '../pages/node.ts';
 import { Tree, type Pages } from './tree.ts';
-import { Aborted, costOfPage, type Work } from './work.ts';
+import { costOfPage, LimitExceeded, type Work } from './work.ts';
 import type { PageHolder } from './working-set.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
+
+/** A read-only request cannot spill the pages in which it sorts, so they can take only this share of `redisChangesBytesMax`. */
+const READ_ONLY_SHARE = 3 / 8;
 
 export class Collection implements Pages, PageHolder {
   readonly type: CollectionType;
@@ -147,10 +150,11 @@ export class Collection implements Pages, PageHolder {
   }
 
   shrink(): void {
-    if (this.hasSizes && !this.work.workingSet.shrink(this.workingSetBytes))
-      throw new Aborted(
-        'ERR the data is too large to be sorted by a read-only command: store the result in a key instead',
-      );
+    if (!this.hasSizes) return;
+    const { workingSet, settings } = this.work;
+    workingSet.shrink(this.workingSetBytes);
+    if (!workingSet.canSpill && workingSet.changedBytes > READ_ONLY_SHARE * settings.redisChangesBytesMax)
+      throw new LimitExceeded('redisChangesBytesMax');
   }
 
   dropUnchanged(): void {

@@ -4,6 +4,7 @@ import type { Database } from './database.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import { COST, costOfBytes } from './work.ts';
+import { quotaRuleOf } from './quota-rules.ts';
 
 /** Which arguments are keys. `first`, `last` and `step` are what COMMAND reports; `find` covers the keys that they cannot describe. */
 export interface KeySpec {
@@ -106,7 +107,10 @@ export function runCommand(db: Database, command: Command, args: readonly string
   // A script drops each reply before its next command, while a block keeps them all.
   if (db.isInScript) db.work.collected = 0;
   if (command.access === 'write') db.quota.write(command.name);
-  const reply = command.run(db, args as Args);
+  const isRemoval = command.access === 'write' && quotaRuleOf(command.name) === 'waived';
+  const reply = isRemoval
+    ? db.work.removing(() => command.run(db, args as Args))
+    : command.run(db, args as Args);
   // A block or a script can read one large value many times.
   if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
   return reply;

@@ -113,3 +113,26 @@ test('a script that scans, deletes and counts keys does work in proportion to th
   }) as [number, number];
   assert(large < 4.1 * small, `${large} ms for four times the keys of ${small} ms`);
 });
+
+test('the ceiling refuses no removal for its size, but ends a loop of them', (t) => {
+  const begin = Reflect.get(Work.prototype, 'begin');
+  const redis = new Redis();
+  const members = numbers(4_000);
+  for (const key of ['score', 'rank', 'lex'])
+    redis.call('zadd', key, ...members.flatMap((each) => [0, each]));
+  redis.call('zadd', 'score', 1, 'last');
+  redis.call('rpush', 'list', ...members, ...members);
+  redis.block(['xgroup create stream group 0 mkstream', ...members.map((i) => `xadd stream 1-${i} a b`)]);
+  for (const consumer of ['a', 'b'])
+    redis.call('xreadgroup', 'group', 'group', consumer, 'count', 2_000, 'streams', 'stream', '>');
+  // No setting allows a ceiling this low.
+  t.mock.method(Work.prototype, 'begin', function (this: Work, _: unknown, commands: string[][]) {
+    begin.call(this, { ...DEFAULT_SETTINGS, redisWorkMsMax: 0.5 }, commands);
+  });
+  assertError(redis.call('lpos', 'list', 'absent'), /redisWorkMsMax/);
+  assert.equal(redis.call('zremrangebyscore', 'score', 0, 0), 4_000);
+  assert.deepEqual(redis.block(['zremrangebyrank rank 1 -1', 'zremrangebylex lex (0 +']), [3_999, 3_999]);
+  assert.equal(redis.call('xgroup', 'delconsumer', 'stream', 'group', 'a'), 2_000);
+  assert.equal(redis.call('lrem', 'list', 0, 7), 2);
+  assertError(redis.block(members.map(() => 'lrem list 0 absent')), /redisWorkMsMax/);
+});

@@ -62,6 +62,10 @@ export class LimitExceeded extends Aborted {
 
 const PULSE_UNITS = 20_000;
 
+/** This many removals of a request are free if they cost more than this. Without a limit, a loop of LREM could search forever. */
+const FREE_REMOVALS_MAX = 8;
+const FREE_REMOVAL_UNITS_MIN = UNITS_PER_MS;
+
 /** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
 const ENTRY_WORK_MAX = 10_000_000;
 
@@ -82,6 +86,10 @@ export class Work {
   readonly pulse: () => void;
   protected entryUsed = 0;
   #earned = 0;
+  /** The work and the number of the request's free removals. */
+  #freeUnits = 0;
+  #freeRemovals = 0;
+  #isRemoving = false;
   #heldBytes = 0;
   #checkAt = PULSE_UNITS;
   #entryIndex = 0;
@@ -108,6 +116,7 @@ export class Work {
   begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
     this.settings = settings;
     this.used = this.saved = this.collected = this.#earned = this.#heldBytes = 0;
+    this.#freeUnits = this.#freeRemovals = 0;
     this.#checkAt = PULSE_UNITS;
     this.#entryRequests++;
     if (this.ignoresCaches) this.scripts.clear();
@@ -134,21 +143,40 @@ export class Work {
   /** The work that the request is allowed, given the data that it has used so far. */
   get budget(): number {
     const { redisWorkMsBase, redisWorkMsMax } = this.settings;
-    return Math.min(redisWorkMsBase * UNITS_PER_MS + this.#earned, redisWorkMsMax * UNITS_PER_MS);
+    return (
+      this.#freeUnits + Math.min(redisWorkMsBase * UNITS_PER_MS + this.#earned, redisWorkMsMax * UNITS_PER_MS)
+    );
   }
 
   /** Throws `LimitExceeded` above the budget. */
   charge(units: number): void {
     this.used += units;
     if (this.used < this.#checkAt) return;
-    const { budget } = this;
+    const budget = this.#isRemoving ? Infinity : this.budget;
     if (this.used > budget) {
-      const isAtCeiling = budget === this.settings.redisWorkMsMax * UNITS_PER_MS;
+      const isAtCeiling = budget - this.#freeUnits === this.settings.redisWorkMsMax * UNITS_PER_MS;
       throw new LimitExceeded(isAtCeiling ? 'redisWorkMsMax' : 'redisWorkMsBase');
     }
     this.#checkAt = Math.min(this.used + PULSE_UNITS, budget + 1);
     this.pulse();
     longWork.onStep();
+  }
+
+  /** Runs a command that removes data. Its work is bounded by the data, so the budget does not stop it. */
+  removing<T>(run: () => T): T {
+    if (this.#freeRemovals === FREE_REMOVALS_MAX) return run();
+    const before = this.used;
+    this.#isRemoving = true;
+    try {
+      return run();
+    } finally {
+      this.#isRemoving = false;
+      if (this.used - before > FREE_REMOVAL_UNITS_MIN) {
+        this.#freeUnits += this.used - before;
+        this.#freeRemovals++;
+      }
+      this.#checkAt = Math.min(this.#checkAt, this.budget + 1);
+    }
   }
 
   /** Counts stored bytes that go into the reply, so that one above the limit is refused before it fills the memory. */

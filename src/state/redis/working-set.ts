@@ -14,9 +14,8 @@ export interface PageHolder {
   removeUncommitted(): void;
 }
 
-/** These are multiples of the limit for changed pages. Only sorting changes pages in a read-only request. */
+/** The limit for unchanged pages, as a share of that for changed ones. */
 const UNCHANGED_SHARE = 1 / 2;
-const READ_ONLY_SHARE = 3;
 
 export class WorkingSet {
   /** False for a read-only request, which must not write to the storage. */
@@ -43,15 +42,14 @@ export class WorkingSet {
     this.changedBytes += bytes;
   }
 
-  /** Call this only between operations on trees. Returns false if a read-only request needs too much memory. */
-  shrink(bytesMax: number): boolean {
+  /** Call this only between operations on trees. */
+  shrink(bytesMax: number): void {
     if (this.#loadedBytes > UNCHANGED_SHARE * bytesMax) {
       for (const holder of this.#loaders ?? []) holder.dropUnchanged();
       this.#loaders = null;
       this.#loadedBytes = 0;
     }
     if (this.canSpill && this.changedBytes > bytesMax) this.#spill();
-    return this.changedBytes <= READ_ONLY_SHARE * bytesMax;
   }
 
   /** Call this when a request of the log has been committed or discarded. */
