@@ -10,6 +10,8 @@ export interface FlowLimits {
   readonly inFlightBytesMax: number;
   /** A connection stops reading and replying when its unsent replies reach this many bytes. */
   readonly unsentBytesMax: number;
+  /** True if small replies are built even beyond `unsentBytesMax`, so that they count toward the limit of a pipeline. */
+  readonly repliesEagerly?: boolean;
 }
 
 /** The fraction of its reserved memory that a client must send to count as making progress. */
@@ -199,7 +201,7 @@ export class FlowControl extends HeldBytes {
       this.#deadlockTimer = null;
       if (this.#hasEnded) return;
       if (this.waitsForClientSinceMs === sinceMs && this.unsentBytes === unsentBytes) {
-        if (this.#requestBytes > limits.pipelineBytesMax) return onOverflow(pipelineTooLong());
+        if (this.#isPipelineFull) return onOverflow(pipelineTooLong());
         this.#readsAhead = true;
       }
       this.pressureChanged();
@@ -209,11 +211,16 @@ export class FlowControl extends HeldBytes {
     );
   }
 
+  get #isPipelineFull(): boolean {
+    const replyBytes = this.#limits.repliesEagerly === true ? this.unsentBytes : 0;
+    return this.#requestBytes + replyBytes > limits.pipelineBytesMax;
+  }
+
   #wantsInput(): boolean {
     const { inFlightBytesMax, unsentBytesMax } = this.#limits;
     if (!this.#takesInput) return false;
     const isFull = this.#readsAhead
-      ? this.#requestBytes > limits.pipelineBytesMax
+      ? this.#isPipelineFull
       : this.#requestBytes > inFlightBytesMax || this.unsentBytes >= unsentBytesMax;
     if (isFull) return false;
     return !this.admission.underPressure || this.#isInMiddle;

@@ -30,6 +30,7 @@ export interface RpcConnectionSetup extends RpcServiceOptions {
 const flowLimits: FlowLimits = {
   inFlightBytesMax: limits.connectionInFlightBytesMax,
   unsentBytesMax: 1024 * 1024,
+  repliesEagerly: true,
 };
 /** The approximate heap overhead of a request, in addition to its frame. */
 const requestOverheadBytes = 256;
@@ -71,6 +72,16 @@ export class RpcConnection implements ClientConnection {
       reply: (bytes, frame) => this.#reply(bytes, frame),
     };
     this.#execution = new RpcExecution(setup, host, stream.peer);
+    this.#flow.onOverflow = ({ code, message }) => {
+      this.#execution.principal.refused('requestSize', { command: 'pipeline' });
+      // Some of the requests that get no reply may have been executed.
+      this.#write(
+        encodeReply.error(0, { code, message, outcome: 'unknown', retryable: true, leaderId: null }),
+      );
+      this.#send();
+      this.#flow.end();
+      this.closed();
+    };
   }
 
   get client(): ConnectedClient {

@@ -39,6 +39,7 @@ export interface GrpcConnectionSetup {
 const flowLimits: FlowLimits = {
   inFlightBytesMax: limits.connectionInFlightBytesMax,
   unsentBytesMax: 1024 * 1024,
+  repliesEagerly: true,
 };
 /** The limit on the total size of a connection's incomplete requests and idle calls. */
 const AWAITED_BYTES_MAX = 64 * 1024 * 1024;
@@ -94,6 +95,11 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     this.#flow = new FlowControl(stream, setup, flowLimits);
     this.#principals = new EtcdPrincipals(setup.gate, stream.peer);
     this.#session = new Http2Session(this, setup.clock);
+    this.#flow.onOverflow = ({ message }) => {
+      this.client.refused('requestSize', { command: 'pipeline' });
+      this.#isOpen = false;
+      this.#session.overflowed(message);
+    };
   }
 
   // The `ClientConnection` interface.

@@ -437,6 +437,11 @@ export class Http2Session implements StreamHost {
     }
   }
 
+  /** Fails the connection, because its client has sent too much without reading. */
+  overflowed(message: string): void {
+    this.#fail(errorCode.calmDown, message);
+  }
+
   #fail(code: number, message: string): void {
     this.#hasFailed = true;
     this.#sendGoAway(code, message);
