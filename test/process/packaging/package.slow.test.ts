@@ -55,6 +55,8 @@ test('the package contains every module that an entry point loads, and no tests'
   for (const file of page) assert.ok(paths.has(file), `${file} is not packed`);
   for (const file of ['bin/package.json', 'dist/bundle/server.cjs', 'dist/bundle/LICENSES.txt'])
     assert.ok(paths.has(file), `${file} is not packed`);
+  for (const name of ['liblua5.1.wasm', 'LICENSE'])
+    assert.ok(paths.has(`vendor/lua/${name}`), `Lua's ${name} is not packed`);
   const caches = [...paths].filter((path) => path.endsWith('.cache'));
   assert.deepEqual(caches, [], 'a code cache is specific to one version of Node.js');
   const ofTests = [...paths].filter((path) => /\.test|\btest-|^dist\/test\//.test(path));

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
 import { encodeReply } from '../../../api/redis/reply.ts';
@@ -22,6 +24,14 @@ import { baseLibrary } from './standard-library.ts';
 const wasm = readLuaModule(() => undefined, 64 * 1024 * 1024);
 const engine = new LuaEngine(wasm);
 const replyOf = (source: string, ...args: string[]): string => outcomeOf(engine, { source, args }).reply;
+
+test('the WebAssembly file is the one that wrote the logs of release 3', () => {
+  const file = readFileSync(new URL(import.meta.resolve('#vendor/lua/liblua5.1.wasm')));
+  assert.equal(
+    createHash('sha256').update(file).digest('hex'),
+    'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610',
+  );
+});
 
 test('replies and work do not depend on what an engine has run or cached', () => {
   const prng = createPrng(1);

@@ -5,7 +5,8 @@ import { instrument } from './instrument.ts';
 
 declare const WebAssembly: unknown;
 
-const FILE = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
+/** package.json maps this name, because the file is at different distances from this module and from the bundles. */
+const FILE = '#vendor/lua/liblua5.1.wasm';
 /** Another build could compute other results, and instrument.ts depends on the details of this one. */
 const SHA256 = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
 
