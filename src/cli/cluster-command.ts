@@ -11,7 +11,7 @@ import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
-import { serverEnvironment } from './server-environment.ts';
+import { serverEnvironment } from './memory/allocator.ts';
 import { configOption, dialectOption, logLevelOption } from './options.ts';
 import { configText, variablesText } from './printed-commands.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';

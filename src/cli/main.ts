@@ -1,5 +1,5 @@
 import { loadCommands } from './commands.ts';
-import { reexecServer } from './node-settings.ts';
+import { reexecServer } from './memory/allocator.ts';
 import { run } from './run.ts';
 
 /** Runs the command line of the full package. */

@@ -1,11 +1,6 @@
-import { getHeapSpaceStatistics } from 'node:v8';
-import { beginCollection } from '../base/begin-collection.ts';
-import { memoryUsage } from '../base/memory-usage.ts';
-import { nodeClock } from '../base/node-clock.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
-import { raiseHeapLimits } from './heap-limits.ts';
-import { collectWhenIdle } from './idle-collector.ts';
 import { createLogger } from './logger.ts';
+import { manageHeap } from './memory/heap.ts';
 import { die, stopOnSignals, type Running } from './process-lifecycle.ts';
 
 /** The logger and fatal-error handler that the process provides to its server. */
@@ -25,28 +20,5 @@ export async function serve(
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });
   runs(server);
-  raiseHeapLimits();
-  collectGarbage(server);
-}
-
-/** The size of the young generation, which V8 collects continuously. */
-const youngBytes = (): number =>
-  getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_used_size ?? 0;
-
-function collectGarbage(server: Served): void {
-  let last = performance.eventLoopUtilization();
-  collectWhenIdle({
-    clock: nodeClock,
-    busyShare: () => {
-      const before = last;
-      last = performance.eventLoopUtilization();
-      return performance.eventLoopUtilization(last, before).utilization;
-    },
-    bytes: () => {
-      const { heapUsed, arrayBuffers } = memoryUsage();
-      return heapUsed + arrayBuffers - youngBytes();
-    },
-    heldBytes: () => server.heldBytes,
-    collect: beginCollection,
-  });
+  manageHeap(() => server.heldBytes);
 }

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { loadWithCodeCache } from './code-cache.ts';
-import { reexecServer } from './node-settings.ts';
+import { reexecServer } from './memory/allocator.ts';
 import type * as ServerMain from './server-main.ts';
 
 /** Loads and runs the server's bundle, which scripts/bundle.mjs puts next to this file. */

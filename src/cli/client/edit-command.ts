@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { foreignEnvironment } from '../server-environment.ts';
+import { foreignEnvironment } from '../memory/allocator.ts';
 import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 import { wrongType } from './collections.ts';

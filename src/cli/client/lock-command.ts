@@ -6,7 +6,7 @@ import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { HeldLock } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
-import { foreignEnvironment } from '../server-environment.ts';
+import { foreignEnvironment } from '../memory/allocator.ts';
 import { durationOption } from '../options.ts';
 import { ENDING_SIGNALS, ignoredSignals, onSignals, signalExitCode } from '../signals.ts';
 import type { ClientSession } from './session.ts';

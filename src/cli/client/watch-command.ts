@@ -4,7 +4,7 @@ import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { WatchEvent } from '../../client/index.ts';
 import { coloured } from '../colours.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { foreignEnvironment } from '../server-environment.ts';
+import { foreignEnvironment } from '../memory/allocator.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
 import { entryJson, jsonBytes, textOf } from './output.ts';
 import { lineText } from '../terminal.ts';

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { GLIBC_TUNABLES } from '#dist/cli/server-environment.js';
+import { GLIBC_TUNABLES } from '#dist/cli/memory/allocator.js';
 import { Command, kvraft, type CommandResult } from '../../support/command.ts';
 import { isAlive, ProcessCluster, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFile
 import { delimiter, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { GLIBC_TUNABLES } from '#dist/cli/server-environment.js';
+import { GLIBC_TUNABLES } from '#dist/cli/memory/allocator.js';
 import { run } from '../../support/installed.ts';
 import { nodes, skipWithout } from '../../support/platforms.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';

@@ -1,6 +1,30 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { reexecServer, type OwnProcess } from './node-settings.ts';
+import { afterEach, test } from 'node:test';
+import {
+  foreignEnvironment,
+  GLIBC_TUNABLES,
+  reexecServer,
+  serverEnvironment,
+  type OwnProcess,
+} from './allocator.ts';
+
+const before = process.env['GLIBC_TUNABLES'];
+afterEach(() => {
+  if (before === undefined) delete process.env['GLIBC_TUNABLES'];
+  else process.env['GLIBC_TUNABLES'] = before;
+});
+
+test("the user's GLIBC_TUNABLES overrides the default, and external programs do not inherit the default", () => {
+  delete process.env['GLIBC_TUNABLES'];
+  assert.equal(serverEnvironment()['GLIBC_TUNABLES'], GLIBC_TUNABLES);
+  assert.equal(foreignEnvironment()['GLIBC_TUNABLES'], undefined);
+  process.env['GLIBC_TUNABLES'] = GLIBC_TUNABLES;
+  assert.equal(foreignEnvironment()['GLIBC_TUNABLES'], undefined);
+  assert.equal(foreignEnvironment()['PATH'], process.env['PATH']);
+  process.env['GLIBC_TUNABLES'] = 'glibc.malloc.check=1';
+  assert.equal(serverEnvironment()['GLIBC_TUNABLES'], 'glibc.malloc.check=1');
+  assert.equal(foreignEnvironment()['GLIBC_TUNABLES'], 'glibc.malloc.check=1');
+});
 
 /** Returns the arguments with which the process re-executes itself, or null if it does not. */
 function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly string[] | null {

@@ -1,7 +1,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import type { Clock } from '../base/clock.ts';
-import { longWork } from '../base/long-work.ts';
-import { nodeClock } from '../base/node-clock.ts';
+import type { Clock } from '../../base/clock.ts';
+import { longWork } from '../../base/long-work.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 
 /** The heap size at which a server with little live data runs a full collection. */
 const HEAP_LIMIT_BYTES = 256 * 2 ** 20;
@@ -26,7 +26,7 @@ const ownProcess: HeapOwner = {
 };
 
 /**
- * Tunes V8's garbage collector for a server. This affects the whole process, so an embedded server never calls it.
+ * Tunes V8's garbage collector for a server.
  *
  * Almost all of a server's memory is outside the JavaScript heap, but counts towards the limit that triggers a full
  * collection. V8 sets that limit to a small multiple of the few megabytes on the heap, so under load it would run five

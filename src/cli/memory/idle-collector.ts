@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 
 const INTERVAL_MS = 1_000;
 /** The interval doubles after each check that finds nothing to collect, up to this limit. */
