@@ -48,7 +48,7 @@ export const tiers = {
         env: { KVRAFT_FIRST_SEED: firstSeed },
       },
       {
-        name: "the deployed configuration: the image's Node.js, with client threads",
+        name: "the image's Node.js, with client threads",
         includes: (file) => isQuick(file) || isInSmokeTier(file),
         isOnDisk: true,
         node: imageNode(),

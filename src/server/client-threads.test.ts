@@ -1,25 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { portSharing } from './listeners/threads/shared-ports.ts';
-import { checkClientThreads, usualClientThreads } from './client-threads.ts';
-import { coresOfQuota } from './process-limits.ts';
+import { parseConfig } from './config.ts';
+import { checkClientThreads, portSharing } from './listeners/threads/shared-ports.ts';
 
-test('the default number of client threads follows the cores available to each server', () => {
-  const usual = (hosts: readonly string[]): number[] =>
-    [1, 2, 3, 4, 6, 8, 12, 64].map((cores) =>
-      usualClientThreads(hosts, { system: 'linux', cores, filesMax: 1_024 }),
-    );
-  assert.deepEqual(usual(['a', 'b', 'c']), [0, 0, 1, 2, 3, 4, 4, 4]);
-  assert.deepEqual(usual(['']), usual(['a', 'b', 'c']));
-  assert.deepEqual(usual(['', 'localhost', '127.0.0.2']), [0, 0, 0, 0, 0, 0, 2, 4]);
-  assert.deepEqual(usual(['a', 'a', 'b']), [0, 0, 0, 0, 1, 2, 3, 4]);
-  assert.equal(usualClientThreads(['a'], { system: 'darwin', cores: 64, filesMax: Infinity }), 0);
-  assert.equal(usualClientThreads(['a'], { system: 'linux', cores: 64, filesMax: 320 }), 0);
-});
-
-test('the CPU quota of a container is rounded up to whole cores', () => {
-  const texts = ['50000 100000\n', '250000 100000\n', 'max 100000\n', ''];
-  assert.deepEqual(texts.map(coresOfQuota), [1, 3, Infinity, Infinity]);
+test('a server has client threads only if its configuration asks for them', () => {
+  const servers = [{ Id: 0, Hostname: 'a', ClientPort: 8000, LogPort: 9000 }];
+  const threadsOf = (more: object): number =>
+    parseConfig(JSON.stringify({ servers, ...more }), 'config.json').clientThreads;
+  assert.deepEqual([{}, { clientThreads: 3 }].map(threadsOf), [0, 3]);
 });
 
 test('the port sharing method depends on Node.js and the OS; without one, only one client thread is allowed', () => {

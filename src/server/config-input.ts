@@ -60,8 +60,7 @@ export interface ConfigInput {
   readonly valueBytesMax?: number;
   readonly connectionsMax?: number;
   /**
-   * The number of threads that handle client sockets, in addition to the serving thread. `0` disables them.
-   * The default depends on the number of cores.
+   * The number of threads that handle client sockets, in addition to the serving thread. The default is `0`.
    */
   readonly clientThreads?: number;
   readonly heartbeatIntervalMs?: number;

@@ -12,7 +12,6 @@ import { parseConfigJson } from './config-json.ts';
 import { parseEngine, type EngineConfig } from './config-monitors.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replication/replica/view-server-ids.ts';
 import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './config-listeners.ts';
-import { usualClientThreads } from './client-threads.ts';
 import {
   parseTls,
   parseSecret,
@@ -134,7 +133,6 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     .map((fields) => parseServer(fields, dialect, bind, serverPorts));
   const { monitors, ...engine } = parseEngine(top, bind);
   const entries = [...servers, ...monitors];
-  const usualThreads = usualClientThreads(servers.map(({ hostname }) => hostname));
   const config: ClusterConfig = {
     path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
     servers: servers.map((server) => ({
@@ -148,7 +146,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
     redisValueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesCeiling),
     connectionsMax: top.integer('connectionsMax', 1, 1_000_000, limits.connectionsMax),
-    clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, usualThreads),
+    clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, 0),
     httpHosts: top.words('httpHosts', HTTP_HOSTS_MAX),
     publicMetrics: top.flag('publicMetrics', false),
     segmentBytes: limits.segmentBytes,

@@ -32,7 +32,7 @@ export function useProductionTimeouts(): void {
   timeouts = {};
 }
 
-/** Set by the pass of `npm run test:full` that tests the deployed configuration. */
+/** Set by the pass of `npm run test:full` that tests client threads. */
 const CLIENT_THREADS = process.env['KVRAFT_TEST_CLIENT_THREADS'];
 const threads = CLIENT_THREADS === undefined ? {} : { clientThreads: Number(CLIENT_THREADS) };
 

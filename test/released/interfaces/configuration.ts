@@ -119,7 +119,7 @@ export const configuration: Interface<string | object> = {
       answer(config) {
         const text = typeof config === 'string' ? config : JSON.stringify(config);
         const parsed = parseConfig(text, FILE);
-        // The default depends on the machine.
+        // Before release 4, the default depended on the machine.
         const threads = text.includes('clientThreads') && { clientThreads: parsed.clientThreads };
         return { ...settingsOf(parsed), ...threads };
       },

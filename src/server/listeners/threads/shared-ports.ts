@@ -1,3 +1,5 @@
+import { KvraftError } from '../../../base/errors.ts';
+
 /**
  * How several threads listen on one port. With `reuse`, each has its own socket and the kernel distributes
  * connections. With `copy`, they accept on the same socket (port-copies.ts). With `none`, sharing is not
@@ -14,4 +16,11 @@ export function portSharing(node = process.versions.node, system: string = proce
   const [major = 0, minor = 0] = node.split('.').map(Number);
   const isNew = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
   return isNew && dealing.has(system) ? 'reuse' : 'copy';
+}
+
+/** Throws `INVALID_CONFIG` if this system cannot share a port among `count` client threads. */
+export function checkClientThreads(count: number, sharing: PortSharing): void {
+  if (count <= 1 || sharing !== 'none') return;
+  const message = `clientThreads: ${count} threads cannot share a port on this system; the maximum is 1`;
+  throw new KvraftError('INVALID_CONFIG', message);
 }
