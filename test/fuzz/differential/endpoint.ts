@@ -2,6 +2,8 @@
 import { Agent, request as httpRequest } from 'node:http';
 import { connect, constants, type ClientHttp2Session } from 'node:http2';
 import { nodeClock } from '#dist/base/node-clock.js';
+import { ClientCall } from '#dist/server/protocols/etcd/wire/client-call.js';
+import { PREFIX_BYTES } from '#dist/server/protocols/etcd/wire/grpc-messages.js';
 import { services, type Method } from '#dist/server/protocols/etcd/wire/services.js';
 import { HOST } from '../server/fuzzed-server.ts';
 import { fromJson, fromProtobuf, toJson, toProtobuf, type Fields, type JsonStyle } from './codec.ts';
@@ -33,7 +35,6 @@ const failure = (code: number, message: string, rest?: Fields): Fields => ({
   $error: { code: BigInt(code), message, ...rest },
 });
 
-const PREFIX_BYTES = 5;
 const UNAVAILABLE = 14;
 
 /** A call in progress. */
@@ -105,34 +106,31 @@ export class Endpoint {
   #grpc(method: Method & { path: string }, request: Fields | null, token: string | undefined): Call {
     if (this.#session === null || this.#session.closed || this.#session.destroyed)
       this.#session = connect(`http://${HOST}:${this.#port}`).on('error', () => undefined);
-    const headers = { ':method': 'POST', ':path': method.path, 'content-type': 'application/grpc', token };
-    const stream = this.#session.request({ ...headers, te: 'trailers' });
+    // The tester has its own codec, so that it can find faults in the server's.
+    const encodings = {
+      path: method.path,
+      encode: (fields: Fields) =>
+        Buffer.from('\0'.repeat(PREFIX_BYTES) + toProtobuf(method.request, fields), 'latin1'),
+      decode: (message: Buffer) => fromProtobuf(method.response, message),
+    };
+    const grpc = new ClientCall(this.#session, encodings, { token });
+    const { stream } = grpc;
     const call = new Call();
-    const framed = (fields: Fields): Buffer => {
-      const bytes = Buffer.from(`\0\0\0\0\0${toProtobuf(method.request, fields)}`, 'latin1');
-      bytes.writeUInt32BE(bytes.length - PREFIX_BYTES, 1);
-      return bytes;
-    };
-    call.send = (fields) => void (stream.writable && stream.write(framed(fields)));
+    call.send = (fields) => void (stream.writable && grpc.send(fields));
     call.cancel = () => stream.close(constants.NGHTTP2_CANCEL);
-    let error: Fields | undefined = failure(UNAVAILABLE, 'the stream ended without a status');
-    const readStatus = (fields: Readonly<Record<string, unknown>>): void => {
-      const { 'grpc-status': code, 'grpc-message': message = '' } = fields;
-      if (code === undefined) return;
-      error = code === '0' ? undefined : failure(Number(code), decodeURIComponent(message as string));
+    stream.on('data', (bytes: Buffer) => grpc.read(bytes).forEach((response) => call.add(response!)));
+    const end = (): void => {
+      const { code, message } = grpc.status ?? {
+        code: UNAVAILABLE,
+        message: 'the stream ended without a status',
+      };
+      call.end(code === 0 ? undefined : failure(code, message));
     };
-    let rest: Buffer = Buffer.alloc(0);
-    stream.on('response', readStatus).on('trailers', readStatus);
-    stream.on('data', (chunk: Buffer) => {
-      rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-      while (rest.length >= PREFIX_BYTES && rest.length >= PREFIX_BYTES + rest.readUInt32BE(1)) {
-        const end = PREFIX_BYTES + rest.readUInt32BE(1);
-        call.add(fromProtobuf(method.response, rest.subarray(PREFIX_BYTES, end)));
-        rest = rest.subarray(end);
-      }
-    });
-    for (const event of ['end', 'error', 'close']) stream.on(event, () => call.end(error));
-    if (request !== null) stream.end(framed(request));
+    for (const event of ['end', 'error', 'close']) stream.on(event, end);
+    if (request !== null) {
+      grpc.send(request);
+      stream.end();
+    }
     return call;
   }
 

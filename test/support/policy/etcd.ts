@@ -1,13 +1,8 @@
 import assert from 'node:assert/strict';
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { revisionOf } from '#dist/server/protocols/etcd/etcd-backend.js';
-import {
-  GrpcMessageReader,
-  PREFIX_BYTES,
-  writePrefix,
-} from '#dist/server/protocols/etcd/wire/grpc-messages.js';
+import { ClientCall, methodAt } from '#dist/server/protocols/etcd/wire/client-call.js';
 import { fromJson, toJson } from '#dist/server/protocols/etcd/wire/json.js';
-import { decodeMessage, encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
 import { services, type Method, type Services } from '#dist/server/protocols/etcd/wire/services.js';
 import { prefixEnd } from '#dist/api/transaction.js';
 import {
@@ -86,26 +81,25 @@ class GrpcConnection implements EtcdConnection {
 
   call(name: string, request: object): Promise<Reply> {
     const method = methodOf(name);
-    const stream = this.#session.request({
-      ...{ ':method': 'POST', ':path': method.path, 'content-type': 'application/grpc', te: 'trailers' },
-      ...(this.token !== null && { token: this.token }),
-    });
-    const framed = encodeMessage(method.request, request, PREFIX_BYTES);
-    writePrefix(framed);
-    stream.end(framed);
+    const { token } = this;
+    const call = new ClientCall(
+      this.#session,
+      methodAt(method.path, method),
+      token === null ? {} : { token },
+    );
+    const { stream } = call;
+    call.send(request);
+    stream.end();
     return new Promise((resolve, reject) => {
-      const reader = new GrpcMessageReader(2 ** 31);
       const responses: unknown[] = [];
-      const finish = (fields: Readonly<Record<string, unknown>>): void => {
-        const { 'grpc-status': code, 'grpc-message': message } = fields as Record<string, string | undefined>;
-        if (code !== undefined)
-          resolve(
-            replyOf(responses, code === '0' ? '' : `code ${code}: ${decodeURIComponent(message ?? '')}`),
-          );
+      const finish = (): void => {
+        const { status } = call;
+        if (status !== null)
+          resolve(replyOf(responses, status.code === 0 ? '' : `code ${status.code}: ${status.message}`));
       };
       stream.on('response', finish).on('trailers', finish).on('error', reject);
       stream.on('data', (bytes: Buffer) => {
-        for (const message of reader.read(bytes)) responses.push(decodeMessage(method.response, message));
+        responses.push(...call.read(bytes));
         const reply = replyOf(responses.slice(0, responsesOf(name)), '');
         if (!method.streams || (responses.length < responsesOf(name) && reply.verdict === 'ok')) return;
         resolve(reply);

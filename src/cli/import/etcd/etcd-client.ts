@@ -1,24 +1,20 @@
 import { setMaxListeners } from 'node:events';
-import {
-  connect,
-  type ClientHttp2Session,
-  type ClientHttp2Stream,
-  type SecureClientSessionOptions,
-} from 'node:http2';
+import { connect, type ClientHttp2Session, type SecureClientSessionOptions } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import {
-  GrpcMessageReader,
-  PREFIX_BYTES,
-  writePrefix,
-} from '../../../server/protocols/etcd/wire/grpc-messages.ts';
+  ClientCall,
+  clientMethod,
+  type MethodName,
+  type RequestOf,
+  type ResponseOf,
+} from '../../../server/protocols/etcd/wire/client-call.ts';
 import type { Draft } from '../../../server/protocols/etcd/wire/message.ts';
-import { decodeMessage, encodeMessage } from '../../../server/protocols/etcd/wire/protobuf.ts';
 import { tlsFault } from '../../../base/tls/tls-faults.ts';
-import { services, type Services, type Unary } from '../../../server/protocols/etcd/wire/services.ts';
+import type { Services } from '../../../server/protocols/etcd/wire/services.ts';
 
 export interface EtcdConnection {
   /** One or more URLs, such as `http://host:2379`. */
@@ -32,12 +28,6 @@ export interface EtcdConnection {
   readonly timeoutMs: number;
 }
 
-type Names = { [S in keyof Services]: keyof Services[S] & string };
-type RequestOf<M> = M extends Row<infer Request, infer _> ? Request : never;
-type ResponseOf<M> = M extends Row<infer _, infer Response> ? Response : never;
-type Row<Request, Response> = Pick<Unary<Request, Response>, 'request' | 'response'>;
-
-const ANSWER_BYTES_MAX = 2 ** 31 - 1;
 /** A request fails once every endpoint has been tried and this many timeouts have passed. */
 const TIMEOUTS_MAX = 2;
 const RETRY_MS = 500;
@@ -109,7 +99,7 @@ export class EtcdClient {
     return this.connection.endpoints[this.choice % this.connection.endpoints.length] ?? '';
   }
 
-  ask<S extends keyof Services, M extends Names[S]>(
+  ask<S extends keyof Services, M extends MethodName<S>>(
     service: S,
     method: M,
     request: Draft<RequestOf<Services[S][M]>>,
@@ -155,22 +145,18 @@ export class EtcdClient {
   }
 
   /** Starts a call, which fails if the server sends nothing for `silenceMs`. */
-  async open<S extends keyof Services, M extends Names[S]>(
+  async open<S extends keyof Services, M extends MethodName<S>>(
     service: S,
     method: M,
     silenceMs = this.connection.timeoutMs,
   ): Promise<EtcdCall<RequestOf<Services[S][M]>, ResponseOf<Services[S][M]>>> {
     const token = method === 'Authenticate' ? '' : await (this.#token ??= this.#login());
-    const stream = this.#connect().request({
-      ...{ ':method': 'POST', ':path': `/${service}/${method}` },
-      ...{ 'content-type': 'application/grpc', te: 'trailers' },
-      ...(token !== '' && { token }),
-    });
-    const row = services[service][method] as unknown as Row<
-      RequestOf<Services[S][M]>,
-      ResponseOf<Services[S][M]>
-    >;
-    return new EtcdCall(row, stream, silenceMs);
+    const call = new ClientCall(
+      this.#connect(),
+      clientMethod(service, method),
+      token === '' ? {} : { token },
+    );
+    return new EtcdCall(call, silenceMs);
   }
 
   /** Makes all pending and later requests and pauses fail. */
@@ -229,26 +215,14 @@ export class EtcdClient {
   }
 }
 
-/** A unary or streaming gRPC call. */
+/** A call with a timeout, whose failures are `EtcdRefusal`s. */
 export class EtcdCall<Request, Response> {
-  readonly #row: Row<Request, Response>;
-  readonly #stream: ClientHttp2Stream;
+  readonly #call: ClientCall<Draft<Request>, Response>;
   readonly #silence: NodeJS.Timeout | undefined;
-  /** The call's error status, or null for OK. A stream that ends without a status has lost its connection. */
-  #status: EtcdRefusal | null = new EtcdRefusal(grpcCode.unavailable, 'the connection was lost');
 
-  constructor(row: Row<Request, Response>, stream: ClientHttp2Stream, silenceMs: number) {
-    this.#row = row;
-    this.#stream = stream;
-    const note = (fields: Readonly<Record<string, unknown>>): void => {
-      const { 'grpc-status': code, 'grpc-message': text = '' } = fields;
-      if (code === undefined) return;
-      this.#status = code === '0' ? null : new EtcdRefusal(Number(code), decodeURIComponent(text as string));
-    };
-    stream.on('response', note);
-    stream.on('trailers', note);
-    // `responses` reports the errors of the stream.
-    stream.on('error', () => undefined);
+  constructor(call: ClientCall<Draft<Request>, Response>, silenceMs: number) {
+    this.#call = call;
+    const { stream } = call;
     if (silenceMs === Infinity) return;
     const giveUp = (): void =>
       void stream.destroy(
@@ -259,24 +233,21 @@ export class EtcdCall<Request, Response> {
   }
 
   send(request: Draft<Request>): void {
-    const framed = encodeMessage(this.#row.request, request, PREFIX_BYTES);
-    writePrefix(framed);
-    this.#stream.write(framed);
+    this.#call.send(request);
   }
 
   /** Signals the end of the request stream. */
   end(): void {
-    this.#stream.end();
+    this.#call.stream.end();
   }
 
   /** Yields the responses. Throws an `EtcdRefusal` if the server returns an error or the connection fails. */
   async *responses(): AsyncGenerator<Response, undefined> {
-    const reader = new GrpcMessageReader(ANSWER_BYTES_MAX);
+    const { stream } = this.#call;
     try {
-      for await (const bytes of this.#stream as AsyncIterable<Buffer>) {
-        if (!this.#stream.destroyed) this.#silence?.refresh();
-        for (const message of reader.read(bytes)) {
-          const response = decodeMessage(this.#row.response, message);
+      for await (const bytes of stream as AsyncIterable<Buffer>) {
+        if (!stream.destroyed) this.#silence?.refresh();
+        for (const response of this.#call.read(bytes)) {
           if (response === null) throw new EtcdRefusal(grpcCode.internal, 'cannot decode the response');
           yield response;
         }
@@ -285,7 +256,9 @@ export class EtcdCall<Request, Response> {
       if (error instanceof EtcdRefusal) throw error;
       throw new EtcdRefusal(grpcCode.unavailable, lossOf(error));
     }
-    if (this.#status !== null) throw this.#status;
+    const { status } = this.#call;
+    if (status === null) throw new EtcdRefusal(grpcCode.unavailable, 'the connection was lost');
+    if (status.code !== 0) throw new EtcdRefusal(status.code, status.message);
     return undefined;
   }
 }

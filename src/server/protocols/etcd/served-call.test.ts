@@ -50,9 +50,9 @@ test('when the leader is lost, every stream that requires one ends and releases 
   renewals.send({ ID: 1n });
   await renewals.until(({ length }) => length === 1);
   store.service.loseLeader();
-  for (const { closed, answered } of [strict, observe, renewals]) {
-    await closed;
-    assert.deepEqual([answered.status, answered.message], NO_LEADER);
+  for (const call of [strict, observe, renewals]) {
+    await call.closed;
+    assert.deepEqual([call.status?.code, call.status?.message], NO_LEADER);
   }
   assert.equal(store.service.watch.count, 1);
   await put(store, 'app/key', '1');

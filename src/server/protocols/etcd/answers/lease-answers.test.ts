@@ -65,7 +65,7 @@ test('one stream renews many leases, and reports those that do not exist', async
   assert.ok((store.machine.lease(1)?.expiresAtMs ?? 0) >= before + 5_000, 'the lease was renewed');
   call.stream.end();
   await call.closed;
-  assert.equal(call.answered.status, 0);
+  assert.equal(call.status?.code, 0);
 });
 
 test('a renewal that is followed by a revocation still reports the TTL', async (t) => {

@@ -24,7 +24,7 @@ for (const isRevoked of [false, true]) {
     call.send({});
     call.stream.end();
     await call.closed;
-    assert.equal(call.answered.status, isRevoked ? 16 : 0);
+    assert.equal(call.status?.code, isRevoked ? 16 : 0);
     assert.equal(
       store.machine.lastBackupMs !== null,
       !isRevoked,

@@ -101,7 +101,7 @@ test('a stream responds for as long as its client sends requests', async (t) => 
   }
   watch.stream.end();
   await watch.closed;
-  assert.equal(watch.answered.status, 0);
+  assert.equal(watch.status?.code, 0);
 });
 
 test('the handler of a stream is notified when the stream is aborted', async (t) => {
@@ -143,5 +143,5 @@ test('no further responses are built for a client that does not read, and all ar
   for (const { stream } of calls) stream.resume();
   await Promise.all(calls.map(({ closed }) => closed));
   assert.equal(made, 20);
-  for (const { answered } of calls) assert.equal(answered.responses[0]?.kvs[0]?.value.length, MIB);
+  for (const { responses } of calls) assert.equal(responses[0]?.kvs[0]?.value.length, MIB);
 });

@@ -47,7 +47,7 @@ const create = async (
   end: string,
   more: Draft<ValueOf<typeof WatchCreateRequest>> = {},
 ): Promise<void> => {
-  const before = watch.answered.responses.length;
+  const before = watch.responses.length;
   watch.send({ create_request: { key: bytesOf(key), range_end: bytesOf(end), ...more } });
   await watch.until((all) => all.slice(before).some(({ created }) => created));
 };
@@ -96,7 +96,7 @@ test('watch ids that differ only beyond 53 bits name different watches', async (
   const ids = [2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n];
   for (const id of ids) await create(watch, 'a', '', { watch_id: id });
   assert.deepEqual(
-    watch.answered.responses.map(({ watch_id: id }) => id),
+    watch.responses.map(({ watch_id: id }) => id),
     ids,
   );
 });
@@ -179,7 +179,7 @@ test('watches and locks count toward the limit of the server, and a closed strea
     service.watch.onNextChange(service.self, rangeOf('idle'), 0, () => undefined);
   await create(watch, 'a', '');
   await create(watch, 'a', '');
-  const [accepted, refused] = watch.answered.responses;
+  const [accepted, refused] = watch.responses;
   assert.deepEqual([accepted?.canceled, refused?.canceled], [false, true]);
   assert.match(refused?.cancel_reason ?? '', /^kvraft: too many watches: a server accepts 32768/);
   await assert.rejects(client.ask('v3lockpb.Lock', 'Lock', { name: bytesOf('lock') }), /too many requests/);

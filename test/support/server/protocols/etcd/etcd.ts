@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
+import { connect, type ClientHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { silentLogger } from '#dist/base/logger.js';
@@ -22,33 +22,15 @@ import { GrpcConnection } from '#dist/server/protocols/etcd/grpc/grpc-connection
 import { GrpcCounts } from '#dist/server/protocols/etcd/grpc/grpc-counts.js';
 import { grpcMethods } from '#dist/server/protocols/etcd/grpc/grpc-method.js';
 import {
-  GrpcMessageReader,
-  PREFIX_BYTES,
-  writePrefix,
-} from '#dist/server/protocols/etcd/wire/grpc-messages.js';
+  ClientCall,
+  clientMethod,
+  type ClientMethod,
+  type MethodName,
+  type RequestOf,
+  type ResponseOf,
+} from '#dist/server/protocols/etcd/wire/client-call.js';
 import type { Draft } from '#dist/server/protocols/etcd/wire/message.js';
-import { decodeMessage, encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
-import {
-  services,
-  type Services,
-  type Streaming,
-  type Unary,
-} from '#dist/server/protocols/etcd/wire/services.js';
-
-type Names = { [S in keyof Services]: keyof Services[S] };
-type MethodAt<S extends keyof Services, M extends Names[S]> = Services[S][M];
-type RequestOf<M> =
-  M extends Unary<infer Request, infer _>
-    ? Request
-    : M extends Streaming<infer Request, infer _>
-      ? Request
-      : never;
-type ResponseOf<M> =
-  M extends Unary<infer _, infer Response>
-    ? Response
-    : M extends Streaming<infer _, infer Response>
-      ? Response
-      : never;
+import type { Services } from '#dist/server/protocols/etcd/wire/services.js';
 
 /** A single-server backend over the given store. */
 export function backendOf(store: GuardedStore): EtcdBackend {
@@ -136,15 +118,7 @@ export async function serve(
   return client;
 }
 
-/** The responses and status of a call. */
-export class Answered<Response> {
-  readonly responses: Response[] = [];
-  status = -1;
-  message = '';
-  onResponse: () => void = () => undefined;
-}
-
-/** A gRPC client built on the HTTP/2 client of Node.js. */
+/** A client for one server that never retries. */
 export class EtcdClient {
   readonly session: ClientHttp2Session;
 
@@ -162,87 +136,60 @@ export class EtcdClient {
   }
 
   /** Makes a unary call. A failure is thrown with its code and message. */
-  async ask<S extends keyof Services, M extends Names[S] & string>(
+  async ask<S extends keyof Services, M extends MethodName<S>>(
     service: S,
     method: M,
-    request: Draft<RequestOf<MethodAt<S, M>>>,
+    request: Draft<RequestOf<Services[S][M]>>,
     fields: Readonly<Record<string, string>> = {},
-  ): Promise<ResponseOf<MethodAt<S, M>>> {
+  ): Promise<ResponseOf<Services[S][M]>> {
     const call = this.open(service, method, fields);
     call.send(request);
     call.stream.end();
     await call.closed;
-    const { status, message, responses } = call.answered;
-    if (status !== 0) throw new Error(`${status}: ${message}`);
+    const { status, responses } = call;
+    if (status?.code !== 0) throw new Error(`${status?.code ?? -1}: ${status?.message ?? ''}`);
     const [response] = responses;
     assert.ok(response !== undefined, 'there is an answer');
     return response;
   }
 
-  open<S extends keyof Services, M extends Names[S] & string>(
+  open<S extends keyof Services, M extends MethodName<S>>(
     service: S,
     method: M,
     fields: Readonly<Record<string, string>> = {},
-  ): OpenCall<RequestOf<MethodAt<S, M>>, ResponseOf<MethodAt<S, M>>> {
-    const row = services[service][method] as unknown as Unary<
-      RequestOf<MethodAt<S, M>>,
-      ResponseOf<MethodAt<S, M>>
-    >;
-    const stream = this.session.request({
-      ...{
-        ':method': 'POST',
-        ':path': `/${service}/${method}`,
-        'content-type': 'application/grpc',
-        te: 'trailers',
-      },
-      ...fields,
-    });
-    return new OpenCall(row, stream);
+  ): OpenCall<RequestOf<Services[S][M]>, ResponseOf<Services[S][M]>> {
+    return new OpenCall(this.session, clientMethod(service, method), fields);
   }
 }
 
-export class OpenCall<Request, Response> {
-  readonly stream: ClientHttp2Stream;
-  readonly answered = new Answered<Response>();
-  readonly closed: Promise<void>;
-  readonly #row: Pick<Unary<Request, Response>, 'request' | 'response'>;
+/** A call that collects its responses. */
+export class OpenCall<Request, Response> extends ClientCall<Draft<Request>, Response> {
+  readonly responses: Response[] = [];
+  readonly closed = new Promise<void>((resolve) => this.stream.once('close', () => resolve()));
+  #onResponse: () => void = () => undefined;
 
-  constructor(row: Pick<Unary<Request, Response>, 'request' | 'response'>, stream: ClientHttp2Stream) {
-    this.#row = row;
-    this.stream = stream;
-    const reader = new GrpcMessageReader(2 ** 31);
-    const note = (fields: Readonly<Record<string, unknown>>): void => {
-      if (fields['grpc-status'] === undefined) return;
-      this.answered.status = Number(fields['grpc-status']);
-      this.answered.message = decodeURIComponent((fields['grpc-message'] ?? '') as string);
-    };
-    stream.on('response', note);
-    stream.on('trailers', note);
-    stream.on('error', () => undefined);
-    stream.on('data', (bytes: Buffer) => {
-      for (const message of reader.read(bytes)) {
-        const response = decodeMessage(row.response, message);
+  constructor(
+    session: ClientHttp2Session,
+    method: ClientMethod<Draft<Request>, Response>,
+    fields: Readonly<Record<string, string>>,
+  ) {
+    super(session, method, fields);
+    this.stream.on('data', (bytes: Buffer) => {
+      for (const response of this.read(bytes)) {
         assert.ok(response !== null, 'the answer can be read');
-        this.answered.responses.push(response);
-        this.answered.onResponse();
+        this.responses.push(response);
+        this.#onResponse();
       }
     });
-    this.closed = new Promise((resolve) => stream.once('close', () => resolve()));
-  }
-
-  send(request: Draft<Request>): void {
-    const framed = encodeMessage(this.#row.request, request, PREFIX_BYTES);
-    writePrefix(framed);
-    this.stream.write(framed);
   }
 
   /** Resolves once the responses received so far satisfy the predicate. */
   async until(isThere: (responses: readonly Response[]) => boolean): Promise<readonly Response[]> {
-    const { responses } = this.answered;
+    const { responses } = this;
     while (!isThere(responses)) {
       await new Promise<void>((resolve, reject) => {
-        this.answered.onResponse = resolve;
-        void this.closed.then(() => reject(new Error(`the call ended: ${this.answered.message}`)));
+        this.#onResponse = resolve;
+        void this.closed.then(() => reject(new Error(`the call ended: ${this.status?.message}`)));
       });
     }
     return responses;
