@@ -31,7 +31,7 @@ export const backupSabotages: readonly Sabotage[] = [
   },
   {
     name: 'serve a partly restored backup',
-    seedsMax: 2,
+    seedsMax: 20,
     play: playRestores,
     apply: () => patchGetter(KvStateMachine.prototype, 'isHalfRestored', () => () => false),
   },

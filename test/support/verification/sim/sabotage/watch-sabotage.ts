@@ -68,7 +68,7 @@ export const watchSabotages: readonly Sabotage[] = [
   },
   {
     name: 'read the keys at a compacted version',
-    seedsMax: 2,
+    seedsMax: 20,
     world: etcdWorld,
     apply: () =>
       patch(History.prototype, 'oldestVersion', (oldestVersion) => {
