@@ -1,5 +1,6 @@
 /** The thread of `observed-cluster.ts` that holds leases and samples memory, even while the test's own thread is busy. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
 import { anonymousBytesOf } from './process-usage.ts';
 
@@ -33,7 +34,7 @@ async function hold(port: number, lease: { ID: string }): Promise<void> {
   for (let isLast = false; !isLast;) {
     isLast = stop.signal.aborted;
     const reply = await post<{ result?: { TTL?: string } }>(port, 'keepalive', lease).catch(
-      (error: Error) => ({ result: undefined, error: String(error.cause ?? error) }),
+      (error: Error) => ({ result: undefined, error: inspect(error) }),
     );
     if (reply.result?.TTL !== String(TTL_SECONDS))
       return void report.losses.push(`through port ${port}: ${JSON.stringify(reply)}`);
