@@ -166,7 +166,9 @@ export class Collection implements Pages, PageHolder {
   spill(): void {
     for (const page of this.#changed ?? []) {
       if (page <= this.#lastCommittedPage) continue;
-      this.#store.spill((this.id ||= ++this.#store.lastId), page, this.#nodes?.get(page) ?? null);
+      const node = this.#nodes?.get(page) ?? null;
+      this.#store.spill((this.id ||= ++this.#store.lastId), page, node);
+      if (node !== null) this.work.workingSet.spilled(ownBytesOf(node));
       this.#changed?.delete(page);
     }
   }

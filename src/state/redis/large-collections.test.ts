@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved } from '#test/support/state/kv.js';
-import { Redis } from '#test/support/state/redis/redis.js';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import { RELEASE } from '../../base/releases.ts';
 import { checkState } from '../check-state.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionOfPage, isWholePage } from '../pages/pages.ts';
 import { livePages } from './saved-pages.ts';
+import { Work } from './work.ts';
 
 const SIZE = 1_200;
 /** A few of these fill a leaf, so the trees have three levels. */
@@ -132,4 +134,27 @@ test('requests that outgrow their working set have the results of release 3, and
   assert(current.call('EVAL', aborted, 0, member(0)) instanceof Error);
   assert.deepEqual(current.stored, stored);
   checkSaved(current.opened);
+});
+
+test('a collection above the memory limit can be copied and sorted, but not without end', (t) => {
+  const redis = new Redis({ workingSetBytes: 64 * 1024 });
+  fill(redis);
+  redis.call('SADD', 'set', ...range(SIZE, element));
+  const begin = Reflect.get(Work.prototype, 'begin');
+  // No setting allows a limit this low. Each collection takes 1 MiB.
+  t.mock.method(Work.prototype, 'begin', function (this: Work, _: unknown, commands: string[][]) {
+    begin.call(this, { ...DEFAULT_SETTINGS, redisChangesBytesMax: 768 * 1024 }, commands);
+  });
+  for (const key of ['list', 'stream', 'set']) assert.equal(redis.call('COPY', key, 'out', 'REPLACE'), 1);
+  for (const command of ['SORT list ALPHA STORE out', 'SUNIONSTORE out set', 'ZUNIONSTORE out 1 set'])
+    assert.equal(redis.call(...command.split(' ')), SIZE, command);
+  for (const script of [
+    "for i = 1, 6 do redis.call('copy', 'list', 'new' .. i) end",
+    "for i = 1, 1000 do redis.call('rpush', 'new', ARGV[1]) end",
+    "redis.call('copy', 'list', 'new') for i = 1, 1000 do redis.call('set', i, ARGV[1]) end",
+    "redis.call('copy', 'list', 'new') for i = 1, 1000 do redis.call('rpush', i, ARGV[1]) end",
+  ])
+    assertError(redis.call('EVAL', script, 0, element(0)), /redisChangesBytesMax/);
+  redis.settle();
+  checkSaved(redis.opened);
 });

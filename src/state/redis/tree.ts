@@ -15,7 +15,7 @@ import {
   removeEntries,
 } from '../pages/node.ts';
 import { ENTRY_OVERHEAD_BYTES, type Child, type Node } from '../pages/node.ts';
-import { COST, costOfBytes, costOfComparing, OVERHEAD_BYTES, type Work } from './work.ts';
+import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
 const ROOT_ENTRIES_MAX = 128;
@@ -315,7 +315,7 @@ export class Tree {
   #countAdded(count: number, bytes: number): void {
     const { work } = this.#pages;
     work.workingSet.changedBytes += bytes + ENTRY_OVERHEAD_BYTES * count;
-    work.hold(bytes + OVERHEAD_BYTES.element * count);
+    work.holdElements(count, bytes);
     // A request can store many copies of an element that it has loaded once.
     work.charge(costOfBytes(bytes));
   }

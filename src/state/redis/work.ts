@@ -26,6 +26,9 @@ export const COST = {
 /** The memory of an item besides its bytes, for `Work.hold`. */
 export const OVERHEAD_BYTES = { key: 256, element: 16 } as const;
 
+/** Sorting into a sorted set writes each element four times: to both of its trees, and to a temporary list for each. */
+const SPILLED_COPIES_MAX = 4;
+
 /** What a request earns. Each is enough for a script that runs a few commands on the item. */
 const CREDIT = { command: 5_000, argument: 1_000, key: 4_000, element: 1_000, byte: 4 } as const;
 
@@ -91,6 +94,9 @@ export class Work {
   #freeRemovals = 0;
   #isRemoving = false;
   #heldBytes = 0;
+  /** The size of the elements that the request has added to collections, and of the stored pages that it has used. */
+  #addedBytes = 0;
+  #pageBytes = 0;
   #checkAt = PULSE_UNITS;
   #entryIndex = 0;
   #entryRequests = 0;
@@ -116,7 +122,7 @@ export class Work {
   begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
     this.settings = settings;
     this.used = this.saved = this.collected = this.#earned = this.#heldBytes = 0;
-    this.#freeUnits = this.#freeRemovals = 0;
+    this.#freeUnits = this.#freeRemovals = this.#addedBytes = this.#pageBytes = 0;
     this.#checkAt = PULSE_UNITS;
     this.#entryRequests++;
     if (this.ignoresCaches) this.scripts.clear();
@@ -196,10 +202,23 @@ export class Work {
   /**
    * Counts memory that the request needs until it commits. The budget alone would let a request on large data write enough to exhaust
    * the memory of every replica, and again at each replay.
+   *
+   * Spilled elements take no memory. They are exempt up to a multiple of the stored pages, so that a collection of any size can be copied
+   * or sorted, but a loop cannot fill the disk.
    */
   hold(bytes: number): void {
     this.#heldBytes += bytes;
-    if (this.#heldBytes > this.settings.redisChangesBytesMax) throw new LimitExceeded('redisChangesBytesMax');
+    const excess = this.#heldBytes - this.settings.redisChangesBytesMax;
+    if (excess <= 0) return;
+    const spilledBytes = Math.min(this.#addedBytes, this.workingSet.spilledBytes);
+    if (excess > Math.min(spilledBytes, SPILLED_COPIES_MAX * this.#pageBytes))
+      throw new LimitExceeded('redisChangesBytesMax');
+  }
+
+  /** Like `hold`, for elements that are added to a collection. */
+  holdElements(count: number, bytes: number): void {
+    this.#addedBytes += bytes;
+    this.hold(bytes + OVERHEAD_BYTES.element * count);
   }
 
   /** Charges for examining some of the keys that the request has already used. Release 3 charges for `all` of them. */
@@ -219,6 +238,7 @@ export class Work {
 
   /** Call this once per request for each stored page that it uses, whether or not the page is cached. */
   usePage(page: UsedPage): void {
+    this.#pageBytes += page.bytes;
     this.earnData(page.isLeaf ? page.entries : 0, page.bytes);
     const cost = costOfPage(page.entries, page.bytes);
     this.charge(cost);

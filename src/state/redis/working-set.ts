@@ -17,11 +17,18 @@ export interface PageHolder {
 /** The limit for unchanged pages, as a share of that for changed ones. */
 const UNCHANGED_SHARE = 1 / 2;
 
+/** By default, a smaller page does not go to a value file, and so stays in memory until the next checkpoint. */
+const FILED_PAGE_BYTES_MIN = 1024;
+/** The memory of the reference to a page in a value file. */
+const REFERENCE_BYTES = 256;
+
 export class WorkingSet {
   /** False for a read-only request, which must not write to the storage. */
   canSpill = false;
   /** The approximate memory of the pages that have changed since the last spill. */
   changedBytes = 0;
+  /** The approximate memory that spilling has freed. */
+  spilledBytes = 0;
   #loadedBytes = 0;
   /** The collections that have gained nodes since they last dropped them, and since they last spilled. */
   #loaders: Set<PageHolder> | null = null;
@@ -42,6 +49,10 @@ export class WorkingSet {
     this.changedBytes += bytes;
   }
 
+  spilled(pageBytes: number): void {
+    if (pageBytes >= FILED_PAGE_BYTES_MIN) this.spilledBytes += pageBytes - REFERENCE_BYTES;
+  }
+
   /** Call this only between operations on trees. */
   shrink(bytesMax: number): void {
     if (this.#loadedBytes > UNCHANGED_SHARE * bytesMax) {
@@ -56,7 +67,7 @@ export class WorkingSet {
   end(): void {
     if (this.#spillers !== null) for (const holder of this.#spillers) holder.removeUncommitted();
     this.#loaders = this.#changers = this.#spillers = null;
-    this.#loadedBytes = this.changedBytes = 0;
+    this.#loadedBytes = this.changedBytes = this.spilledBytes = 0;
   }
 
   #spill(): void {
