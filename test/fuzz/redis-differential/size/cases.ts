@@ -28,7 +28,7 @@ export function argsOf(line: string, size: number): Args {
 }
 
 /** Yields commands that start with `head`, and together have the arguments of `count` items. */
-function* batches(head: string, count: number, item: (at: number) => Args, batch = 1_000): Generator<Args> {
+function* batches(head: string, count: number, item: (at: number) => Args, batch = 100_000): Generator<Args> {
   for (let from = 0; from < count; from += batch) {
     const items = Array.from({ length: Math.min(batch, count - from) }, (_, at) => item(from + at));
     yield [...head.split(' '), ...items.flat()];
@@ -101,7 +101,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
   },
   stream: {
     *fill(size) {
-      for (const [, ...ids] of batches('', size, (at) => [`${at + 1}-0`]))
+      for (const [, ...ids] of batches('', size, (at) => [`${at + 1}-0`], 1_000))
         yield ['EVAL', ADD_ENTRIES, '1', 'k', ...ids];
       yield ['XGROUP', 'CREATE', 'k', 'g', '0'];
       for (let at = 0; at < size; at += 500)
@@ -117,7 +117,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       XRANGE k - +; XPENDING k g IDLE 100000000 - + 10; XPENDING k g IDLE 100000000 - + 10 a; COPY k out; XGROUP DELCONSUMER k g a`),
   },
   keys: {
-    fill: (size) => batches('MSET', size, (at) => [element(at), '1']),
+    fill: (size) => batches('MSET', size, (at) => [element(at), '1'], 1_000),
     probe: 'DBSIZE',
     constant: lines(`
       GET $e; SET $e 2; SETNX x 1; SETEX x 100000 1; PSETEX x 100000000 1; GETSET x 2; GETEX x PERSIST; GETDEL x; MGET $e x

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { encodeReply } from '#dist/api/redis/reply.js';
 import { nodeClock } from '#dist/base/node-clock.js';
+import { defaultKvOptions } from '#dist/state/options.js';
 import { Work } from '#dist/state/redis/work.js';
 import { parseFrame, type Frame } from '#dist/verification/sim/redis/resp-frames.js';
 import type { RedisProcess } from '../../../support/observed-cluster.ts';
@@ -96,10 +97,11 @@ export interface Counts {
 
 /** A state machine in this process. */
 export class CountedMachine {
-  readonly #redis = new Redis();
+  readonly #redis: Redis;
   #counts: Counts = { work: 0, reads: 0, writtenBytes: 0 };
 
-  constructor() {
+  constructor(workingSetBytes = defaultKvOptions.workingSetBytes) {
+    this.#redis = new Redis({ workingSetBytes });
     const { storage } = this.#redis.opened;
     const [get, put, range] = [
       storage.get.bind(storage),

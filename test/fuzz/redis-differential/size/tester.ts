@@ -2,6 +2,7 @@
  * The size test: runs commands at a size and at ten times that size, on kvraft and on Valkey. A different reply, a refusal,
  * or growth above the documented complexity fails it. Growth is judged by counts, so the test cannot fail by chance.
  */
+import { defaultKvOptions } from '#dist/state/options.js';
 import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 import type { Args } from '../endpoints.ts';
 import { isError, rowsOf, show } from '../frames.ts';
@@ -43,8 +44,10 @@ function comparable(line: string, reply: Frame): string {
 
 /** `size` is the larger of the two sizes, and a multiple of 20,000. */
 export async function testSizes(servers: Servers, fixture: Fixture, size: number): Promise<SizeReport> {
-  const small = await runAt(servers, fixture, size / FACTOR);
-  const large = await runAt(servers, fixture, size);
+  // Sorting on disk costs a constant factor more than sorting in memory. It must happen at both sizes or at neither.
+  const { workingSetBytes } = defaultKvOptions;
+  const small = await runAt(servers, new CountedMachine(workingSetBytes / FACTOR), fixture, size / FACTOR);
+  const large = await runAt(servers, new CountedMachine(workingSetBytes), fixture, size);
   const failures = [...small.failures, ...large.failures];
   for (const complexity of ['constant', 'linear'] as const)
     for (const line of fixture[complexity])
@@ -59,10 +62,10 @@ export async function testSizes(servers: Servers, fixture: Fixture, size: number
 
 async function runAt(
   { kvraft, valkey }: Servers,
+  machine: CountedMachine,
   fixture: Fixture,
   size: number,
 ): Promise<SizeReport & { readonly counts: ReadonlyMap<string, Counts> }> {
-  const machine = new CountedMachine();
   const [lines, failures, counts] = [[] as string[], [] as string[], new Map<string, Counts>()];
   const compare = (line: string, ours: Frame, theirs: Frame): void => {
     const [actual, expected] = [comparable(line, ours), comparable(line, theirs)];
