@@ -65,9 +65,18 @@ export function encodeReply(reply: Reply, resp: RespVersion): string {
   }
 }
 
+/** V8 keeps a concatenation as a tree, which takes over 100 bytes for each item. Joining this many makes a flat string of them. */
+const JOINED_ITEMS = 1_024;
+
 function encodeItems(head: string, items: readonly Reply[], resp: RespVersion): string {
   let text = head;
-  for (const item of items) text += encodeReply(item, resp);
+  let at = 0;
+  for (; at + JOINED_ITEMS <= items.length; at += JOINED_ITEMS)
+    text += items
+      .slice(at, at + JOINED_ITEMS)
+      .map((item) => encodeReply(item, resp))
+      .join('');
+  for (; at < items.length; at++) text += encodeReply(items[at] as Reply, resp);
   return text;
 }
 
