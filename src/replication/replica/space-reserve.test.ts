@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SpaceLevel } from '../../base/state-machine.ts';
-import { assess, levelOfQuorum, type DiskUsage } from './space-reserve.ts';
+import { assess, levelOfQuorum, SpaceReserve, type DiskUsage } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;
 
@@ -39,4 +39,24 @@ test('a cluster has the best level that a quorum of its connected servers has', 
   assert.equal(levelOfQuorum(['nearly-full', 'ample', 'short'], 2), 'short');
   assert.equal(levelOfQuorum(['nearly-full', 'ample'], 2), 'nearly-full');
   assert.equal(levelOfQuorum(['ample'], 2), 'ample');
+});
+
+test('ticks stop computing the level of the cluster once every disk has recovered', () => {
+  const reported: SpaceLevel[] = [];
+  const parts = {
+    node: { id: 0 },
+    store: { files: {} },
+    machine: { space: { report: (_: SpaceLevel, cluster: SpaceLevel) => reported.push(cluster) } },
+    transport: { connected: () => true },
+  };
+  const hooks = { engine: { clockVoters: { members: [0, 1], quorum: 2 } }, release: () => 4 };
+  const reserve = new SpaceReserve(parts as never, hooks as never);
+  const recoveries = [() => reserve.onNotice(1, 'ample'), () => reserve.onConnected(1)];
+  for (const recover of recoveries) {
+    reserve.onNotice(1, 'nearly-full');
+    reserve.tick(0);
+    recover();
+    for (let ticks = 0; ticks < 3; ticks++) reserve.tick(0);
+    assert.deepEqual(reported.splice(0), ['nearly-full', 'ample']);
+  }
 });

@@ -61,8 +61,12 @@ export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
 
 /** The best level that a quorum of servers has. With fewer servers than that, it is the worst of their levels. */
 export function levelOfQuorum(levels: readonly SpaceLevel[], quorum: number): SpaceLevel {
-  const sorted = levels.toSorted((a, b) => SPACE_LEVELS.indexOf(a) - SPACE_LEVELS.indexOf(b));
-  return sorted.slice(0, quorum).at(-1) ?? 'ample';
+  let missing = Math.min(quorum, levels.length);
+  for (const candidate of SPACE_LEVELS) {
+    for (const level of levels) if (level === candidate) missing--;
+    if (missing <= 0) return candidate;
+  }
+  return 'nearly-full';
 }
 
 interface ReserveParts {
@@ -85,10 +89,12 @@ export class SpaceReserve {
   readonly #parts: ReserveParts;
   readonly #hooks: ReserveHooks;
   #level: SpaceLevel = 'ample';
-  /** The last level that each peer has reported. */
+  /** The levels of the peers that lack space. */
   readonly #peerLevels = new Map<MemberId, SpaceLevel>();
   /** False while this server has only ever had ample space, which its peers assume. */
   #hasReported = false;
+  /** True if any server lacked space at the last tick. */
+  #wasAnyShort = false;
   #measureAtMs = 0;
   #repeatAtMs = 0;
   /** The applied index at which space was last reclaimed. */
@@ -107,17 +113,20 @@ export class SpaceReserve {
       for (const member of this.#hooks.engine.members) this.#notify(member);
       if (this.#level !== 'ample') this.#reclaim();
     }
-    if (this.#hasReported || this.#peerLevels.size > 0)
-      this.#parts.machine.space?.report(this.#level, this.#clusterLevel());
+    // While any server lacks space, the cluster's level also changes with the connections and the membership.
+    const isAnyShort = this.#level !== 'ample' || this.#peerLevels.size > 0;
+    if (isAnyShort || this.#wasAnyShort) this.#parts.machine.space?.report(this.#level, this.#clusterLevel());
+    this.#wasAnyShort = isAnyShort;
   }
 
   onNotice(from: MemberId, level: SpaceLevel): void {
-    this.#peerLevels.set(from, level);
+    if (level === 'ample') this.#peerLevels.delete(from);
+    else this.#peerLevels.set(from, level);
   }
 
   /** The peer may have restarted with more space, in which case it reports nothing. */
   onConnected(peer: MemberId): void {
-    if (this.#peerLevels.has(peer)) this.#peerLevels.set(peer, 'ample');
+    this.#peerLevels.delete(peer);
     if (this.#hasReported) this.#notify(peer);
   }
 
