@@ -39,7 +39,11 @@ export function createMixedServer(
       onPlaintext(socket);
     };
     // A TLS client starts its handshake at once, but a plaintext client may keep an unused connection in a pool.
-    const timeout = clock.setTimer(handshakeMsMax, () => (first.length === 0 ? handOver(false) : drop()));
+    const expire = (): void => (first.length === 0 ? handOver(false) : drop());
+    // In two halves, because a timer fires before any input is read if a long request has blocked this server.
+    let timeout = clock.setTimer(handshakeMsMax / 2, () => {
+      timeout = clock.setTimer(handshakeMsMax / 2, expire);
+    });
     socket.on('data', onData).on('end', drop).on('close', finish);
     socket.on('error', () => undefined);
   });

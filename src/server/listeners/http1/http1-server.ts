@@ -1,6 +1,8 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { afterInput } from '../../../base/after-input.ts';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
 import { errorBody } from './error-body.ts';
 import type { Http1Request } from './http1-request.ts';
 import { SocketRequest } from './socket-request.ts';
@@ -34,6 +36,8 @@ interface Connection {
   readonly requests: SocketRequest[];
   /** If true, the connection closes after its last request. */
   hasInputEnded: boolean;
+  /** The latest request whose head has arrived. */
+  latest: IncomingMessage | null;
 }
 
 /**
@@ -50,7 +54,11 @@ export class Http1Server {
     this.otherPrefix = Buffer.from(otherPrefix, 'latin1');
     this.#server = server;
     server.on('request', (request, response) => this.#take(request, response));
-    server.on('clientError', (error, socket) => this.#refuse(error, socket as Socket));
+    server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
+      if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') this.#refuseIfIncomplete(error, socket as Socket);
+      else this.#refuse(error, socket as Socket);
+    });
+    server.on('timeout', (socket: Socket) => this.#closeIfIdle(socket));
     if (webSocketBytesMax !== undefined)
       server.on('upgrade', (request, _socket, input) => this.#upgrade(request, input, webSocketBytesMax));
     // This event starts the timer with which Node.js detects incomplete requests.
@@ -78,7 +86,7 @@ export class Http1Server {
 
   /** Starts reading requests from the socket. */
   serve(socket: Socket, requested: (request: Http1Request) => void): void {
-    const connection: Connection = { requested, requests: [], hasInputEnded: false };
+    const connection: Connection = { requested, requests: [], hasInputEnded: false, latest: null };
     const { requests } = connection;
     this.#connections.set(socket, connection);
     socket.once('end', () => endInput(connection));
@@ -99,6 +107,7 @@ export class Http1Server {
     const { socket } = incoming;
     const connection = this.#connections.get(socket);
     if (connection === undefined || connection.hasInputEnded) return;
+    connection.latest = incoming;
     const { requests, requested } = connection;
     if (requests.length === aheadMax) return void socket.destroy();
     // Do not execute a request that can no longer be answered.
@@ -119,10 +128,32 @@ export class Http1Server {
     const connection = this.#connections.get(socket);
     if (connection === undefined || connection.requests.length > 0 || !socket.writable)
       return void socket.destroy();
+    connection.latest = incoming;
     if (input.length > 0) socket.unshift(input);
     const request = new WebSocketRequest(incoming, messageBytesMax);
     socket.prependOnceListener('close', () => request.closed());
     connection.requested(request);
+  }
+
+  /** Handles the keep-alive timeout. The next request may be waiting in the socket. */
+  #closeIfIdle(socket: Socket): void {
+    // An open request handles its own timeout.
+    if (this.#connections.get(socket)?.requests[0] !== undefined) return;
+    const { bytesRead } = socket;
+    afterInput(nodeClock, () => {
+      if (socket.bytesRead === bytesRead) socket.destroy();
+    });
+  }
+
+  /** Handles the timeout for receiving a request. The rest of it may be waiting in the socket. */
+  #refuseIfIncomplete(error: Error, socket: Socket): void {
+    const connection = this.#connections.get(socket);
+    if (connection === undefined) return this.#refuse(error, socket);
+    const previous = connection.latest?.complete === true ? connection.latest : null;
+    afterInput(nodeClock, () => {
+      const { latest } = connection;
+      if (latest === previous || latest?.complete !== true) this.#refuse(error, socket);
+    });
   }
 
   /** Closes a connection whose input is malformed or timed out, after responding to its earlier requests. */
