@@ -5,13 +5,16 @@ import { ApplyHeartbeats } from './apply-heartbeats.ts';
 import type { EngineParts, ReplicaEngine } from './replica-engine.ts';
 import type { Stalls } from './stalls.ts';
 
+/** A store that stays full for longer than this has failed, and no longer counts as stalled. */
+const FULL_MS_MAX = 60_000;
+
 interface LongWorkHooks {
   readonly engine: Pick<ReplicaEngine, 'node' | 'members' | 'heartbeatIntervalMs' | 'sendHeartbeats'>;
   readonly stalls: Stalls;
   readonly logTimeMs: () => number;
   /** Returns the cluster version. */
   readonly release: () => number;
-  /** Called with each heartbeat. */
+  /** Called with each heartbeat, and while the store catches up. */
   readonly onProgress: () => void;
   /** Called after long work, before anything else is appended to the log. */
   readonly onEnd: () => void;
@@ -34,6 +37,8 @@ export class LongWork {
   /** When long work was last seen, and how much of it has overlapped the log write that was in flight then. */
   #workedMs = -Infinity;
   #overlapMs = 0;
+  /** Since when the store has been full, or Infinity if it is not. */
+  #fullSinceMs = Infinity;
 
   constructor(parts: Pick<EngineParts, 'clock' | 'transport' | 'wal' | 'options'>, hooks: LongWorkHooks) {
     this.#parts = parts;
@@ -52,13 +57,20 @@ export class LongWork {
     return this.#isSameWrite ? Math.max(0, stalledMs - this.#overlapMs) : stalledMs;
   }
 
-  /** Call this at each tick. A long entry can fill the store, and no other is applied until the store has flushed. */
+  /**
+   * Call this at each tick. A full store applies no entries until it has flushed. That is a stall after a long entry, and
+   * on the leader, which accepts no lease renewals meanwhile.
+   */
   tick(nowMs: number, isStoreFull: boolean): void {
-    const { stalls } = this.#hooks;
-    if (isStoreFull && stalls.isFlushing(nowMs)) {
+    const { stalls, engine, onProgress } = this.#hooks;
+    this.#fullSinceMs = isStoreFull ? Math.min(this.#fullSinceMs, nowMs) : Infinity;
+    const fullMs = nowMs - this.#fullSinceMs;
+    const blocksWrites = engine.node.role === 'leader' && stalls.isStall(fullMs) && fullMs < FULL_MS_MAX;
+    if (blocksWrites || (isStoreFull && stalls.isFlushing(nowMs))) {
       const { transport, options } = this.#parts;
       stalls.observe(options.electionTimeoutMs, true);
       this.#notify(options.electionTimeoutMs, (to, notice) => void transport.send(to, notice));
+      onProgress();
     }
     stalls.tick(nowMs);
   }

@@ -23,6 +23,7 @@ import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
+import { PendingRenewals } from './pending-renewals.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
 import { RedisService, type WriteAlone } from './redis/redis-service.ts';
@@ -90,6 +91,7 @@ export class Service {
   readonly #policy: Policy;
   readonly #source: ReadSource;
   readonly #session: ServerSession;
+  readonly #renewals: PendingRenewals;
   readonly #requestClock: RequestClock;
 
   constructor(setup: ServiceSetup) {
@@ -129,6 +131,10 @@ export class Service {
       originOf: this.#originOf,
       runLong: (read) => replica.runLong(read),
     };
+    this.#renewals = new PendingRenewals(clock, {
+      leaseTtlMs: (lease) => this.leaseTtlMs(lease),
+      repeat: (call) => this.#repeat(call),
+    });
     this.#session = new ServerSession(machine, clock, {
       propose: (...proposal) => this.#propose(...proposal),
       timeoutClockMs: () => replica.stalls.timeoutClockMs(clock.monotonicMs()),
@@ -324,7 +330,14 @@ export class Service {
   /** Queues an admitted write for the next batch. */
   protected enqueue(call: Call): void {
     const ops = this.#policy.withoutUnknownLeases(call.ops);
-    this.#session.enqueue(ops === call.ops ? call : { ...call, ops });
+    this.#session.enqueue(this.#renewals.track(ops === call.ops ? call : { ...call, ops }));
+  }
+
+  /** Queues a call again. It was counted and audited, so only its permissions are checked. */
+  #repeat(call: Call): void {
+    const denial = this.#policy.denial(call.principal, call);
+    if (denial === null) this.#session.enqueue({ ...call, principal: this.self });
+    else call.done({ ok: false, error: denial });
   }
 
   #admit(call: Call): void {

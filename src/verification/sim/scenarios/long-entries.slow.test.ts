@@ -79,6 +79,14 @@ function hold(stage: AnyStage, server: Server, ttlMs: number): void {
   send(server, op, renewed);
 }
 
+/** Makes the server's store report that it is too full to apply entries, for this long. */
+function fillStore(stage: AnyStage, server: Server, durationMs: number): void {
+  const { store } = server.open ?? assert.fail('the server is down');
+  Object.defineProperty(store, 'dirtyBytes', { value: replica.dirtyBytesMax + 1, configurable: true });
+  stage.run(durationMs);
+  Reflect.deleteProperty(store, 'dirtyBytes');
+}
+
 const termOf = (server: Server): number => server.open?.replica.term ?? 0;
 
 /** Runs `play` with lease holders on every server, and checks that the leader stays and an abandoned lease still expires. */
@@ -121,6 +129,35 @@ const plays: Readonly<Record<string, (stage: AnyStage) => void>> = {
       next(10);
       stage.run(60_000);
     }),
+
+  'a follower that lags without a long entry expires no lease': (stage) =>
+    withBystanders(stage, (_leader, others) => {
+      for (const server of others) {
+        fillStore(stage, server, 4_000);
+        stage.run(20_000);
+      }
+    }),
+
+  'a leader whose store is full expires no lease': (stage) =>
+    withBystanders(stage, (leader) => {
+      fillStore(stage, leader, 8_000);
+      stage.run(20_000);
+    }),
+
+  'a lease expires one TTL after the late reply to its last renewal'(stage) {
+    stage.run(5_000);
+    const leader: Server = stage.leader();
+    const lagging = stage.servers.find((server) => server !== leader) as Server;
+    const lease = grant(stage, lagging, 3_000);
+    const isAlive = (): boolean => leader.open?.machine.lease(lease) !== undefined;
+    let isAnswered = false;
+    send(lagging, { op: 'lease-keep-alive', lease }, () => (isAnswered = true));
+    fillStore(stage, lagging, 4_000);
+    stage.until('the renewal is answered', () => isAnswered);
+    stage.run(1_500);
+    assert.ok(isAlive());
+    stage.until('the lease expires', () => !isAlive(), 2_000);
+  },
 
   'a long read on any server expires no lease': (stage) =>
     withBystanders(stage, (leader, others) => {
