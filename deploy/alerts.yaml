@@ -42,6 +42,26 @@ groups:
             Free space on the disk that holds the data directory, but do not delete anything in that directory. The
             server recovers automatically.
 
+      - alert: KvraftDiskSpaceLow
+        expr: kvraft_disk_space_low{job="kvraft"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is low on space
+          description: >-
+            Remove data or add disk space. When a majority of the servers lacks space, the cluster compacts its
+            history, and then refuses new data.
+
+      - alert: KvraftRefusesNewData
+        expr: max(kvraft_refuses_new_data{job="kvraft"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster refuses writes that add data, because its disks are nearly full
+          description: >-
+            Remove data or add disk space. `kvraft status` shows which servers lack space. Writes resume
+            automatically.
+
       - alert: KvraftFollowerBehind
         expr: kvraft_follower_lag_entries{job="kvraft"} > 10000
         for: 10m

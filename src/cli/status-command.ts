@@ -4,6 +4,7 @@ import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
+import { formatLimits } from './limit-status.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import { clusterOptionsText } from './printed-commands.ts';
@@ -48,6 +49,7 @@ export function registerStatus(program: Command): void {
             formatStatus(rows),
             ...formatReasons('server', rows),
             ...formatField(rows, 'refusal', 'rejects writes'),
+            ...formatLimits(rows),
             ...formatClockSkew(rows),
             ...releaseLine(rows),
             // Under the primary-backup engine, the monitors report what the cluster is waiting for.

@@ -123,6 +123,16 @@ function addRequests(
 function addState(to: PrometheusText, { replica, machine, wal, store }: MeasuredParts): void {
   const takesChanges = Number(replica.status().refusal === '');
   to.gauge('kvraft_takes_changes', 'Whether the disk of this server accepts writes.', takesChanges);
+  to.gauge(
+    'kvraft_disk_space_low',
+    'Whether this server has less free disk space than twice its reserve.',
+    Number(replica.diskSpace !== 'ample'),
+  );
+  to.gauge(
+    'kvraft_refuses_new_data',
+    'Whether the cluster refuses writes that add data, because its disks are nearly full.',
+    Number(machine.isNearlyFull),
+  );
   to.counter('kvraft_changes_total', 'Number of key changes since the cluster was created.', machine.version);
   to.gauge('kvraft_keys', 'Number of keys.', machine.keyCount);
   to.gauge('kvraft_sessions', 'Number of client and server sessions.', machine.sessionCount);

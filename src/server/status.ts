@@ -1,6 +1,8 @@
 import type { ConnectionUsage } from './listeners/tls-usage.ts';
 import type { ServerEntry } from '../replication/replica/envelope.ts';
 import type { Principal } from './service/access/principal.ts';
+import type { RecentRefusal } from './service/refusals.ts';
+import type { SpaceLevel } from '../base/state-machine.ts';
 import type { TlsMode } from '../base/tls/tls-mode.ts';
 
 /** The status of one client port. */
@@ -52,6 +54,12 @@ export interface ServerStatus {
   readonly rssBytes: number;
   /** Free space on the data disk, or null if the system does not report it. Absent before version 0.2.0. */
   readonly diskFreeBytes?: number | null;
+  /** How the free space compares with the server's reserve (see docs/operations.md). Absent before version 0.4.0. */
+  readonly diskSpace?: SpaceLevel;
+  /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */
+  readonly refusesNewData?: boolean;
+  /** The limits that requests to this server have exceeded in the last ten minutes. Absent before version 0.4.0. */
+  readonly recentRefusals?: readonly RecentRefusal[];
   readonly uptimeMs: number;
   /**
    * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.

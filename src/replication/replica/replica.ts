@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { KvraftError } from '../../base/errors.ts';
+import type { SpaceLevel } from '../../base/state-machine.ts';
 import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
 import type { Ready } from '../raft/ready.ts';
@@ -208,6 +209,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   /** How far this server's wall clock is ahead of the cluster's, or null if that is unknown. */
   get clockSkewMs(): number | null {
     return this.#node.hearsLeader ? this.#requests.clockKeeper.skewMs : null;
+  }
+
+  /** How full this server's disk is. */
+  get diskSpace(): SpaceLevel {
+    return this.#reserve.level;
   }
 
   status(): ReplicaStatus {

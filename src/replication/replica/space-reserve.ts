@@ -105,6 +105,10 @@ export class SpaceReserve {
     this.#hooks = hooks;
   }
 
+  get level(): SpaceLevel {
+    return this.#level;
+  }
+
   tick(nowMs: number): void {
     if (nowMs >= this.#measureAtMs) this.#measure(nowMs);
     if (this.#hasReported && nowMs >= this.#repeatAtMs) {

@@ -96,11 +96,17 @@ function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | 
   return { ...server, lag, waiting, isEmptied: false };
 }
 
-function waitingOf({ waiting, refusal, migrating }: ServerStatus, lag: number, election: string): string {
+function waitingOf(
+  { waiting, refusal, diskSpace, migrating }: ServerStatus,
+  lag: number,
+  election: string,
+): string {
   if (waiting !== '') return waiting;
   if (refusal !== '') return `its disk is not accepting writes: ${refusal}`;
   if (election !== '') return election;
+  if (diskSpace === 'nearly-full') return 'its disk is nearly full: remove data or add disk space';
   if (lag > LAG_USUAL) return `catching up: ${lag} log entries behind`;
+  if (diskSpace === 'short') return 'its disk is low on space';
   return migrating === true ? 'migrating records from an earlier release' : '';
 }
 

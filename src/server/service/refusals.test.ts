@@ -21,6 +21,18 @@ test('every refusal is counted, and each limit is logged at most every ten secon
   assert.deepEqual([refusals.counts.get('redisWorkMsMax'), refusals.counts.get('watches')], [5, 0]);
 });
 
+test('a limit is reported until ten minutes after its last refusal', () => {
+  let nowMs = 0;
+  const refusals = new Refusals({ monotonicMs: () => nowMs } as Clock, silentLogger);
+  refusals.record('storageQuota', { user: 'ada' });
+  for (; nowMs <= 1_000; nowMs += 1_000)
+    refusals.record('redisWorkMsMax', { user: 'ada' }, { key: 'secret' });
+  nowMs = 600_000;
+  assert.deepEqual(refusals.recent, [
+    { limit: 'redisWorkMsMax', ageMs: 599_000, remedy: 'raise it with kvraft settings set redisWorkMsMax' },
+  ]);
+});
+
 test('CONFIG SET changes a limit on all servers, and only the server of the client records a refusal', async (t) => {
   const record = t.mock.method(Refusals.prototype, 'record');
   const { open } = await redisStage(t, 3);

@@ -25,6 +25,9 @@ const REMEDIES = {
 
 export type Limit = SettingName | keyof typeof REMEDIES;
 
+const remedyFor = (limit: Limit): string =>
+  limit in REMEDIES ? REMEDIES[limit as keyof typeof REMEDIES] : `raise it with kvraft settings set ${limit}`;
+
 const LIMIT_OF_STATUS: Readonly<Partial<Record<OpStatus, Limit>>> = {
   'quota-exceeded': 'storageQuota',
   'no-space': 'diskSpace',
@@ -34,6 +37,8 @@ const LIMIT_OF_STATUS: Readonly<Partial<Record<OpStatus, Limit>>> = {
 
 /** Each limit gets at most one log line in this time. */
 const LOG_INTERVAL_MS = 10_000;
+/** The status reports a refusal for as long as the alert in deploy/alerts.yaml does. */
+const RECENT_MS = 600_000;
 
 /** What is known about a refused request. The command and the key have one character per byte. */
 export interface Refused {
@@ -53,6 +58,15 @@ export class Oversized extends KvraftError {
   }
 }
 
+/** A limit because of which a server has refused requests. */
+export interface RecentRefusal {
+  /** As in the label of `kvraft_limit_refusals_total`. */
+  readonly limit: string;
+  /** The time since the last refusal. */
+  readonly ageMs: number;
+  readonly remedy: string;
+}
+
 interface Sender {
   readonly user: string;
 }
@@ -63,6 +77,7 @@ export class Refusals {
   readonly #counts = new Map(
     ([...Object.keys(SETTINGS), ...Object.keys(REMEDIES)] as Limit[]).map((limit) => [limit, 0]),
   );
+  readonly #lastRefusedAtMs = new Map<Limit, number>();
   /** The time of each limit's last log line, and its count then. */
   readonly #logged = new Map<Limit, { readonly atMs: number; readonly count: number }>();
 
@@ -76,21 +91,26 @@ export class Refusals {
     return this.#counts;
   }
 
+  /** Has no keys or user names, because every user can read the status. */
+  get recent(): RecentRefusal[] {
+    const nowMs = this.#clock.monotonicMs();
+    return [...this.#lastRefusedAtMs]
+      .map(([limit, atMs]) => ({ limit, ageMs: Math.round(nowMs - atMs), remedy: remedyFor(limit) }))
+      .filter(({ ageMs }) => ageMs < RECENT_MS);
+  }
+
   record(limit: Limit, sender: Sender, { command, key }: Refused = {}): void {
     const count = (this.#counts.get(limit) ?? 0) + 1;
     this.#counts.set(limit, count);
     const atMs = this.#clock.monotonicMs();
+    this.#lastRefusedAtMs.set(limit, atMs);
     const last = this.#logged.get(limit);
     if (last !== undefined && atMs - last.atMs < LOG_INTERVAL_MS) return;
     this.#logged.set(limit, { atMs, count });
     const user = sender.user || undefined;
-    const remedy =
-      limit in REMEDIES
-        ? REMEDIES[limit as keyof typeof REMEDIES]
-        : `raise it with kvraft settings set ${limit}`;
     this.#logger.warn(
       { limit, command: shown(command), key: shown(key), user, refusals: count - (last?.count ?? 0) },
-      `a request was refused because of the limit ${limit}: ${remedy}`,
+      `a request was refused because of the limit ${limit}: ${remedyFor(limit)}`,
     );
   }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
+import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -135,8 +136,12 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
     const body = JSON.stringify(fields, (name, field: string) => (name === '' ? field : btoa(field)));
     return (await fetch(`http://127.0.0.1:${EtcdPort}/v3/kv/${method}`, { method: 'POST', body })).text();
   };
+  const status = async (): Promise<string> => (await kvraft('status', '--config', cluster.configFile)).stdout;
 
   await nearlyFill(cluster, 0, first);
+  assert.deepEqual((await status()).match(/^warning: .*/gm), [
+    'warning: the disk of server 0 is nearly full',
+  ]);
   const lease = await client.lease({ ttl: 600 });
   await client.put('leased', 'v', { lease });
   for (const key of ['rpc', 'text', 'memcached', 'http', 'etcd/1', 'etcd/2', 'range/1', 'stays'])
@@ -186,7 +191,15 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
     ['FLUSHDB', '+OK'],
   );
   assert.equal((await cluster.converged()).keys, 1);
-  assert.match(await (await fetch(`http://127.0.0.1:${HttpPort}/metrics`)).text(), /"diskSpace"} [1-9]/);
+  const metrics = await (await fetch(`http://127.0.0.1:${HttpPort}/metrics`)).text();
+  assert.match(metrics, /"diskSpace"} [1-9]/);
+  assert.match(metrics, /^kvraft_refuses_new_data 1$/m);
+  assert.match(metrics, /^kvraft_disk_space_low 0$/m, 'this server has space');
+  assert.match(
+    await status(),
+    /server 1 is nearly full\n.*refuses writes that add data.*\nserver \d last refused .* diskSpace/,
+  );
+  assert.match(await (await http('GET', 'cluster')).text(), /its disk is nearly full/);
   text.close();
   memcached.close();
 
@@ -199,6 +212,7 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
   second.free();
   await until('writes are accepted', () => isAccepted(client.put('new', 'v')));
   assert.equal((await cluster.converged()).keys, 2);
+  assert.doesNotMatch(await status(), /refuses writes/);
 });
 
 test(
