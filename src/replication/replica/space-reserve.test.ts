@@ -60,3 +60,25 @@ test('ticks stop computing the level of the cluster once every disk has recovere
     assert.deepEqual(reported.splice(0), ['nearly-full', 'ample']);
   }
 });
+
+test('a disk that keeps becoming short is logged once, with the space that is already needed', () => {
+  const lines: object[] = [];
+  const store = {
+    files: { freeBytes: () => 520 * MIB },
+    bytesOnDisk: 9_000 * MIB,
+    freePageBytes: 0,
+    dirtyBytes: 0,
+    position: { index: 0 },
+    whenDurable: () => undefined,
+  };
+  const wal = { bytesOnDisk: 128 * MIB, segmentBytes: 64 * MIB, conserveSpace: () => undefined };
+  const parts = { store, wal, machine: {}, logger: { warn: (fields: object) => lines.push(fields) } };
+  const reserve = new SpaceReserve(parts as never, { engine: { members: [] } } as never);
+  const levels = [8, 0, 8].map((dirtyMib, nowMs) => {
+    store.dirtyBytes = dirtyMib * MIB;
+    reserve.tick(nowMs);
+    return reserve.level;
+  });
+  assert.deepEqual(levels, ['short', 'ample', 'short']);
+  assert.deepEqual(lines, [{ freeBytes: 520 * MIB, pendingBytes: 16 * MIB, reserveBytes: 256 * MIB }]);
+});

@@ -26,6 +26,8 @@ const FREE_PAGES_SHARE_MAX = 3 / 4;
 /** The free space is measured before writes at this rate could use it up, and at least once per interval. */
 const WRITTEN_BYTES_PER_MS = MIB;
 const INTERVAL_MS = 1_000;
+/** A disk can become short before every checkpoint, so this is logged at most once per interval. */
+const SHORT_LOG_INTERVAL_MS = 600_000;
 
 /** A measurement of one server's disk. */
 export interface DiskUsage {
@@ -41,6 +43,8 @@ export interface DiskUsage {
 export interface Assessment {
   readonly level: SpaceLevel;
   readonly reserveBytes: number;
+  /** The part of the free space that the next checkpoint and the log will take. */
+  readonly pendingBytes: number;
   /** How much more can be written before the log has to use as little space as it can. It may be negative. */
   readonly slackBytes: number;
 }
@@ -49,14 +53,15 @@ export interface Assessment {
 export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
   const { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes } = usage;
   const reserveBytes = Math.min(RESERVE_BYTES_MAX, RESERVE_SHARE * (freeBytes + logBytes + stateBytes));
-  const promised = WRITTEN_PER_DIRTY * dirtyBytes + Math.max(0, LOG_SEGMENTS_MIN * segmentBytes - logBytes);
-  const available = freeBytes - promised;
+  const pendingBytes =
+    WRITTEN_PER_DIRTY * dirtyBytes + Math.max(0, LOG_SEGMENTS_MIN * segmentBytes - logBytes);
+  const available = freeBytes - pendingBytes;
   const reusable = Math.min(FREE_PAGES_WEIGHT * freePageBytes, FREE_PAGES_SHARE_MAX * reserveBytes);
   const isNearlyFull = available + reusable < (before === 'nearly-full' ? RECOVERED_FROM : 1) * reserveBytes;
   const aboveShort = available - SHORT_BELOW * reserveBytes;
   const level = isNearlyFull ? 'nearly-full' : aboveShort < 0 ? 'short' : 'ample';
   // The log grows by a whole segment at a time.
-  return { level, reserveBytes, slackBytes: aboveShort - segmentBytes };
+  return { level, reserveBytes, pendingBytes, slackBytes: aboveShort - segmentBytes };
 }
 
 /** The best level that a quorum of servers has. With fewer servers than that, it is the worst of their levels. */
@@ -97,6 +102,7 @@ export class SpaceReserve {
   #wasAnyShort = false;
   #measureAtMs = 0;
   #repeatAtMs = 0;
+  #logShortAtMs = 0;
   /** The applied index at which space was last reclaimed. */
   #reclaimedIndex = -1;
 
@@ -142,16 +148,20 @@ export class SpaceReserve {
     const { bytesOnDisk: stateBytes, freePageBytes, dirtyBytes } = store;
     const { bytesOnDisk: logBytes, segmentBytes } = wal;
     const usage = { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes };
-    const { level, reserveBytes, slackBytes } = assess(usage, this.#level);
+    const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.#level);
     this.#measureAtMs = nowMs + Math.min(INTERVAL_MS, slackBytes / WRITTEN_BYTES_PER_MS);
     wal.conserveSpace(slackBytes < 0);
     // Large checkpoints need much temporary space.
     if (slackBytes < 0 && dirtyBytes > reserveBytes / 8) store.checkpoint();
     if (level === this.#level) return;
-    const fields = { freeBytes, reserveBytes: Math.round(reserveBytes) };
+    const fields = { freeBytes, pendingBytes, reserveBytes: Math.round(reserveBytes) };
     if (level === 'nearly-full')
       logger.warn(fields, 'the disk is nearly full: remove data or add disk space');
     else if (this.#level === 'nearly-full') logger.info(fields, 'the disk is no longer nearly full');
+    else if (level === 'short' && nowMs >= this.#logShortAtMs) {
+      this.#logShortAtMs = nowMs + SHORT_LOG_INTERVAL_MS;
+      logger.warn(fields, 'the disk is low on space, so the history may be compacted early');
+    }
     this.#level = level;
     this.#hasReported = true;
     this.#repeatAtMs = nowMs;
