@@ -13,6 +13,6 @@ export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
-export { describeRedis, Oversized } from './refusals.ts';
+export { describeRedis, describeRedisStart, Oversized } from './refusals.ts';
 export { RateExceeded } from './access/request-rates.ts';
 export { scopeOf, type HistoryScope } from '../../state/history/shares.ts';

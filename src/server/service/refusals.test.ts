@@ -52,13 +52,18 @@ test('CONFIG SET changes a limit on all servers, and only the server of the clie
     ['EXEC', /redisReplyBytesMax/],
   );
   await redis.expect([['RPUSH', 'l', half, half], /\(redisCommandBytesMax\)$/]);
+  for (const start of ['EVALSHA 0123 1 q', 'SETEX s', 'AUTH secret'])
+    await redis.expect([[...start.split(' '), 'x'.repeat(1_048_576)], /exceeds the limit/]);
   await redis.expect([['GET', 'k'.repeat(10_000)], /exceeds the limit/]);
   assert.deepEqual(
     record.mock.calls.map(({ arguments: [limit, , what] }) => [limit, what?.command, what?.key?.slice(0, 9)]),
     [
       ['redisReplyBytesMax', 'mget', 'redis/0/a'],
       ['redisReplyBytesMax', 'multi mget', 'redis/0/a'],
-      ['redisCommandBytesMax', 'rpush', 'l'],
+      ['redisCommandBytesMax', 'rpush', 'redis/0/l'],
+      ['redisCommandBytesMax', 'evalsha', 'redis/0/q'],
+      ['redisCommandBytesMax', 'setex', 'redis/0/s'],
+      ['redisCommandBytesMax', 'auth', undefined],
       ['keyBytesMax', 'get', 'redis/0/k'],
     ],
   );

@@ -143,3 +143,16 @@ export function describeRedis(request: RedisRequest): Refused {
   const [first] = namedKeys({ ...request, commands: request.commands.slice(0, 1) });
   return { command: request.commands.length > 1 ? `multi ${name}` : name, key: first?.key };
 }
+
+/** The most arguments that a data command requires after its first key, as XCLAIM does. */
+const MISSING_ARGUMENTS_MAX = 4;
+
+/** Describes a command of which only the first arguments have been read. Empty ones stand in for the rest. */
+export function describeRedisStart(database: number, start: readonly string[]): Refused {
+  const args = [...start];
+  for (let added = 1; ; added++) {
+    args.push('');
+    const refused = describeRedis({ database, commands: [args], resp: 2 });
+    if (refused.key !== undefined || added === MISSING_ARGUMENTS_MAX) return refused;
+  }
+}

@@ -8,12 +8,13 @@ import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type {
-  CommandStatistics,
-  ReadOutcome,
-  WriteOp,
-  WriteOutcome,
-  WriteResult,
+import {
+  describeRedisStart,
+  type CommandStatistics,
+  type ReadOutcome,
+  type WriteOp,
+  type WriteOutcome,
+  type WriteResult,
 } from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
@@ -96,8 +97,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       get commandBytesMax() {
         return setup.service.store.settings.redisCommandBytesMax;
       },
-      onExceeded: (limit, [command, key]) =>
-        this.principal.refused(limit, { command: command?.toLowerCase(), key }),
+      onExceeded: (limit, args) => this.principal.refused(limit, describeRedisStart(this.#state.db, args)),
     });
   }
 
