@@ -34,7 +34,7 @@ USER 1000:1000
 VOLUME /var/lib/kvraft
 # ClientPort for clients; HttpPort for clients, probes and Prometheus; LogPort only for the other servers.
 EXPOSE 8000 8100 9000
-# A server answers no probe during a long request, and Swarm replaces an unhealthy container. Allow two minutes.
+# Swarm replaces an unhealthy container, so allow two minutes for a server to catch up or regain its quorum.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=12 CMD ["kvraft", "probe"]
 # tini forwards SIGTERM, even during startup. The server transfers leadership before it exits.
 ENTRYPOINT ["tini", "--", "kvraft"]

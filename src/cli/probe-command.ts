@@ -62,17 +62,18 @@ async function probe(given: number | undefined, { config: file, live, local }: P
   };
   const fault = (reason: string): KvraftError =>
     new KvraftError('UNREACHABLE', `server ${id} at ${address.host}:${port}: ${reason}`);
+  const health = live ? 'live' : 'ready';
   const askedMs = Date.now();
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get(options, resolve).once('error', (error) => reject(fault(messageOf(error))));
   }).catch(async (error: unknown) => {
-    if (live && options.signal.aborted && hasProgressedSince(serverDirectory(config, id), askedMs))
+    if (options.signal.aborted && hasProgressedSince(serverDirectory(config, id), health, askedMs))
       return null;
     const tlsAdvice = 'use the tls setting of the configuration';
     throw await explainRefusal(error, { addresses: [address], usesTls: secure !== null, tlsAdvice });
   });
-  if (response === null) return console.log('live');
+  if (response === null) return console.log(health);
   const answer = await text(response);
   if (response.statusCode !== 200) throw fault(answer.trim());
-  console.log(live ? 'live' : 'ready');
+  console.log(health);
 }

@@ -15,6 +15,7 @@ export interface HttpPagesContext {
   readonly metrics: (principal: Principal) => string;
   readonly status: () => ServerStatus;
   readonly whyNotReady: () => string;
+  readonly onReadiness: (isReady: boolean) => void;
   readonly config: Pick<ClusterConfig, 'publicMetrics'>;
 }
 
@@ -38,15 +39,17 @@ export function httpPages({
   metrics,
   status,
   whyNotReady,
+  onReadiness,
   config,
 }: HttpPagesContext): readonly HttpRoute[] {
   const answerReady = (exchange: HttpExchange): void =>
     replicator.readBarrier(clock.monotonicMs() + READY_MS_MAX, (outcome) => {
+      const reason = whyNotReady();
+      onReadiness(outcome.ok && reason === '');
       if (!outcome.ok) {
         const { code, message } = outcome.error;
         return exchange.fail(new KvraftError(code, status().waiting || message), 503);
       }
-      const reason = whyNotReady();
       if (reason === '') exchange.answerJson({ ready: true });
       else exchange.fail(new KvraftError('UNREACHABLE', reason), 503);
     });

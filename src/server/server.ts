@@ -44,7 +44,7 @@ import { prepareRebuild, startOver } from './members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { visibleStatus, type ServerStatus } from './status.ts';
-import { progressMarker } from './progress-mark.ts';
+import { ProgressMarker } from './progress-mark.ts';
 
 /** The identity of a server that joins a cluster for the first time, or with a new data directory. */
 export interface NewIncarnation {
@@ -260,7 +260,8 @@ class Server implements OpenServer {
     this.#transport = transport;
     this.#open = openEngine(setup, parts, transport);
     const { replica, machine } = this.#open;
-    replica.onProgress = progressMarker(parts.dataDirectory, nodeClock);
+    const progress = new ProgressMarker(parts.dataDirectory, nodeClock);
+    replica.onProgress = () => progress.mark();
     const addressBook = addressBookOf(this.#open);
     const directory = new Directory({ config, keys: setup, clock: nodeClock, addressBook });
     this.#directory = directory;
@@ -332,6 +333,7 @@ class Server implements OpenServer {
       measured: () => this.#measured,
       status: () => this.status(),
       whyNotReady: whyClosed,
+      onReadiness: (isReady) => progress.checked(isReady),
       admin: this.admin,
       tls,
     });

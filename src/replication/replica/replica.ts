@@ -69,7 +69,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onExecuted: (() => void) | null = null;
   /** Called about once per election timeout on a leader whose cluster version has no clock command. */
   onClockCheck: () => void = () => undefined;
-  /** Called repeatedly while an entry or a read blocks the event loop, as long as it makes progress. */
+  /** Called repeatedly while an entry or a read stalls this server or a peer, as long as it makes progress. */
   onProgress: () => void = () => undefined;
   #executedIndex = 0;
 
@@ -352,6 +352,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
         break;
       case 'Stalled':
         this.stalls.observe(message.elapsedMs, from === this.#node.leaderId);
+        this.onProgress();
         break;
       default:
         this.engine.onMessage(from, message);

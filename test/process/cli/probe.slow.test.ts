@@ -4,11 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { exitCodes } from '#dist/cli/exit-codes.js';
+import { readConfig, serverDirectory } from '#dist/server/config.js';
+import { hasProgressedSince } from '#dist/server/progress-mark.js';
 import { Authority } from '../../support/base/tls/authority.ts';
 import { openTls } from '#dist/base/tls/open-tls.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
+
+process.env['NODE_OPTIONS'] = `--import=${new URL('../../support/slow-values.js', import.meta.url).href}`;
 
 test('probe distinguishes a ready server, a live server and a stopped server', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -64,4 +68,40 @@ test('probe defaults to the local server, and reports a server that is not confi
   const other = await probe('1');
   assert.equal(other.code, exitCodes.usage);
   assert.match(other.stderr, /there is no server 1 with an HttpPort/);
+});
+
+test('servers keep their readiness during a long entry, unless it hangs', async () => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const [follower, neverReady] = cluster.ids.filter((id) => id !== leader) as [number, number];
+  const probe = async (id: number, ...args: string[]): Promise<boolean> =>
+    (await kvraft('probe', String(id), '--config', cluster.configFile, ...args)).code === exitCodes.done;
+  const run = (script: string): Promise<string> =>
+    fetch(`http://127.0.0.1:${ports[leader]}/v1/redis`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ commands: [['eval', script, '0']] }),
+    }).then((response) => response.text(), String);
+  for (const id of [leader, follower]) await until('the server is ready', () => probe(id));
+  await until('scripts run', async () => (await run('return 1')).includes('[1]'));
+
+  const sinceMs = Date.now();
+  // Only the leader is blocked, for a minute. The followers wait for it to confirm their reads.
+  void run(`for i = 1, 30000 do redis.call('set', 'k' .. i, 'slow in ${cluster.pid(leader)}') end`);
+  const directory = serverDirectory(readConfig(cluster.configFile, { environment: {} }), leader);
+  await until('the leader is blocked', async () => hasProgressedSince(directory, 'live', sinceMs));
+  await until('the follower knows of the stall', () => probe(follower));
+  const results = await Promise.all([
+    probe(leader, '--live'),
+    probe(leader),
+    probe(follower),
+    probe(neverReady),
+  ]);
+  assert.deepEqual(results, [true, true, true, false]);
+
+  cluster.signal('SIGSTOP', leader);
+  assert.deepEqual(await Promise.all([probe(leader, '--live'), probe(leader)]), [false, false]);
+  await cluster.kill('SIGKILL', leader);
 });
