@@ -112,6 +112,15 @@ export function requestBytes({ commands, watched = [] }: RedisRequest): number {
   return bytes;
 }
 
+const MANY_ARGUMENTS = 50_000;
+
+/** Whether checking or encoding the request can take long enough to delay a heartbeat. */
+export function hasManyArguments({ commands }: RedisRequest): boolean {
+  let count = 0;
+  for (const args of commands) count += args.length;
+  return count >= MANY_ARGUMENTS;
+}
+
 /** What a blocking command waits for, having found nothing. */
 export interface Blocked {
   /** With their database's prefix. */

@@ -48,3 +48,19 @@ test('work that throws has ended', () => {
   steps(1_000);
   assert.deepEqual([sentMs, endedMs], [[128], [200]]);
 });
+
+test('large work sends a heartbeat before its first step, also from a nested call', () => {
+  const { heartbeats, steps, sentMs, endedMs } = open();
+  heartbeats.during(() => assert.deepEqual(sentMs, [0]), true);
+  heartbeats.during(() => {
+    steps(50);
+    heartbeats.during(() => steps(10), true);
+  });
+  assert.deepEqual(
+    [sentMs, endedMs],
+    [
+      [0, 50],
+      [0, 60],
+    ],
+  );
+});

@@ -29,8 +29,17 @@ export class ApplyHeartbeats {
     this.#parts = parts;
   }
 
-  /** Runs `work`, during which `step` may send heartbeats. A nested call is part of the outer one. */
-  during<T>(work: () => T): T {
+  /**
+   * Runs `work`, during which `step` may send heartbeats. A nested call is part of the outer one. Large work starts with a
+   * heartbeat, which the peers repeat, because it can take long before its first step.
+   */
+  during<T>(work: () => T, isLarge = false): T {
+    if (isLarge)
+      return this.during(() => {
+        this.#steps = (this.#steps ?? 0) + 1;
+        this.#sendAfter(0);
+        return work();
+      });
     if (this.#steps !== null) return work();
     this.#steps = 0;
     try {
@@ -47,7 +56,11 @@ export class ApplyHeartbeats {
   /** Reports progress of the current work, and sends a heartbeat if one is due. Does nothing outside of `during`. */
   step(): void {
     if (this.#steps === null || this.#steps++ % STEPS_PER_CLOCK_READ !== 0) return;
-    const { clock, intervalMs, send } = this.#parts;
+    this.#sendAfter(this.#parts.intervalMs);
+  }
+
+  #sendAfter(intervalMs: number): void {
+    const { clock, send } = this.#parts;
     const nowMs = clock.monotonicMs();
     if (this.#steps === 1) this.#beganMs = this.#sentMs = nowMs;
     if (nowMs - this.#sentMs < intervalMs) return;

@@ -19,6 +19,7 @@ import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './repl
 import type { ReplicaStatus } from './replica-status.ts';
 import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Sender } from './replicator.ts';
 import { Requests, stoppedError, type Measures } from './requests.ts';
+import { endsLargeCommand } from './sliced-commands.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
 import { SpaceReserve } from './space-reserve.ts';
 import type { StateMachine } from '../../base/state-machine.ts';
@@ -155,9 +156,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.readBarrier(deadlineMs, done, refusal, sender);
   }
 
-  /** Runs a read that can take long. The server keeps sending heartbeats as long as the read uses the store. */
-  runLong<T>(read: () => T): T {
-    return this.#longWork.heartbeats.during(read);
+  /** Runs work that can take long. The server keeps sending heartbeats as long as it uses the store: see `ApplyHeartbeats.during`. */
+  runLong<T>(work: () => T, isLarge = false): T {
+    return this.#longWork.heartbeats.during(work, isLarge);
   }
 
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
@@ -509,7 +510,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   #execute(entry: Entry): void {
     const content = entry.type === 'normal' ? decodeEntry(entry.data) : null;
     if (content?.kind === 'proposals') return this.#requests.apply(content.proposals, entry);
-    if (content?.kind === 'slice') return this.#requests.applySlice(content.slice, entry);
+    if (content?.kind === 'slice')
+      return this.runLong(
+        () => this.#requests.applySlice(content.slice, entry),
+        endsLargeCommand(content.slice),
+      );
     if (entry.type === 'conf-change') this.#requests.retain(membersOf(this.#node.confStateAt(entry.index)));
     const record = content?.kind === 'record' ? content.record : null;
     if (record?.record === 'release') this.#release.apply(record, entry.stampMs);

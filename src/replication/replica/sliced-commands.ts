@@ -6,6 +6,12 @@ const PREFIX = `${namespaces.replica}slice/`;
 /** The exclusive end of the `PREFIX` range. */
 const END = `${namespaces.replica}slice0`;
 
+const LARGE_COMMAND_BYTES = 2 * 1024 * 1024;
+
+/** Whether the slice completes a command that can take long to decode. */
+export const endsLargeCommand = ({ commandBytes, offset, bytes }: Slice): boolean =>
+  commandBytes >= LARGE_COMMAND_BYTES && offset + bytes.length === commandBytes;
+
 /** A partially received command. */
 interface Begun {
   readonly boot: number;

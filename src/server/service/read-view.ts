@@ -10,7 +10,12 @@ import { timeBase, type RecordView } from '../../state/keys/records.ts';
 import { describeRedis } from './refusals.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
-import type { RedisRequest, RequestOrigin, WatchedKey } from '../../api/redis/request.ts';
+import {
+  hasManyArguments,
+  type RedisRequest,
+  type RequestOrigin,
+  type WatchedKey,
+} from '../../api/redis/request.ts';
 import type { AccessPage } from '../../api/wire/access-page.ts';
 import { accessPage } from './access/access-pages.ts';
 import type { Gate } from './access/gate.ts';
@@ -29,7 +34,7 @@ export interface ReadSource {
   readonly clock: Clock;
   readonly originOf: (principal: Principal) => RequestOrigin;
   /** See `Replica.runLong`. */
-  readonly runLong: <T>(read: () => T) => T;
+  readonly runLong: <T>(read: () => T, isLarge: boolean) => T;
 }
 
 export type ReadOutcome = ReadView | { readonly ok: false; readonly error: KvraftError };
@@ -78,11 +83,12 @@ export class ReadView {
 
   /** Runs a Redis request whose commands are all read-only. */
   redis(request: RedisRequest): RedisAnswer {
-    return this.#source.runLong(() => this.#redis(request, false));
+    return this.#source.runLong(() => this.#redis(request, false), hasManyArguments(request));
   }
 
   /** Like `redis`, but gives up and returns null as soon as the request turns out to be long. It is not admitted a second time. */
   redisIfShort(request: RedisRequest): RedisAnswer | null {
+    if (hasManyArguments(request)) return null;
     const answer = this.#redis(request, true);
     if (!answer.isLong) return answer;
     (this.#admitted ??= new Set()).add(request);

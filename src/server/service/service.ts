@@ -5,7 +5,7 @@ import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
-import type { RequestOrigin } from '../../api/redis/request.ts';
+import { hasManyArguments, type RequestOrigin } from '../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
 import { nearlyFull } from '../../api/wire/op-failures.ts';
 import { usesScripts } from '../../state/redis/table.ts';
@@ -46,7 +46,7 @@ export interface ServiceSetup
     ClockSource & {
       readonly leaderContact: LeaderView;
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
-      runLong<T>(read: () => T): T;
+      runLong<T>(work: () => T, isLarge: boolean): T;
     };
   readonly machine: KvStateMachine;
   /** This server's configured id. Default: 0. */
@@ -129,7 +129,7 @@ export class Service {
       clock,
       counts: new RangeCounts(machine),
       originOf: this.#originOf,
-      runLong: (read) => replica.runLong(read),
+      runLong: (read, isLarge) => replica.runLong(read, isLarge),
     };
     this.#renewals = new PendingRenewals(clock, {
       leaseTtlMs: (lease) => this.leaseTtlMs(lease),
@@ -341,7 +341,7 @@ export class Service {
   }
 
   #admit(call: Call): void {
-    const refusal = this.#policy.decide(call.principal, call, false);
+    const refusal = this.#runOn(call.ops, () => this.#policy.decide(call.principal, call, false));
     if (refusal === null) return this.enqueue(call);
     this.#confirm(refusal, call.deadlineMs, (error) => {
       if (error !== null) return fail(call, error);
@@ -492,7 +492,13 @@ export class Service {
           ? { ok: false, error: halfRestored() }
           : outcome,
       );
-    this.#replica.propose(encodeCommand(command), deadlineMs, answer, beganMs, sender);
+    const bytes = this.#runOn(command.command === 'batch' ? command.ops : [], () => encodeCommand(command));
+    this.#replica.propose(bytes, deadlineMs, answer, beganMs, sender);
+  }
+
+  /** Runs work that visits every argument of these operations. */
+  #runOn<T>(ops: readonly Op[], work: () => T): T {
+    return ops.some(isLargeRedis) ? this.#replica.runLong(work, true) : work();
   }
 
   readonly #incompleteRestore = (): KvraftError | null =>
@@ -517,6 +523,9 @@ function requestOf(command: ClientCommand): AccessRequest {
     }
   }
 }
+
+const isLargeRedis = (op: Op): boolean =>
+  op.op === 'redis' && op.request !== null && hasManyArguments(op.request);
 
 const isRedis = ({ op }: Op): boolean => op === 'redis';
 
