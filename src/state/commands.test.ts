@@ -62,15 +62,15 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   ]),
   fc.record({ command: fc.constant('resume' as const), lastStampMs: uint, durationMs: uint }),
   fc.constant({ command: 'expire' as const }),
-  fc.constant({ command: 'expire' as const, walks: false as const }),
+  fc.constant({ command: 'expire' as const, scans: false as const }),
   fc.record({ command: fc.constant('expire' as const), oldest: uint }),
-  fc.record({ command: fc.constant('expire' as const), walks: fc.constant(false as const), oldest: uint }),
+  fc.record({ command: fc.constant('expire' as const), scans: fc.constant(false as const), oldest: uint }),
   fc.record({ command: fc.constant('expire' as const), purges: fc.integer({ min: 1 }) }),
   fc.record({ command: fc.constant('expire' as const), oldest: uint, purges: fc.integer({ min: 1 }) }),
   fc.record(
     {
       command: fc.constant('expire' as const),
-      walks: fc.constant(false as const),
+      scans: fc.constant(false as const),
       oldest: uint,
       purges: fc.integer({ min: 1 }),
       oldestRedis: uint,

@@ -79,7 +79,7 @@ export type Command =
       /**
        * False if the leader's storage is not ready for long scans, which then wait for a later command. From release 2.
        */
-      readonly walks?: false;
+      readonly scans?: false;
       /** Discards the history before this version. From release 2. */
       readonly oldest?: number;
       /** Discards the history of Redis keys before this version. From release 4. */
@@ -114,7 +114,7 @@ const CODE = {
 
 const BACKUP_ID_BYTES = 16;
 
-const newFields = ['access', 'user', 'walks', 'oldest', 'purges'];
+const newFields = ['access', 'user', 'scans', 'oldest', 'purges'];
 
 const newInRelease2: ReadonlySet<Command['command']> = new Set([
   'restore-begin',
@@ -185,13 +185,13 @@ const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
   packr.pack(access === undefined ? fields : [...fields, access]);
 
-function expireFields({ walks, oldest, purges, oldestRedis, isNearlyFull }: ExpireCommand): unknown[] {
-  if (isNearlyFull !== undefined)
-    return [walks ?? true, oldest ?? null, purges ?? null, oldestRedis ?? null, isNearlyFull];
-  if (oldestRedis !== undefined) return [walks ?? true, oldest ?? null, purges ?? null, oldestRedis];
-  if (purges !== undefined) return [walks ?? true, oldest ?? null, purges];
-  if (oldest !== undefined) return [walks ?? true, oldest];
-  return walks === undefined ? [] : [walks];
+const EXPIRE_DEFAULTS = [true, null, null, null, null];
+
+/** Omits the trailing fields that have their default values, so that releases without those fields can decode the command. */
+function expireFields({ scans, oldest, purges, oldestRedis, isNearlyFull }: ExpireCommand): unknown[] {
+  const fields = [scans, oldest, purges, oldestRedis, isNearlyFull];
+  const count = fields.findLastIndex((field) => field !== undefined) + 1;
+  return EXPIRE_DEFAULTS.slice(0, count).map((byDefault, at) => fields[at] ?? byDefault);
 }
 
 const userFields = ({ user = 0 }: { readonly user?: number }): number[] => (user === 0 ? [] : [user]);
@@ -288,13 +288,13 @@ function parseCommand(fields: readonly unknown[]): Command | null {
 }
 
 function parseExpire(fields: readonly unknown[]): Command | null {
-  const [walks = true, oldest = null, purges = null, oldestRedis = null, isNearlyFull = null] = fields;
-  if (typeof walks !== 'boolean' || !(oldest === null || isUint(oldest))) return null;
+  const [scans = true, oldest = null, purges = null, oldestRedis = null, isNearlyFull = null] = fields;
+  if (typeof scans !== 'boolean' || !(oldest === null || isUint(oldest))) return null;
   if (!(isNearlyFull === null || typeof isNearlyFull === 'boolean')) return null;
   if (!(purges === null || isId(purges)) || !(oldestRedis === null || isUint(oldestRedis))) return null;
   const command: ExpireCommand = {
     command: 'expire',
-    ...(!walks && { walks }),
+    ...(!scans && { scans }),
     ...(oldest !== null && { oldest }),
     ...(purges !== null && { purges }),
     ...(oldestRedis !== null && { oldestRedis }),

@@ -36,7 +36,7 @@ test('only the log decides whether writes that add data are refused, and a resta
 });
 
 test('the flag of a nearly full disk survives its encoding, and is malformed before release 4', () => {
-  for (const more of [{}, { walks: false, oldest: 1, purges: 2, oldestRedis: 3 }] as const) {
+  for (const more of [{}, { scans: false, oldest: 1, purges: 2, oldestRedis: 3 }] as const) {
     const command = { command: 'expire', isNearlyFull: false, ...more } as const;
     assert.deepEqual(decodeCommand(encodeCommand(command)), command);
     assert.equal(decodeCommand(encodeCommand(command), 3), null);

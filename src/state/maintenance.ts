@@ -86,7 +86,7 @@ export class Maintenance {
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
       command: 'expire',
-      ...(this.#mayScan ? {} : { walks: false }),
+      ...(this.#mayScan ? {} : { scans: false }),
       ...history.dueCompaction(nowMs),
       ...(this.#hasSpaceChanged ? { isNearlyFull: space.isNearlyFull } : {}),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
@@ -94,7 +94,7 @@ export class Maintenance {
   }
 
   run(
-    { walks, oldest, oldestRedis, isNearlyFull, purges = Infinity }: ExpireCommand,
+    { scans, oldest, oldestRedis, isNearlyFull, purges = Infinity }: ExpireCommand,
     stampMs: number,
   ): Reply {
     const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
@@ -103,10 +103,10 @@ export class Maintenance {
     if (oldestRedis !== undefined) this.#parts.history.compactRedis(oldestRedis);
     const before = keys.count;
     this.#parts.atomicRemoval.expire(stampMs);
-    removal.run(stampMs, options, walks === false ? 0 : purges);
+    removal.run(stampMs, options, scans === false ? 0 : purges);
     access.expireDue(stampMs);
     redis.removeDiscarded(stampMs);
-    if (walks !== false) {
+    if (scans !== false) {
       migration.run(stampMs, options);
       this.#parts.expiryMigration.run(stampMs, options);
       quotas.run(stampMs, options, keys);
