@@ -5,6 +5,7 @@ import type { ClockRequest, ClockResponse, Transport } from '../net/transport.ts
 import type { CoreNode } from '../raft/core-node.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { LogTime } from './log-time.ts';
+import type { Voters } from './replica-engine.ts';
 
 /** The cluster's clock is corrected once it is off by more than this. */
 const TOLERANCE_MS = 20;
@@ -12,13 +13,6 @@ const TOLERANCE_MS = 20;
 const AGREEMENT_MS = 1_000;
 /** A round that moved nothing is repeated after this many election timeouts, in case the other clocks have been set. */
 const REPEAT_AFTER_TIMEOUTS = 10;
-
-/** The members whose clocks count. */
-export interface ClockVoters {
-  readonly members: readonly MemberId[];
-  /** How many of them must be up for an entry to commit. */
-  readonly quorum: number;
-}
 
 export interface ClockKeeperParts {
   readonly node: Pick<CoreNode, 'id' | 'role' | 'term' | 'appliedIndex'>;
@@ -31,7 +25,7 @@ export interface ClockKeeperParts {
 
 export interface ClockKeeperHooks {
   readonly logTime: LogTime;
-  readonly voters: () => ClockVoters;
+  readonly voters: () => Voters;
   /** Appends a command. Returns its index, or null if it was rejected. */
   readonly append: (command: Uint8Array) => number | null;
   /** Called at each check of a leader whose cluster version has no clock command. */

@@ -5,9 +5,8 @@ import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import type { ViewNotice, Ping } from '../primary-backup/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
-import type { ClockVoters } from './clock-keeper.ts';
 import { refusalOf } from './members/membership.ts';
-import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
+import type { EngineParts, Loop, ReplicaEngine, Voters } from './replica-engine.ts';
 import { mustWaitForStore } from './unapplied.ts';
 
 export interface PrimaryBackupParts extends EngineParts {
@@ -42,7 +41,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     return this.#parts.identity.clusterId;
   }
 
-  get clockVoters(): ClockVoters {
+  get voters(): Voters {
     return { members: this.members, quorum: this.node.view.backup === null ? 1 : 2 };
   }
 

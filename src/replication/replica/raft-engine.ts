@@ -11,8 +11,7 @@ import { Founding } from './members/founding.ts';
 import { Joining } from './members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from './members/membership.ts';
 import { Moving } from './members/moving.ts';
-import type { ClockVoters } from './clock-keeper.ts';
-import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
+import type { EngineParts, Loop, ReplicaEngine, Voters } from './replica-engine.ts';
 import type { Replica } from './replica.ts';
 import { mustWaitForStore } from './unapplied.ts';
 
@@ -78,7 +77,7 @@ export class RaftEngine implements ReplicaEngine {
     return this.#parts.addressBook.own;
   }
 
-  get clockVoters(): ClockVoters {
+  get voters(): Voters {
     const { voters } = this.node.confStateAt(this.node.lastIndex);
     return { members: voters, quorum: Math.floor(voters.length / 2) + 1 };
   }

@@ -9,7 +9,6 @@ import type { Entry, MemberId, Message } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
-import type { ClockVoters } from './clock-keeper.ts';
 import type { ClusterRelease } from './cluster-release.ts';
 import type { MembersRecord } from './envelope.ts';
 import type { Identity } from './members/identity.ts';
@@ -49,6 +48,13 @@ export interface Loop {
   readonly schedule: () => void;
 }
 
+/** The members whose clocks and disk space count for the cluster. */
+export interface Voters {
+  readonly members: readonly MemberId[];
+  /** How many of them must be up for an entry to commit. */
+  readonly quorum: number;
+}
+
 /**
  * What an engine adds to the common loop in `Replica`: its membership, its own messages, and its way of
  * changing the leader.
@@ -61,7 +67,7 @@ export interface ReplicaEngine {
   readonly ownAddress?: OwnAddress | undefined;
   /** All members that replicate this server's log. */
   readonly members: readonly MemberId[];
-  readonly clockVoters: ClockVoters;
+  readonly voters: Voters;
   /** The interval at which peers expect a heartbeat. */
   readonly heartbeatIntervalMs: number;
   start(): void;

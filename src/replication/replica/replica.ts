@@ -103,7 +103,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.stalls = stalls;
     this.#requests = new Requests(parts, {
       ...{ stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
-      voters: () => this.engine.clockVoters,
+      voters: () => this.engine.voters,
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
     const save = store.beforeFreeze;

@@ -84,7 +84,7 @@ interface ReserveParts {
 }
 
 interface ReserveHooks {
-  readonly engine: Pick<ReplicaEngine, 'members' | 'clockVoters'>;
+  readonly engine: Pick<ReplicaEngine, 'members' | 'voters'>;
   /** Returns the cluster version. */
   readonly release: () => number;
 }
@@ -186,7 +186,7 @@ export class SpaceReserve {
   #clusterLevel(): SpaceLevel {
     const { node, transport } = this.#parts;
     if (!supports(this.#hooks.release(), 'spaceReserve')) return 'ample';
-    const { members, quorum } = this.#hooks.engine.clockVoters;
+    const { members, quorum } = this.#hooks.engine.voters;
     const levels = members
       .filter((member) => member === node.id || transport.connected(serverOf(member)))
       .map((member) => (member === node.id ? this.#level : (this.#peerLevels.get(member) ?? 'ample')));
