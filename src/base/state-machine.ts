@@ -19,8 +19,8 @@ export interface Outage {
 export interface ClockReading {
   /** A majority of the clocks are at or ahead of this epoch. */
   readonly epochMsMin: number;
-  /** A majority of the clocks are at or behind this epoch. */
-  readonly epochMsMax: number;
+  /** A majority of the clocks are at or behind this epoch. Null if no peer answered: `epochMsMin` is then the leader's own, unconfirmed. */
+  readonly epochMsMax: number | null;
   /** True if log time may have stood still since the last reading. Otherwise a difference means that the clocks were set. */
   readonly isAfterDowntime: boolean;
 }
@@ -80,6 +80,8 @@ export interface StateMachine<Result = unknown> {
   resumeCommand?(outage: Outage, isBehind: boolean): Uint8Array | null;
   /** The wall-clock time at log time 0, or null if it is unknown. Absent if the machine has no wall clock. */
   readonly epochMs?: number | null;
+  /** The upper bound of the last reading, from which the next downtime is measured, or Infinity if there is none. */
+  readonly epochMsMax?: number;
   /** Returns the command that moves `epochMs` into the range of a reading. Since release 4. */
   clockCommand?(reading: ClockReading): Uint8Array;
 }

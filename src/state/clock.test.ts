@@ -44,6 +44,32 @@ test('downtime counts against the TTLs of Redis keys only, and earlier versions 
   }
 });
 
+test('time that may have passed before the last reading is not downtime', () => {
+  const redis = withKeys();
+  const { machine } = redis.opened;
+  const range = { epochMsMin: EPOCH_MS - HOUR_MS, epochMsMax: EPOCH_MS + 3_000 };
+  run(machine, { command: 'clock', ...range, isAfterDowntime: true }, 1);
+  checkSaved(redis.opened);
+  setClock(machine, EPOCH_MS + 4_000, 1, true);
+  assert.deepEqual(ttls(redis), [9_000, 6_000, 9_000]);
+});
+
+test('an unconfirmed reading only sets a clock that has no time yet, and no downtime is measured from it', () => {
+  const reading = { epochMsMin: EPOCH_MS + HOUR_MS, epochMsMax: null, isAfterDowntime: true };
+  const blank = open().machine;
+  blank.upgrade(RELEASE, 0);
+  blank.apply(blank.clockCommand(reading), 1);
+  assert.equal(blank.epochMs, EPOCH_MS + HOUR_MS);
+
+  const redis = withKeys();
+  const { machine } = redis.opened;
+  machine.apply(machine.clockCommand(reading), 1);
+  assert.equal(machine.epochMs, EPOCH_MS);
+  checkSaved(redis.opened);
+  setClock(machine, EPOCH_MS + 4_000, 1, true);
+  assert.deepEqual(ttls(redis), [10_000, 6_000, 10_000]);
+});
+
 test('setting the clock moves absolute expiry times only, and requests cannot set it', () => {
   const redis = withKeys();
   const { machine } = redis.opened;

@@ -10,6 +10,8 @@ import type { StateHash } from './state-hash.ts';
 interface Saved {
   /** The wall-clock time at log time 0. */
   readonly epochMs: number;
+  /** The upper bound of the last reading, or null if it had none. */
+  readonly epochMsMax: number | null;
   /** The total time for which log time has stood still. */
   readonly downtimeMs: number;
   /** The store's version at the last change. */
@@ -52,6 +54,11 @@ export class ClusterClock {
     return this.#metadata.value?.epochMs ?? null;
   }
 
+  /** The latest epoch that may have been correct at the last reading. */
+  get epochMsMax(): number {
+    return this.#metadata.value?.epochMsMax ?? Infinity;
+  }
+
   /** The offsets at a moment in the history. */
   at(moment: Moment): TimeOffsets {
     const isCurrent = moment.version > (this.#metadata.value?.changedAt ?? -1);
@@ -62,17 +69,19 @@ export class ClusterClock {
   }
 
   /** The offsets after the smallest move from `fromMs`, the epoch so far, into the range of a reading. */
-  after({ epochMsMin, epochMsMax, isAfterDowntime }: ClockReading, fromMs: number): TimeOffsets {
-    const epochMs = Math.min(Math.max(fromMs, epochMsMin), epochMsMax);
-    // An epoch from before the first clock command may be that of one wrong clock, so it cannot measure downtime.
-    const lostMs = isAfterDowntime && this.epochMs !== null ? Math.max(0, epochMs - fromMs) : 0;
+  after({ epochMsMin, epochMsMax, isAfterDowntime }: ClockReading, fromMs: number | null): TimeOffsets {
+    // An unconfirmed reading is only better than no time at all.
+    const epochMs =
+      epochMsMax === null ? (fromMs ?? epochMsMin) : Math.min(Math.max(fromMs ?? 0, epochMsMin), epochMsMax);
+    // The move up to the last upper bound may make up for an earlier downtime, which must not shorten the TTLs set since.
+    const lostMs = isAfterDowntime ? Math.max(0, epochMs - this.epochMsMax) : 0;
     return [0, this.offsets[1] + lostMs, epochMs];
   }
 
-  set(offsets: TimeOffsets): void {
+  set(offsets: TimeOffsets, epochMsMax: number | null): void {
     const [, downtimeMs, epochMs] = offsets;
     this.#history.append('note', STORAGE_KEY, this.#storage.get(STORAGE_KEY));
-    this.#metadata.value = { epochMs, downtimeMs, changedAt: this.#history.present.version };
+    this.#metadata.value = { epochMs, epochMsMax, downtimeMs, changedAt: this.#history.present.version };
     this.offsets = offsets;
   }
 }

@@ -316,7 +316,8 @@ function parseClock([
   isAfterDowntime,
   ...more
 ]: readonly unknown[]): Command | null {
-  if (!isUint(epochMsMin) || !isUint(epochMsMax) || typeof isAfterDowntime !== 'boolean') return null;
+  if (!isUint(epochMsMin) || typeof isAfterDowntime !== 'boolean') return null;
+  if (!(epochMsMax === null || isUint(epochMsMax))) return null;
   return more.length === 0 ? { command: 'clock', epochMsMin, epochMsMax, isAfterDowntime } : null;
 }
 

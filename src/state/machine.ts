@@ -265,6 +265,10 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.clock.epochMs ?? (this.#parts.redis.epochMs || null);
   }
 
+  get epochMsMax(): number {
+    return this.#parts.clock.epochMsMax;
+  }
+
   get keyCount(): number {
     return this.#parts.keys.count;
   }
@@ -446,7 +450,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   #setClock(reading: ClockReading, stampMs: number): Reply {
     const { clock, redis, expiryMigration, atomicRemoval } = this.#parts;
     if (clock.epochMs === null && redis.isOn) expiryMigration.begin(stampMs);
-    atomicRemoval.moveClock(clock.after(reading, this.epochMs ?? 0), stampMs);
+    atomicRemoval.moveClock(clock.after(reading, this.epochMs), reading.epochMsMax, stampMs);
     return { status: 'noted' };
   }
 

@@ -16,7 +16,7 @@ const REPEAT_AFTER_TIMEOUTS = 10;
 
 export interface ClockKeeperParts {
   readonly node: Pick<CoreNode, 'id' | 'role' | 'term' | 'appliedIndex'>;
-  readonly machine: Pick<StateMachine, 'epochMs' | 'clockCommand'>;
+  readonly machine: Pick<StateMachine, 'epochMs' | 'epochMsMax' | 'clockCommand'>;
   readonly transport: Pick<Transport, 'send' | 'connected'>;
   readonly clock: Clock;
   readonly identity: { readonly needs: { readonly release: number } };
@@ -37,6 +37,8 @@ interface Epochs {
   readonly epochMsMin: number;
   readonly epochMsMax: number;
 }
+
+const UNBOUNDED: Epochs = { epochMsMin: 0, epochMsMax: Infinity };
 
 /** One survey of the voters' clocks. */
 interface Round {
@@ -143,7 +145,9 @@ export class ClockKeeper {
     const skewMs = this.skewMs ?? 0;
     const last = this.#unconfirmed;
     const isNew = nowMs >= last.repeatAtMs || Math.abs(skewMs - last.skewMs) > TOLERANCE_MS;
-    return isNew && Math.abs(skewMs) > TOLERANCE_MS;
+    const { epochMs, epochMsMax = Infinity } = this.#parts.machine;
+    const isUncertain = epochMsMax - (epochMs ?? 0) > TOLERANCE_MS;
+    return isNew && (isUncertain || Math.abs(skewMs) > TOLERANCE_MS);
   }
 
   #begin(): void {
@@ -179,17 +183,20 @@ export class ClockKeeper {
     round.answers.set(node.id, { epochMsMin: ownMs, epochMsMax: ownMs });
     const answers = members.flatMap((member) => round.answers.get(member) ?? []);
     if (node.role !== 'leader' || answers.length < quorum) return;
-    const epochs = majorityOf(answers, quorum, ownMs);
+    // A primary without a backup commits alone, but its clock may be the wrong one.
+    const isAlone = answers.length === 1 && members.length > 1;
+    const epochs = isAlone ? UNBOUNDED : majorityOf(answers, quorum, ownMs);
     const { isHolding } = this;
-    const isAgreed = isHolding && answers.length > 1 && epochs.epochMsMax - epochs.epochMsMin <= AGREEMENT_MS;
+    const isAgreed = isHolding && epochs.epochMsMax - epochs.epochMsMin <= AGREEMENT_MS;
     const isLate = this.#hooks.logTime.nowMs() - round.beganMs >= options.electionTimeoutMs;
-    const expectsMore = this.#silentIn(round).some((member) => transport.connected(serverOf(member)));
+    const expectsMore =
+      isAlone || this.#silentIn(round).some((member) => transport.connected(serverOf(member)));
     if (expectsMore && !isAgreed && !isLate) return;
-    const currentMs = machine.epochMs ?? 0;
-    const isOff =
-      currentMs < epochs.epochMsMin - TOLERANCE_MS || currentMs > epochs.epochMsMax + TOLERANCE_MS;
+    const reading = isAlone ? { epochMsMin: Math.max(0, ownMs), epochMsMax: null } : epochs;
     const command =
-      isHolding || isOff ? machine.clockCommand?.({ ...epochs, isAfterDowntime: isHolding }) : undefined;
+      isHolding || this.#changesState(epochs, answers)
+        ? machine.clockCommand?.({ ...reading, isAfterDowntime: isHolding })
+        : undefined;
     const index = command === undefined ? 0 : this.#hooks.append(command);
     if (index === null) return;
     this.#round = null;
@@ -197,6 +204,15 @@ export class ClockKeeper {
     if (command !== undefined) return;
     const repeatAtMs = clock.monotonicMs() + REPEAT_AFTER_TIMEOUTS * options.electionTimeoutMs;
     this.#unconfirmed = { skewMs: this.skewMs ?? 0, repeatAtMs };
+  }
+
+  /** Whether a round moves the cluster's clock, or the upper bound from which the next downtime is measured. */
+  #changesState({ epochMsMin, epochMsMax }: Epochs, answers: readonly Epochs[]): boolean {
+    const { epochMs, epochMsMax: boundMs = Infinity } = this.#parts.machine;
+    if (epochMsMin > (epochMs ?? 0) + TOLERANCE_MS || epochMsMax < boundMs - TOLERANCE_MS) return true;
+    // A slow answer widens the range too, so the bound rises only if some clock has certainly passed it.
+    const isPast = (ms: number): boolean => ms > boundMs + TOLERANCE_MS;
+    return isPast(epochMsMax) && answers.some((answer) => isPast(answer.epochMsMin));
   }
 }
 

@@ -93,14 +93,14 @@ export class AtomicRemoval {
    * Changes the cluster's clock, and makes the keys disappear that have expired by the new time. The wall clock is not set back while
    * expired keys with an absolute time are still stored, because they would reappear. The leader then tries again.
    */
-  moveClock(offsets: TimeOffsets, stampMs: number): void {
+  moveClock(offsets: TimeOffsets, epochMsMax: number | null, stampMs: number): void {
     const keys = this.#keys;
     this.expire(stampMs);
     const isBack = offsets[timeBase.wall] < keys.clock.offsets[timeBase.wall];
     if (isBack && keys.expiry.hasWallClockBacklog(stampMs)) return;
     const limit = this.#options.eagerKeysMax + 1;
     const expired = keys.expiry.dueAfter(stampMs, stampMs, limit, offsets).map(({ key }) => key);
-    keys.clock.set(offsets);
+    keys.clock.set(offsets, epochMsMax);
     if (isBack) keys.expiry.reset();
     if (expired.length > 0) this.#remove([], expired, false);
   }

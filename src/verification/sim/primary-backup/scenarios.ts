@@ -1,3 +1,4 @@
+import { lonePrimaryClockScenarios } from '../scenarios/clock-scenarios.ts';
 import { playOn, type ScenarioResult } from '../scenarios/scenario.ts';
 import { SMALL_LOG, UNRELIABLE_NETWORK } from '../scenarios/stage.ts';
 import type { ViewServerMachine } from './machines.ts';
@@ -255,6 +256,7 @@ function viewServerLosesData(stage: PrimaryBackupStage): void {
 export const primaryBackupScenarios: readonly PrimaryBackupScenario[] = [
   ...deathScenarios,
   ...diskScenarios,
+  ...lonePrimaryClockScenarios,
   {
     name: 'PrimaryCutOffFromMonitors',
     about:

@@ -20,12 +20,9 @@ const JUMP_EVERY_MS_MAX = 400;
 const RUNNING_FAULTS = { partition: 0.7, 'isolate-leader': 0.7, pause: 0.5 };
 
 const CASES = [
-  // A clock that is behind can hide a downtime, which the next restart then counts.
   {
-    name: 'one clock that is ahead never moves the time ahead or shortens a TTL',
+    name: 'one wrong clock never moves the time ahead or shortens a TTL',
     isOneWrong: true,
-    // A primary without a backup follows its own clock while it reaches no peer.
-    engines: ['Raft'],
     rates: {
       ...RUNNING_FAULTS,
       'hand-over': 1,
@@ -39,7 +36,6 @@ const CASES = [
   {
     name: 'no step of any clock shortens a relative TTL',
     isOneWrong: false,
-    engines: ['Raft', 'primary-backup'],
     rates: RUNNING_FAULTS,
   },
 ] as const;
@@ -61,12 +57,12 @@ const ENGINES = {
   },
 };
 
-for (const { name, isOneWrong, engines, rates } of CASES)
-  for (const engine of engines)
+for (const { name, isOneWrong, rates } of CASES)
+  for (const [engine, create] of Object.entries(ENGINES))
     test(`${name} with the ${engine} engine`, () => {
       let locks = 0;
       runSeeds(SEEDS, (seed) => {
-        const { world, simulation } = ENGINES[engine](seed, {
+        const { world, simulation } = create(seed, {
           ...redisWorld,
           redisClients: 0,
           faultMs: 4_000,
@@ -78,12 +74,15 @@ for (const { name, isOneWrong, engines, rates } of CASES)
         const wrongId = servers[prng.below(servers.length)]?.id;
         const trueMs = isOneWrong ? () => scheduler.nowMs + TRUE_OFFSET_MS : null;
         const clients = new ClockClients({ network, scheduler, world, servers, prng, trueMs });
+        // A new cluster whose primary starts alone has no other source for its first time than that server's clock.
+        let mayBeWrong = engine === 'Raft';
         const jump = (): void => {
           if (scheduler.nowMs >= world.faultMs) return clients.stop();
+          mayBeWrong ||= servers.some(({ open }) => typeof open?.replica.clockSkewMs === 'number');
           for (const { id, skew } of machines) {
-            const rangeMs = isOneWrong && id !== wrongId ? 0 : prng.chance(0.5) ? 20 * HOUR_MS : 2_000;
-            skew.wallOffsetMs =
-              TRUE_OFFSET_MS + Math.round((prng.float() - (isOneWrong ? 0 : 0.5)) * rangeMs);
+            const isCorrect = isOneWrong && !(mayBeWrong && id === wrongId);
+            const rangeMs = isCorrect ? 0 : prng.chance(0.5) ? 20 * HOUR_MS : 2_000;
+            skew.wallOffsetMs = TRUE_OFFSET_MS + Math.round((prng.float() - 0.5) * rangeMs);
           }
           scheduler.schedule(prng.float() * JUMP_EVERY_MS_MAX, jump);
         };

@@ -1,4 +1,6 @@
 /** The clock that Redis commands see, while servers have wrong clocks. See docs/adr/0041-one-clock.md. */
+import type { PrimaryBackupScenario } from '../primary-backup/scenario.ts';
+import type { PrimaryBackupStage } from '../primary-backup/stage.ts';
 import { ClockClients } from '../redis/clock-clients.ts';
 import type { SimServer } from '../sim-server.ts';
 import { Connection } from './redis-scenarios.ts';
@@ -11,7 +13,13 @@ const HOUR_MS = 3_600_000;
 /** The offset of a correct wall clock from the scheduler's time. */
 const TRUE_OFFSET_MS = 1_000 * HOUR_MS;
 
-function setClocks(stage: Stage, servers: readonly SimServer[], offMs: () => number): void {
+type EitherStage = Stage | PrimaryBackupStage;
+
+function setClocks(
+  stage: EitherStage,
+  servers: readonly Pick<SimServer, 'skew'>[],
+  offMs: () => number,
+): void {
   for (const { skew } of servers) skew.wallOffsetMs = TRUE_OFFSET_MS + offMs();
   stage.say('clocks are set');
 }
@@ -21,14 +29,14 @@ const anyError =
   (): number =>
     Math.round((prng.float() - 0.5) * 20 * HOUR_MS);
 
-function correctClocks(stage: Stage): void {
+function correctClocks(stage: EitherStage): void {
   setClocks(stage, stage.servers, () => 0);
   stage.until('the cluster has the time of its clocks', () =>
     stage.servers.every(({ open }) => Math.abs(open?.replica.clockSkewMs ?? Infinity) < 50),
   );
 }
 
-function stopAll(stage: Stage, downMs: number): void {
+function stopAll(stage: EitherStage, downMs: number): void {
   for (const server of stage.servers) server.crash();
   stage.run(downMs);
 }
@@ -84,6 +92,90 @@ function downtime(stage: Stage): void {
     new Connection(stage, server).send('mget relative absolute lasting').gets([null, null, 'x']);
 }
 
+/** Stops the cluster for a minute, and starts two servers, one of whose clocks is off. Returns these two. */
+function restartInDisagreement(stage: Stage, offMs: number): SimServer[] {
+  correctClocks(stage);
+  stopAll(stage, 60_000);
+  const pair = [stage.server(0), stage.server(1)];
+  setClocks(stage, [stage.server(0)], () => offMs);
+  for (const server of pair) server.start();
+  new Connection(stage, stage.leader()).send('set lock x ex 30').gets('+OK');
+  return pair;
+}
+
+function missedDowntime(stage: Stage): void {
+  restartInDisagreement(stage, -HOUR_MS);
+  stopAll(stage, 100);
+  stage.startAll();
+  new Connection(stage, stage.leader()).send('get lock').gets('x');
+}
+
+function downtimeAfterDisagreement(stage: Stage): void {
+  setClocks(stage, restartInDisagreement(stage, HOUR_MS), () => 0);
+  stage.run(5_000);
+  stopAll(stage, 30_000);
+  stage.startAll();
+  new Connection(stage, stage.leader()).send('get lock').gets(null);
+}
+
+/** Leaves a primary without peers, and with two keys that expire in a minute. */
+function lonePrimary(stage: PrimaryBackupStage): PrimaryBackupStage['servers'][number] {
+  const { primary } = stage.pair();
+  correctClocks(stage);
+  for (const server of stage.others(primary)) server.crash();
+  stage.until('the view has no backup', () => stage.views.view.backup === null);
+  const atMs = Math.round(stage.scheduler.nowMs + TRUE_OFFSET_MS + 60_000);
+  new Connection(stage, stage.leader())
+    .send('set relative x ex 60', `set absolute x pxat ${atMs}`)
+    .gets('+OK', '+OK');
+  return primary;
+}
+
+function lonePrimaryStep(stage: PrimaryBackupStage): void {
+  const primary = lonePrimary(stage);
+  setClocks(stage, [primary], () => HOUR_MS);
+  stage.run(2_000);
+  new Connection(stage, primary).send('mget relative absolute').gets(['x', 'x']);
+  stage.startAll();
+}
+
+function lonePrimaryRestart(stage: PrimaryBackupStage): void {
+  const primary = lonePrimary(stage);
+  stopAll(stage, 100);
+  setClocks(stage, [primary], () => HOUR_MS);
+  primary.start();
+  new Connection(stage, stage.leader()).send('mget relative absolute').gets(['x', 'x']);
+  stage.startAll();
+}
+
+function lonePrimaryDowntime(stage: PrimaryBackupStage): void {
+  lonePrimary(stage);
+  stopAll(stage, 61_000);
+  stage.startAll();
+  new Connection(stage, stage.leader()).send('mget relative absolute').gets([null, null]);
+}
+
+export const lonePrimaryClockScenarios: readonly PrimaryBackupScenario[] = [
+  {
+    name: 'RedisLonePrimaryStep',
+    about: 'a primary without peers does not follow a step of its own clock',
+    options,
+    play: lonePrimaryStep,
+  },
+  {
+    name: 'RedisLonePrimaryRestart',
+    about: 'a primary that restarts without peers serves requests, and its wrong clock expires no key',
+    options,
+    play: lonePrimaryRestart,
+  },
+  {
+    name: 'RedisLonePrimaryDowntime',
+    about: 'downtime counts if a primary without a backup restarts together with its peers',
+    options,
+    play: lonePrimaryDowntime,
+  },
+];
+
 export const clockScenarios: readonly Scenario[] = [
   {
     name: 'RedisOneWrongClock',
@@ -103,5 +195,17 @@ export const clockScenarios: readonly Scenario[] = [
     about: 'downtime counts against the TTLs of Redis keys, but one wrong clock at start-up does not',
     options,
     play: downtime,
+  },
+  {
+    name: 'RedisMissedDowntime',
+    about: 'a downtime that a wrong clock has hidden does not count at the next restart',
+    options,
+    play: missedDowntime,
+  },
+  {
+    name: 'RedisDowntimeAfterDisagreement',
+    about: 'downtime counts again once a wrong clock has been corrected',
+    options,
+    play: downtimeAfterDisagreement,
   },
 ];

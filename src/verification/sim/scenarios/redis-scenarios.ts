@@ -2,7 +2,8 @@
 import { founding } from '../access/draw-change.ts';
 import { TYPED_USER } from '../access/named-clients.ts';
 import { RedisClients } from '../redis/redis-clients.ts';
-import { RespClient, type Reply } from '../redis/resp-client.ts';
+import { RespClient, type Reply, type RespSurroundings } from '../redis/resp-client.ts';
+import type { ClientServer } from '../rpc-server.ts';
 import type { SimServer } from '../sim-server.ts';
 import { remove } from './member-scenarios.ts';
 import type { Scenario } from './scenario.ts';
@@ -15,14 +16,16 @@ const withSnapshots: StageOptions = { ...options, replica: SMALL_LOG, checkpoint
 const CLOSED = 'closed';
 const WAIT_MS_MAX = 20_000;
 
+type ConnectionStage = RespSurroundings & Pick<Stage, 'until' | 'expect'>;
+
 /** A connection that a scenario controls. */
 export class Connection {
-  readonly #stage: Stage;
+  readonly #stage: ConnectionStage;
   readonly #client: RespClient;
   /** The replies and messages that have not been checked yet. */
   readonly #replies: Reply[] = [];
 
-  constructor(stage: Stage, server: SimServer) {
+  constructor(stage: ConnectionStage, server: ClientServer) {
     this.#stage = stage;
     this.#client = new RespClient(stage, server);
     this.#client.onMessage = (message) => void this.#replies.push(message);
