@@ -5,7 +5,7 @@ import type { ClockRequest, ClockResponse, Transport } from '../net/transport.ts
 import type { CoreNode } from '../raft/core-node.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { LogTime } from './log-time.ts';
-import type { Voters } from './replica-engine.ts';
+import type { Voters } from './voters.ts';
 
 /** The cluster's clock is corrected once it is off by more than this. */
 const TOLERANCE_MS = 20;

@@ -6,8 +6,9 @@ import type { ViewNotice, Ping } from '../primary-backup/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import { refusalOf } from './members/membership.ts';
-import type { EngineParts, Loop, ReplicaEngine, Voters } from './replica-engine.ts';
+import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { mustWaitForStore } from './unapplied.ts';
+import type { Voters } from './voters.ts';
 
 export interface PrimaryBackupParts extends EngineParts {
   readonly node: PrimaryBackup;

@@ -11,9 +11,10 @@ import { Founding } from './members/founding.ts';
 import { Joining } from './members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from './members/membership.ts';
 import { Moving } from './members/moving.ts';
-import type { EngineParts, Loop, ReplicaEngine, Voters } from './replica-engine.ts';
+import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { Replica } from './replica.ts';
 import { mustWaitForStore } from './unapplied.ts';
+import type { Voters } from './voters.ts';
 
 export interface RaftParts extends EngineParts {
   readonly node: RawNode;

@@ -16,6 +16,7 @@ import type { LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
 import type { ReplicaStatus } from './replica-status.ts';
 import type { Requests } from './requests.ts';
+import type { Voters } from './voters.ts';
 
 /** The replication core of either engine, and the messages that cores exchange. */
 export type Core = CoreNode<CoreMessage>;
@@ -46,13 +47,6 @@ export interface Loop {
    * to the engine.
    */
   readonly schedule: () => void;
-}
-
-/** The members whose clocks and disk space count for the cluster. */
-export interface Voters {
-  readonly members: readonly MemberId[];
-  /** How many of them must be up for an entry to commit. */
-  readonly quorum: number;
 }
 
 /**
