@@ -49,7 +49,7 @@ test('ticks stop computing the level of the cluster once every disk has recovere
     machine: { space: { report: (_: SpaceLevel, cluster: SpaceLevel) => reported.push(cluster) } },
     transport: { connected: () => true },
   };
-  const hooks = { engine: { clockVoters: { members: [0, 1], quorum: 2 } }, release: () => 4 };
+  const hooks = { engine: { voters: { members: [0, 1], quorum: 2 } }, release: () => 4 };
   const reserve = new SpaceReserve(parts as never, hooks as never);
   const recoveries = [() => reserve.onNotice(1, 'ample'), () => reserve.onConnected(1)];
   for (const recover of recoveries) {
