@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
+import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
+import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
+import { BLOCKED_MS, SLOW_ARGUMENT } from '../../support/slow-arguments.ts';
 
 useProductionTimeouts();
 
-process.env['NODE_OPTIONS'] = `--import=${new URL('../../support/slow-values.js', import.meta.url).href}`;
+process.env['NODE_OPTIONS'] = ['slow-values', 'slow-arguments']
+  .map((name) => `--import=${new URL(`../../support/${name}.js`, import.meta.url).href}`)
+  .join(' ');
 
 /** Each write takes 2 ms to apply, so together they exceed every failure detection timeout. */
 const WRITES = 1_200;
@@ -51,3 +56,17 @@ for (const [slowOnes, who] of [
     assert.equal((await cluster.inSync()).view, view);
   });
 }
+
+test('a leader keeps its role while it encodes and decodes a command with very many arguments', async () => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, RAFT, (id) => ({ RedisPort: ports[id] }));
+  cluster.startAll();
+  using redis = new RawRedis(ports[await cluster.leader()]!);
+  await redis.until('del ready', /^:0$/);
+  const { term } = await cluster.converged();
+  const members = Array.from({ length: 60_000 }, (_, at) => String(at).padEnd(40, '.'));
+  const beganMs = performance.now();
+  await redis.expect([['srem', 'k', ...members, SLOW_ARGUMENT], ':0']);
+  assert.ok(performance.now() - beganMs >= 2 * BLOCKED_MS, 'the server was kept busy');
+  assert.equal((await cluster.converged()).term, term);
+});

@@ -120,23 +120,6 @@ const plays: Readonly<Record<string, (stage: AnyStage) => void>> = {
       assert.deepEqual(applied.filter((key) => /^(slow|from)/.test(key)).length, 3, 'nothing was sent twice');
     }),
 
-  'a command with very many arguments causes no election before it first uses the store': (stage) =>
-    withBystanders(stage, (leader) => {
-      const { machine } = leader.open ?? assert.fail('the leader is down');
-      const apply = machine.apply.bind(machine);
-      // Decoding the arguments outlasts the election timeout.
-      machine.apply = (...args) => {
-        if (args[0].length > 2e6) leader.process?.work(1_500);
-        return apply(...args);
-      };
-      const args = ['exists', ...Array.from({ length: 60_000 }, () => 'k'.repeat(40))];
-      let reply = '';
-      const request = { database: 0, resp: 2, commands: [args] } as const;
-      send(leader, { op: 'redis', request }, ({ value = [] }) => (reply = Buffer.from(value).toString()));
-      stage.run(60_000);
-      assert.equal(reply, ':0\r\n');
-    }),
-
   'a series of entries of medium length expires no lease': (stage) =>
     withBystanders(stage, (leader, others) => {
       for (const server of [leader, ...others]) slowDown(server, 400);
