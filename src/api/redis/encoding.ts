@@ -12,6 +12,9 @@ export const encodeNumber = (value: number): string =>
 /** A length and the text. */
 export const encodeText = (text: string): string => encodeNumber(text.length) + text;
 
+/** A slice keeps the whole of its string in memory, and this copy does not. */
+export const copyText = (text: string): string => Buffer.from(text, 'latin1').toString('latin1');
+
 /** Below this length, a loop copies text faster than a call into Node.js does. */
 const LOOP_CHARS_MAX = 48;
 const NUMBER_BYTES_MAX = 8;

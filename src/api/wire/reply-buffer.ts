@@ -70,6 +70,10 @@ export class ReplyBuffer {
     for (let i = 0; i < text.length; i++) this.byte(text.charCodeAt(i));
   }
 
+  protected longText(text: string): void {
+    this.#length += this.#bytes.write(text, this.#length, 'latin1');
+  }
+
   protected lineEnd(): void {
     this.byte(CR);
     this.byte(LF);

@@ -2,7 +2,8 @@
 import { hashText, sortable32 } from '../../api/redis/encoding.ts';
 import { appendAll, type Collection, type Source } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
-import { encodeScore, SortedSet } from './sorted-set.ts';
+import { encodeScore } from './scores.ts';
+import { SortedSet } from './sorted-set.ts';
 import { Sorter } from './sorter.ts';
 import type { Tree } from './tree.ts';
 import { costOfBytes } from './work.ts';

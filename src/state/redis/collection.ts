@@ -85,6 +85,10 @@ export class Collection implements Pages, PageHolder {
     return this.#store.hasSizes;
   }
 
+  get hasDropped(): boolean {
+    return this.#drops > 0;
+  }
+
   get workingSetBytes(): number {
     return this.#store.workingSetBytes;
   }

@@ -108,10 +108,13 @@ export function runCommand(db: Database, command: Command, args: readonly string
   if (db.isInScript) db.work.collected = 0;
   if (command.access === 'write') db.quota.write(command.name);
   const isRemoval = command.access === 'write' && quotaRuleOf(command.name) === 'waived';
+  const { collected } = db.work;
   const reply = isRemoval
     ? db.work.removing(() => command.run(db, args as Args))
     : command.run(db, args as Args);
+  if (typeof reply !== 'string') return reply;
   // A block or a script can read one large value many times.
-  if (typeof reply === 'string') db.work.charge(costOfBytes(reply.length) >>> 3);
+  db.work.charge(costOfBytes(reply.length) >>> 3);
+  if (db.work.collected === collected) db.work.collect(reply.length);
   return reply;
 }

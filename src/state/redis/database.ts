@@ -23,6 +23,7 @@ import { Collection } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
+import { StandIn } from '../values/stand-in.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, costOfSorting, OVERHEAD_BYTES, type Work } from './work.ts';
@@ -102,6 +103,9 @@ const FLUSHED_SINGLY_MAX = 1_000;
 /** A resumable local scan stops after this many hidden records, which take a few milliseconds. */
 const HIDDEN_PER_SCAN_MAX = 4_096;
 
+/** The share of the working set that unchanged strings can take. */
+const STRINGS_SHARE = 1 / 4;
+
 export class Database {
   readonly context: Context;
   readonly work: Work;
@@ -135,6 +139,11 @@ export class Database {
   #created: Set<Slot> | null = null;
   /** For each prefix that has been scanned, the highest key that has earned work. */
   #scannedThrough: Map<string, string> | null = null;
+  /** The views of large strings. Each earns work for its string once. */
+  #views: Map<Slot, StringView> | null = null;
+  /** The size of the stored strings that the request has read, and the slots of those that it has not kept. */
+  #stringBytes = 0;
+  #dropped: Set<Slot> | null = null;
 
   constructor(context: Context, index: number, resp: RespVersion, known: KnownSlots = []) {
     this.#known = known;
@@ -211,8 +220,12 @@ export class Database {
   }
 
   string(key: string): string | undefined {
-    const value = this.#typed(this.#slot(key), 'string') as string | PagedString | undefined;
-    return value instanceof PagedString ? value.copy() : value;
+    const slot = this.#slot(key);
+    const isUnread = slot.value === undefined;
+    const text =
+      this.#dropped?.has(slot) === true ? this.work.rereading(() => this.#text(slot)) : this.#text(slot);
+    if (isUnread && text !== undefined) this.#keepOrDrop(slot, text.length);
+    return text;
   }
 
   /** Like `string`, for a command that uses only a part. A missing key gives the empty string. */
@@ -220,8 +233,11 @@ export class Database {
     const slot = this.#slot(key);
     const { type, value, record } = slot;
     const isUnread = type === 'string' && value === undefined && record !== undefined;
-    if (isUnread && this.isPaged(record.length)) return viewOfRecord(record, this.work);
-    return (this.#typed(slot, 'string') as string | PagedString | undefined) ?? '';
+    if (!isUnread || !this.isPaged(record.length))
+      return (this.#typed(slot, 'string') as string | PagedString | undefined) ?? '';
+    const view = this.#views?.get(slot) ?? viewOfRecord(record, this.work);
+    (this.#views ??= new Map()).set(slot, view);
+    return view;
   }
 
   /** Whether a string of this size is read and changed in parts. */
@@ -330,7 +346,8 @@ export class Database {
     const { epochMs } = this.context;
     const slot = this.#slot(key);
     // The record is rewritten from the decoded value.
-    this.#decoded(slot);
+    const value = this.#decoded(slot);
+    if (typeof value === 'string' && !slot.isChanged) this.work.hold(value.length);
     slot.expiresAtMs = atMs === null ? 0 : Math.max(1, Math.min(atMs, Number.MAX_SAFE_INTEGER) - epochMs);
     slot.isAbsolute = isAbsolute;
     slot.isChanged = true;
@@ -471,6 +488,25 @@ export class Database {
   #isStored(key: string): boolean {
     const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));
     return slot?.usedBy !== this || slot.record !== undefined;
+  }
+
+  #text(slot: Slot): string | undefined {
+    const value = this.#typed(slot, 'string') as string | PagedString | undefined;
+    return value instanceof PagedString ? value.copy() : value;
+  }
+
+  /** Keeps a string that has just been read only while it fits into the working set. */
+  #keepOrDrop(slot: Slot, bytes: number): void {
+    const { state, release } = this.context;
+    this.#stringBytes += bytes;
+    if (
+      this.#stringBytes <= STRINGS_SHARE * state.pages.workingSetBytes ||
+      !supports(release, 'growingWorkBudget')
+    )
+      return;
+    slot.value = undefined;
+    if (slot.record instanceof StandIn) slot.record.release();
+    (this.#dropped ??= new Set()).add(slot);
   }
 
   #typed(slot: Slot, type: KeyType): Value | undefined {

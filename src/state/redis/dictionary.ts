@@ -1,10 +1,9 @@
 /** The map that holds the fields of a hash, and the members of a set or sorted set. */
-import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { hashText, sortable32 } from '../../api/redis/encoding.ts';
+import { copyText, hashText, sortable32 } from '../../api/redis/encoding.ts';
 import type { Collection } from './collection.ts';
 import { ENTRY_OVERHEAD_BYTES } from '../pages/node.ts';
 import type { Tree } from './tree.ts';
-import { COST, costOfBytes, costOfComparing } from './work.ts';
+import { COST, costOfBytes, costOfComparing, costOfSorting } from './work.ts';
 
 export type Entry = [key: string, value: string];
 
@@ -22,6 +21,8 @@ const RANGE_SHARE = 1 / 64;
 const PAGE_SHARE = 1 / 2;
 /** Finding a range in a dictionary costs about as much as reading this many bytes of it. */
 const RANGE_BYTES_MIN = 16 * 1024;
+/** From this many on, entries are visited in the order of their pages. Otherwise a page could leave the working set between its uses. */
+const ORDERED_ENTRIES_MIN = 128;
 
 /**
  * The first tree of a hash, set or sorted set, as a map. While it fits into one node it keeps the order of insertion, as Redis does.
@@ -81,6 +82,34 @@ export class Dictionary {
     const old = this.#tree.valueAt(index);
     this.#tree.remove(index, index + 1);
     return old;
+  }
+
+  /** Returns the number of keys that existed. */
+  deleteAll(keys: readonly string[]): number {
+    const before = this.size;
+    this.mapKeys(keys, (key) => void this.delete(key));
+    return before - this.size;
+  }
+
+  /** Like `keys.map`, for an action on the entry of each key. Only equal keys are sure to be visited in the given order. */
+  mapKeys<T>(keys: readonly string[], action: (key: string, at: number) => T): T[] {
+    if (!this.isOrdered(keys.length)) return keys.map(action);
+    const results: T[] = [];
+    // A small dictionary keeps the order of insertion.
+    for (let at = 0; at < keys.length && !this.isHashed; at++) results.push(action(keys[at] as string, at));
+    const first = results.length;
+    const hashes = keys.slice(first).map(hashText);
+    return results.concat(this.#mapAscending(hashes, (at) => action(keys[first + at] as string, first + at)));
+  }
+
+  /** Like `collect`, for the entries at `count` indexes. `indexAt` is called for each position in order. */
+  collectAt(wanted: 'keys' | 'both', count: number, indexAt: (at: number) => number): Entry[] {
+    const entryAt = (index: number): Entry => this.collect(wanted, index, index + 1)[0] as Entry;
+    // Repetitions earn no work, so the budget would not cover sorting them.
+    if (!this.isOrdered(count) || count > this.size)
+      return Array.from({ length: count }, (_, at) => entryAt(indexAt(at)));
+    const indexes = Array.from({ length: count }, (_, at) => indexAt(at));
+    return this.#mapAscending(indexes, (at) => entryAt(indexes[at] as number));
   }
 
   /** Whether reading all entries costs less than looking up this many of them. */
@@ -145,6 +174,20 @@ export class Dictionary {
     return { entries: this.entries(from, to), cursor: to === this.size ? 0 : next };
   }
 
+  /** Whether this many entries are visited in the order of their pages. */
+  isOrdered(count: number): boolean {
+    return count >= ORDERED_ENTRIES_MIN && this.collection.hasSizes;
+  }
+
+  /** Maps the positions of `ranks`, starting with that of the lowest. */
+  #mapAscending<T>(ranks: readonly number[], action: (at: number) => T): T[] {
+    this.collection.work.charge(costOfSorting(ranks.length));
+    const order = ranks.map((_, at) => at).sort((a, b) => (ranks[a] as number) - (ranks[b] as number));
+    const results = new Array<T>(ranks.length);
+    for (const at of order) results[at] = action(at);
+    return results;
+  }
+
   #countBelow(hash: number): number {
     return hash >= HASHES ? this.size : this.#tree.rank(sortable32(hash));
   }
@@ -175,4 +218,4 @@ export function hashRanges(dictionaries: readonly Dictionary[]): HashRange[] {
 
 /** A part of a string keeps the whole page in memory, so it is copied if the part that is not needed is much larger. */
 const without = (unneeded: string, text: string): string =>
-  unneeded.length > 256 + text.length ? textOf(bytesOf(text)) : text;
+  unneeded.length > 256 + text.length ? copyText(text) : text;

@@ -2,14 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved } from '#test/support/state/kv.js';
-import { assertError, Redis } from '#test/support/state/redis/redis.js';
-import { DEFAULT_SETTINGS } from '../../api/settings.ts';
+import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
 import { RELEASE } from '../../base/releases.ts';
 import { checkState } from '../check-state.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
-import { collectionOfPage, isWholePage } from '../pages/pages.ts';
+import { collectionOfPage, isWholePage, PageStore } from '../pages/pages.ts';
 import { livePages } from './saved-pages.ts';
-import { Work } from './work.ts';
 
 const SIZE = 1_200;
 /** A few of these fill a leaf, so the trees have three levels. */
@@ -92,6 +90,8 @@ test('deleting a trimmed collection frees all its pages, and check-store finds a
 
 const member = (at: number): string => `m${(at * 7_919) % 1_009}`.padEnd(200, '.');
 
+const repeated = (words: (at: number) => string): string => range(300, words).join(' ');
+
 /** Each is followed by a command that shows its effect. */
 const BULK_COMMANDS = [
   'COPY z out; ZRANGE out 0 -1 WITHSCORES',
@@ -105,6 +105,10 @@ const BULK_COMMANDS = [
   'SORT l ALPHA DESC STORE out; LRANGE out 0 -1',
   'SORT l BY none:* ALPHA DESC LIMIT 3 400 STORE out; SORT out BY none DESC LIMIT 2 30',
   `LREM l -150 ${member(1)}; LREM l 0 ${member(2)}; LRANGE l 0 -1`,
+  `HSET h ${repeated((at) => `${member(at % 250)} ${at}`)}; HDEL h ${repeated((at) => member(2 * at))}; HMGET h ${repeated(member)}`,
+  `SADD out ${repeated((at) => member(at % 250))}; SREM out ${repeated((at) => member(3 * at))}; SMISMEMBER out ${repeated(member)}`,
+  `ZADD z CH ${repeated((at) => `${at % 2} ${member(550 + (at % 99))}`)}; ZREM z ${repeated((at) => member(at % 50))}`,
+  `ZADD z GT CH ${repeated((at) => `${at % 11} ${member(at % 200)}`)}; ZMSCORE z ${repeated(member)}; ZRANGE z 0 -1 WITHSCORES`,
   'ZREMRANGEBYRANK z 33 333; ZPOPMAX z 150; ZUNION 1 z WITHSCORES',
   'XGROUP DELCONSUMER s g c; XGROUP DELCONSUMER s g d; XPENDING s g - + 1000; XGROUP DESTROY s g',
 ];
@@ -140,11 +144,8 @@ test('a collection above the memory limit can be copied and sorted, but not with
   const redis = new Redis({ workingSetBytes: 64 * 1024 });
   fill(redis);
   redis.call('SADD', 'set', ...range(SIZE, element));
-  const begin = Reflect.get(Work.prototype, 'begin');
-  // No setting allows a limit this low. Each collection takes 1 MiB.
-  t.mock.method(Work.prototype, 'begin', function (this: Work, _: unknown, commands: string[][]) {
-    begin.call(this, { ...DEFAULT_SETTINGS, redisChangesBytesMax: 768 * 1024 }, commands);
-  });
+  // Each collection takes 1 MiB.
+  lowerSettings(t, { redisChangesBytesMax: 768 * 1024 });
   for (const key of ['list', 'stream', 'set']) assert.equal(redis.call('COPY', key, 'out', 'REPLACE'), 1);
   for (const command of ['SORT list ALPHA STORE out', 'SUNIONSTORE out set', 'ZUNIONSTORE out 1 set'])
     assert.equal(redis.call(...command.split(' ')), SIZE, command);
@@ -157,4 +158,49 @@ test('a collection above the memory limit can be copied and sorted, but not with
     assertError(redis.call('EVAL', script, 0, element(0)), /redisChangesBytesMax/);
   redis.settle();
   checkSaved(redis.opened);
+});
+
+test('a command on many entries of a collection that exceeds the working set reads each page only a few times', (t) => {
+  const redis = new Redis({ workingSetBytes: 128 * 1024 });
+  const members = range(4_000, (at) => String((at * 7_919) % 4_001).padEnd(40, '.'));
+  const pairs = members.flatMap((each) => [parseInt(each), each]);
+  const read = t.mock.method(PageStore.prototype, 'read');
+  for (const [command, args] of [
+    ['HSET h', pairs.toReversed()],
+    ['SADD s', members],
+    ['ZADD z', pairs],
+    ...['HRANDFIELD h', 'SRANDMEMBER s', 'ZRANDMEMBER z', 'SPOP s'].map((each) => [each, [2_000]] as const),
+    ...['HMGET h', 'SMISMEMBER s', 'ZMSCORE z', 'HDEL h', 'SREM s', 'ZREM z'].map(
+      (each) => [each, members] as const,
+    ),
+  ] as const) {
+    read.mock.resetCalls();
+    assert(!(redis.call(...command.split(' '), ...args) instanceof Error), command);
+    assert(read.mock.callCount() < members.length / 8, `${command} read ${read.mock.callCount()} pages`);
+  }
+});
+
+test('a reply above the limit is refused before all its values are read', (t) => {
+  const redis = new Redis();
+  const names = range(100, String);
+  const pairs = names.flatMap((name) => [name, 'x'.repeat(5_000)]);
+  redis.call('MSET', ...pairs);
+  redis.call('HSET', 'h', ...pairs);
+  lowerSettings(t, { redisReplyBytesMax: 20_000 });
+  const get = t.mock.method(redis.opened.storage, 'get');
+  for (const block of [
+    ...['MGET', 'HMGET h'].map((command) => [`${command} ${names.join(' ')}`]),
+    ...['GET', 'HGET h'].map((command) => names.map((name) => `${command} ${name}`)),
+  ]) {
+    get.mock.resetCalls();
+    assertError(redis.block(block), /redisReplyBytesMax/);
+    assert(get.mock.callCount() < names.length / 2, block[0]);
+  }
+});
+
+test('the strings that a change of their expiry rewrites count against the memory limit', (t) => {
+  const redis = new Redis();
+  redis.call('MSET', ...range(100, (at) => [at, 'x'.repeat(5_000)]).flat());
+  lowerSettings(t, { redisChangesBytesMax: 100_000 });
+  assertError(redis.block(range(100, (at) => `EXPIRE ${at} 60`)), /redisChangesBytesMax/);
 });

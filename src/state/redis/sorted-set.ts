@@ -1,32 +1,17 @@
 /** A sorted set: a dictionary from members to scores, and a tree whose keys are a score followed by a member. */
 import type { Collection } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
-import { parseSortable32, sortable32 } from '../../api/redis/encoding.ts';
+import { decodeScore, encodeScore, SCORE_BYTES } from './scores.ts';
+import { Sorter } from './sorter.ts';
 import type { Tree } from './tree.ts';
 
 export type Scored = readonly [member: string, score: number];
 
-export const SCORE_BYTES = 8;
-const bits = new DataView(new ArrayBuffer(SCORE_BYTES));
-
-/** Eight bytes that sort like the score: its IEEE 754 bits with the sign flipped, and for a negative score all others too. */
-export function encodeScore(score: number, step = 0): string {
-  bits.setFloat64(0, score === 0 ? 0 : score);
-  const mask = score < 0 ? -1 : 0;
-  const low = ((bits.getInt32(4) ^ mask) >>> 0) + step;
-  return sortable32((bits.getInt32(0) ^ (mask | 0x8000_0000)) + Number(low > 0xffff_ffff)) + sortable32(low);
-}
-
-export function decodeScore(text: string): number {
-  const mask = text.charCodeAt(0) < 128 ? -1 : 0;
-  bits.setInt32(0, parseSortable32(text) ^ (mask | 0x8000_0000));
-  bits.setInt32(4, parseSortable32(text, 4) ^ mask);
-  return bits.getFloat64(0);
-}
-
 export class SortedSet {
   readonly members: Dictionary;
   readonly #order: Tree;
+  /** The changes to `#order` that `changeEach` has yet to make. */
+  #postponed: Sorter | null = null;
 
   constructor(collection: Collection) {
     this.members = new Dictionary(collection);
@@ -45,14 +30,32 @@ export class SortedSet {
   set(member: string, score: number): void {
     const stored = encodeScore(score);
     const old = this.members.set(member, stored);
-    if (old !== undefined) this.#order.delete(old + member);
-    this.#order.set(stored + member, '');
+    if (old !== undefined) this.#changeOrder(old, member, false);
+    this.#changeOrder(stored, member, true);
   }
 
-  delete(member: string): boolean {
+  delete(member: string): void {
     const old = this.members.delete(member);
-    if (old !== undefined) this.#order.delete(old + member);
-    return old !== undefined;
+    if (old !== undefined) this.#changeOrder(old, member, false);
+  }
+
+  /**
+   * Calls `change` for each member, as `Dictionary.mapKeys` does. It can use only `score`, `set` and `delete`, because the changes of
+   * many members reach the second tree afterwards, in its own order.
+   */
+  changeEach(members: readonly string[], change: (member: string, at: number) => void): void {
+    if (!this.members.isOrdered(members.length)) return members.forEach(change);
+    const postponed = (this.#postponed = new Sorter(this.members.collection.scratch()));
+    this.members.mapKeys(members, change);
+    this.#postponed = null;
+    postponed.drain(({ score, text, value }) => this.#changeOrder(encodeScore(score), text, value === '+'));
+  }
+
+  #changeOrder(stored: string, member: string, isAdded: boolean): void {
+    if (this.#postponed !== null)
+      this.#postponed.add({ score: decodeScore(stored), text: member, value: isAdded ? '+' : '-' });
+    else if (isAdded) this.#order.set(stored + member, '');
+    else this.#order.delete(stored + member);
   }
 
   /** The number of members before this one, which need not exist. */

@@ -5,7 +5,7 @@
 import { encodeText, Reader } from '../../api/redis/encoding.ts';
 import { appendAll, type Collection } from './collection.ts';
 import { ENTRY_OVERHEAD_BYTES } from '../pages/node.ts';
-import { decodeScore, encodeScore, SCORE_BYTES } from './sorted-set.ts';
+import { decodeScore, encodeScore, SCORE_BYTES } from './scores.ts';
 import type { Tree } from './tree.ts';
 import { costOfSorting } from './work.ts';
 

@@ -4,7 +4,7 @@
  *
  *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`pages/node.ts`)
  */
-import { Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
+import { copyText, Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
 import {
   childFor,
   countOf,
@@ -30,6 +30,8 @@ export interface Pages {
   readonly work: Work;
   /** True if branches store the sizes of their children, and subtrees can be detached. */
   readonly hasSizes: boolean;
+  /** True once the request has dropped decoded pages. */
+  readonly hasDropped: boolean;
   load(page: number): Node;
   /** Like `load`, but neither keeps the node nor charges for it. */
   peek(page: number): Node;
@@ -122,7 +124,7 @@ export class Tree {
 
   get(key: string): string | undefined {
     const { node, at } = last(this.#seekKey(key));
-    return node.keys[at] === key ? (node.values[at] as string) : undefined;
+    return node.keys[at] === key ? this.#unshared(node.values[at] as string) : undefined;
   }
 
   /** Returns the previous value. */
@@ -155,7 +157,7 @@ export class Tree {
 
   valueAt(index: number): string {
     const { node, at } = last(this.#seekIndex(index));
-    return node.values[at] as string;
+    return this.#unshared(node.values[at] as string);
   }
 
   /** Only for trees that are not searched by key, because the keys of branches are not updated. */
@@ -227,6 +229,7 @@ export class Tree {
 
   /** Visits the entries from index `from` up to `to`, until `visit` returns false. It must not change the tree. */
   scan(from: number, to: number, isReverse: boolean, visit: (key: string, value: string) => unknown): void {
+    const isShort = to - from < ENTRIES_MIN;
     for (let left = to - from; left > 0;) {
       const step = last(this.#seekIndex(isReverse ? from + left - 1 : to - left));
       const { keys, values } = step.node;
@@ -236,7 +239,8 @@ export class Tree {
         const key = keys[at] as string;
         const value = values[at] as string;
         this.#pages.work.charge(COST.element + costOfComparing(key.length + value.length));
-        if (visit(key, value) === false) return;
+        if ((isShort ? visit(this.#unshared(key), this.#unshared(value)) : visit(key, value)) === false)
+          return;
       }
       left -= taken;
     }
@@ -245,6 +249,11 @@ export class Tree {
   get #root(): Node {
     if (typeof this.#storedRoot === 'number') this.#storedRoot = this.#pages.load(this.#storedRoot);
     return this.#storedRoot;
+  }
+
+  /** Many single entries would keep all their pages in memory, however many of those the working set has dropped. */
+  #unshared(text: string): string {
+    return this.#pages.hasDropped && text.length > 0 && text.length < NODE_BYTES_MAX ? copyText(text) : text;
   }
 
   #save(node: Node): void {

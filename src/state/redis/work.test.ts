@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
-import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
 import { LimitExceeded, UNITS_PER_MS, Work } from './work.ts';
 
 const BASE = DEFAULT_SETTINGS.redisWorkMsBase * UNITS_PER_MS;
@@ -11,7 +11,8 @@ const numbers = (count: number): string[] => Array.from({ length: count }, (_, i
 
 /** A database with a list, a hash, a large string and 1,000 small ones. */
 function filled(): Redis {
-  const redis = new Redis();
+  // The string does not fit into the working set.
+  const redis = new Redis({ workingSetBytes: 384 * 1024 });
   redis.call('rpush', 'list', ...numbers(2_000));
   redis.call('hset', 'hash', ...numbers(2_000));
   redis.call('set', 'string', 'x'.repeat(100_000));
@@ -30,6 +31,8 @@ test('stored data earns work when a request first uses it, and repetitions and n
     [`redis.call('lrange', 'list', 0, -1)`, true],
     [`redis.call('hgetall', 'hash')`, true],
     [`redis.call('get', 'string')`, true],
+    [`redis.call('getrange', 'string', 0, -1)`, true],
+    [`redis.call('bitcount', 'string')`, true],
     [`redis.call('keys', 'key:*')`, true],
     [`redis.call('exists', 'key:0')`, true],
     [
@@ -115,7 +118,6 @@ test('a script that scans, deletes and counts keys does work in proportion to th
 });
 
 test('the ceiling refuses no removal for its size, but ends a loop of them', (t) => {
-  const begin = Reflect.get(Work.prototype, 'begin');
   const redis = new Redis();
   const members = numbers(4_000);
   for (const key of ['score', 'rank', 'lex'])
@@ -125,10 +127,7 @@ test('the ceiling refuses no removal for its size, but ends a loop of them', (t)
   redis.block(['xgroup create stream group 0 mkstream', ...members.map((i) => `xadd stream 1-${i} a b`)]);
   for (const consumer of ['a', 'b'])
     redis.call('xreadgroup', 'group', 'group', consumer, 'count', 2_000, 'streams', 'stream', '>');
-  // No setting allows a ceiling this low.
-  t.mock.method(Work.prototype, 'begin', function (this: Work, _: unknown, commands: string[][]) {
-    begin.call(this, { ...DEFAULT_SETTINGS, redisWorkMsMax: 0.5 }, commands);
-  });
+  lowerSettings(t, { redisWorkMsMax: 0.5 });
   assertError(redis.call('lpos', 'list', 'absent'), /redisWorkMsMax/);
   assert.equal(redis.call('zremrangebyscore', 'score', 0, 0), 4_000);
   assert.deepEqual(redis.block(['zremrangebyrank rank 1 -1', 'zremrangebylex lex (0 +']), [3_999, 3_999]);

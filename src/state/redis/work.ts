@@ -236,6 +236,14 @@ export class Work {
     this.earn(CREDIT.element * elements + CREDIT.byte * bytes);
   }
 
+  /** Runs a read of data that has already earned its work. */
+  rereading<T>(read: () => T): T {
+    const earned = this.#earned;
+    const result = read();
+    this.#earned = earned;
+    return result;
+  }
+
   /** Call this once per request for each stored page that it uses, whether or not the page is cached. */
   usePage(page: UsedPage): void {
     this.#pageBytes += page.bytes;

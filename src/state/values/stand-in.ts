@@ -42,6 +42,11 @@ export class StandIn extends Uint8Array {
     return (this.#known = bytes < value.length ? Buffer.from(value.subarray(0, bytes)) : value);
   }
 
+  /** Frees what has been read. */
+  release(): void {
+    this.#known = null;
+  }
+
   /** Throws `STORE_DAMAGED`. */
   part(from: number, to: number): Uint8Array {
     return this.#read(this.reference, [from, to]);

@@ -5,7 +5,7 @@ import type { Database } from '../database.ts';
 import { Dictionary } from '../dictionary.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { randomEntries, scanDictionary } from './scanning.ts';
-import { floatSum, longDouble, sum } from './strings.ts';
+import { collected, floatSum, longDouble, sum } from './strings.ts';
 
 export const hashCommands: readonly Command[] = [
   write('hset', -4, KEY, hset),
@@ -42,7 +42,8 @@ function hset(db: Database, args: Args): number {
   if (args.length % 2 === 1) throw arityError(option(args[0]));
   const hash = hashAt(db, args[1]);
   const before = hash.size;
-  for (let at = 2; at < args.length; at += 2) hash.set(args[at] as string, args[at + 1] as string);
+  const fields = args.filter((_, at) => at >= 2 && at % 2 === 0);
+  hash.mapKeys(fields, (field, at) => void hash.set(field, args[3 + 2 * at] as string));
   db.changed(args[1], 'hset');
   return hash.size - before;
 }
@@ -54,12 +55,12 @@ function hmset(db: Database, args: Args): Reply {
 
 function hmget(db: Database, [, key, ...fields]: Args): Reply {
   const hash = hashAt(db, key);
-  return fields.map((field) => hash.get(field) ?? null);
+  return hash.mapKeys(fields, (field) => collected(db, hash.get(field) ?? null));
 }
 
 function hdel(db: Database, [, key, ...fields]: Args): Reply {
   const hash = hashAt(db, key);
-  const removed = fields.filter((field) => hash.delete(field) !== undefined).length;
+  const removed = hash.deleteAll(fields);
   if (removed > 0) db.changed(key, 'hdel');
   return removed;
 }

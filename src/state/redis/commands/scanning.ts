@@ -4,7 +4,7 @@ import type { Database } from '../database.ts';
 import { Dictionary } from '../dictionary.ts';
 import { matchesGlob } from '../glob.ts';
 import { double, type Reply } from '../../../api/redis/reply.ts';
-import { decodeScore } from '../sorted-set.ts';
+import { decodeScore } from '../scores.ts';
 import { COST } from '../work.ts';
 
 export interface ScanOptions {
@@ -75,11 +75,11 @@ export function sample(
   db.work.charge(COST.element * wanted);
   // A partial Fisher–Yates shuffle of the indexes, in which only the moved ones are stored.
   const moved = new Map<number, number>();
-  return Array.from({ length: wanted }, (_, taken) => {
+  return dictionary.collectAt(parts, wanted, (taken) => {
     const drawn = count < 0 ? db.random.below(size) : taken + db.random.below(size - taken);
     const index = moved.get(drawn) ?? drawn;
     if (count > 0) moved.set(drawn, moved.get(taken) ?? taken);
-    return dictionary.collect(parts, index, index + 1)[0] as [string, string];
+    return index;
   });
 }
 

@@ -30,7 +30,7 @@ export const setCommands: readonly Command[] = [
   read('scard', 2, KEY, (db, [, key]) => setAt(db, key).size),
   read('sismember', 3, KEY, (db, [, key, member]) => Number(has(setAt(db, key), member))),
   read('smismember', -3, KEY, (db, [, key, ...members]) =>
-    members.map((member) => Number(has(setAt(db, key), member))),
+    setAt(db, key).mapKeys(members, (member) => Number(has(setAt(db, key), member))),
   ),
   read('smembers', 2, KEY, (db, [, key]) => {
     const members = setAt(db, key);
@@ -84,14 +84,15 @@ export function membersOf(dictionary: Dictionary, entries: readonly Entry[]): st
 
 function add(db: Database, key: string, members: readonly string[]): number {
   const target = setAt(db, key);
-  const added = members.filter((member) => target.set(member, '') === undefined).length;
+  const added = target
+    .mapKeys(members, (member) => target.set(member, '') === undefined)
+    .filter(Boolean).length;
   if (added > 0) db.changed(key, 'sadd');
   return added;
 }
 
 function remove(db: Database, key: string, members: readonly string[], event: string): number {
-  const target = setAt(db, key);
-  const removed = members.filter((member) => target.delete(member) !== undefined).length;
+  const removed = setAt(db, key).deleteAll(members);
   if (removed > 0) db.changed(key, event);
   return removed;
 }

@@ -7,7 +7,8 @@ import { KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { formatDouble, parseDouble } from '../../../api/redis/numbers.ts';
 import { double, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
-import { decodeScore, SortedSet, type Scored } from '../sorted-set.ts';
+import { decodeScore } from '../scores.ts';
+import { SortedSet, type Scored } from '../sorted-set.ts';
 import { blockingPopCommand, multiPopCommands } from './pops.ts';
 import { pairs, randomEntries, scanDictionary } from './scanning.ts';
 
@@ -19,7 +20,9 @@ export const sortedSetCommands: readonly Command[] = [
   write('zrem', -3, KEY, zrem),
   read('zcard', 2, KEY, (db, [, key]) => sortedSetAt(db, key).size),
   read('zscore', 3, KEY, (db, [, key, member]) => scoreReply(db, key, member)),
-  read('zmscore', -3, KEY, (db, [, key, ...members]) => members.map((member) => scoreReply(db, key, member))),
+  read('zmscore', -3, KEY, (db, [, key, ...members]) =>
+    sortedSetAt(db, key).members.mapKeys(members, (member) => scoreReply(db, key, member)),
+  ),
   read('zrank', -3, KEY, (db, args) => zrank(db, args, false)),
   read('zrevrank', -3, KEY, (db, args) => zrank(db, args, true)),
   read('zcount', 4, KEY, (db, args) => countRange(db, args, 'score')),
@@ -79,24 +82,30 @@ function zadd(db: Database, args: Args, flags: Set<string>): Reply {
   const before = sorted.size;
   let changes = 0;
   let last: Reply = null;
-  for (const [member, amount] of given) {
-    const old = sorted.score(member);
-    if (old === undefined ? xx : nx) continue;
-    const score = incr && old !== undefined ? old + amount : amount;
-    if (Number.isNaN(score)) fail('resulting score is not a number (NaN)');
-    if (old !== undefined && ((gt && score <= old) || (lt && score >= old))) continue;
-    last = double(score);
-    if (score === old) continue;
-    sorted.set(member, score);
-    changes++;
-  }
+  sorted.changeEach(
+    given.map(([member]) => member),
+    (member, position) => {
+      const [, amount] = given[position] as Scored;
+      const old = sorted.score(member);
+      if (old === undefined ? xx : nx) return;
+      const score = incr && old !== undefined ? old + amount : amount;
+      if (Number.isNaN(score)) fail('resulting score is not a number (NaN)');
+      if (old !== undefined && ((gt && score <= old) || (lt && score >= old))) return;
+      last = double(score);
+      if (score === old) return;
+      sorted.set(member, score);
+      changes++;
+    },
+  );
   if (changes > 0) db.changed(args[1], incr ? 'zincr' : 'zadd');
   return incr ? last : ch ? changes : sorted.size - before;
 }
 
 function zrem(db: Database, [, key, ...members]: Args): Reply {
   const sorted = sortedSetAt(db, key);
-  const removed = members.filter((member) => sorted.delete(member)).length;
+  const before = sorted.size;
+  sorted.changeEach(members, (member) => sorted.delete(member));
+  const removed = before - sorted.size;
   if (removed > 0) db.changed(key, 'zrem');
   return removed;
 }

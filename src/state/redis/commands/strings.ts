@@ -37,7 +37,7 @@ export const stringCommands: readonly Command[] = [
   write('getset', 3, KEY, (db, [, key, value]) => set(db, key, value, { ...PLAIN, returnsOld: true })),
   write('getdel', 2, KEY, getdel),
   write('getex', -2, KEY, getex),
-  read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => stringOrNull(db, key))),
+  read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => collected(db, stringOrNull(db, key)))),
   write('mset', -3, keysAt(1, -1, 2), mset),
   write('msetnx', -3, keysAt(1, -1, 2), msetnx),
   read('strlen', 2, KEY, (db, [, key]) => db.stringView(key).length),
@@ -57,6 +57,12 @@ export const stringCommands: readonly Command[] = [
 
 export const stringOrNull = (db: Database, key: string): string | null =>
   db.typeOf(key) === 'string' ? (db.string(key) ?? null) : null;
+
+/** Counts a value as a part of the reply, and returns it. */
+export function collected(db: Database, value: string | null): string | null {
+  db.work.collect(value?.length ?? 0);
+  return value;
+}
 
 /** Changes a string, and keeps its expiry. */
 export function update<T extends string | PagedString>(

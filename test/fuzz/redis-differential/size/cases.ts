@@ -15,16 +15,29 @@ export interface Fixture {
 
 const MIB = 1024 * 1024;
 const SCRIPT = "return redis.call('llen',KEYS[1])";
+const READER =
+  "local n = 0 for _, key in ipairs(redis.call('keys', '*')) do n = n + #redis.call('get', key) end return n";
 
 const element = (at: number): string => `element:${String(at).padStart(28, '0')}`;
 
-/** `$n` is the size, `$h` half of it, `$e` the element in the middle, and `$script` and `$sha` are a script. */
+/** `$n` is the size, `$h` half of it, `$e` the element in the middle, `$many` a fifth of the elements, and the others are scripts. */
 export function argsOf(line: string, size: number): Args {
   const sha = createHash('sha1').update(SCRIPT).digest('hex');
-  const values: Record<string, unknown> = { n: size, h: size / 2, e: element(size / 2), script: SCRIPT, sha };
+  const values: Record<string, unknown> = {
+    n: size,
+    h: size / 2,
+    e: element(size / 2),
+    script: SCRIPT,
+    sha,
+    reader: READER,
+  };
   return line
     .split(' ')
-    .map((word) => word.replaceAll(/\$([a-z]+)/g, (_, name: string) => String(values[name])));
+    .flatMap((word) =>
+      word === '$many'
+        ? Array.from({ length: size / 5 }, (_, at) => element(5 * at))
+        : word.replaceAll(/\$([a-z]+)/g, (_, name: string) => String(values[name])),
+    );
 }
 
 /** Yields commands that start with `head`, and together have the arguments of `count` items. */
@@ -67,7 +80,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
     constant: lines(`
       HSET k f 1; HMSET k f 2; HSETNX k g 1; HGET k $e; HMGET k $e f; HLEN k; HEXISTS k $e; HSTRLEN k $e; HINCRBY k $e 1
       HINCRBYFLOAT k f 0.5; HDEL k f g; HRANDFIELD k 10 WITHVALUES; HSCAN k 0 COUNT 100`),
-    linear: lines('HGETALL k; HKEYS k; HVALS k; HRANDFIELD k $h; COPY k out'),
+    linear: lines('HGETALL k; HKEYS k; HVALS k; HRANDFIELD k $h; HMGET k $many; COPY k out; HDEL k $many'),
   },
   set: {
     *fill(size) {
@@ -81,7 +94,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       SINTER k small; SDIFF small k; SINTERCARD 2 k other LIMIT 10; SPOP k`),
     linear: lines(`
       SMEMBERS k; SINTER k other; SUNION k other; SDIFF k other; SINTERCARD 2 k other; SINTERSTORE out k other
-      SUNIONSTORE out k other; SDIFFSTORE out k other; SPOP k $h`),
+      SUNIONSTORE out k other; SDIFFSTORE out k other; SMISMEMBER k $many; SREM other $many; SPOP k $h`),
   },
   'sorted set': {
     *fill(size) {
@@ -97,7 +110,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
     linear: lines(`
       ZRANGE k 0 -1 WITHSCORES; ZRANGESTORE out k 0 -1; ZUNION 2 k other; ZINTER 2 k other; ZDIFF 2 k other; ZINTERCARD 2 k other
       ZUNIONSTORE out 2 k other; ZINTERSTORE out 2 k other; ZDIFFSTORE out 2 k other; COPY k out; ZREMRANGEBYLEX other - [$e
-      ZREMRANGEBYSCORE k 10 $h; ZPOPMIN k $h`),
+      ZMSCORE k $many; ZREM other $many; ZREMRANGEBYSCORE k 10 $h; ZPOPMIN k $h`),
   },
   stream: {
     *fill(size) {
@@ -130,7 +143,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
     fill: (size) => batches('MSET', size / 1_000, (at) => [`v${at}`, String(at).padEnd(MIB, '.')], 1),
     probe: 'DBSIZE',
     constant: lines('GET v0; MGET v0 v1; STRLEN v0; COPY v0 out; EXPIRE v0 100000; UNLINK v1'),
-    linear: lines('KEYS *; SCAN 0 COUNT $n; FLUSHDB'),
+    linear: lines('KEYS *; SCAN 0 COUNT $n; EVAL $reader 0; FLUSHDB'),
   },
   'large string': {
     fill: (size) => [

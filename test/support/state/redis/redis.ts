@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+import type { SettingValues } from '#dist/api/settings.js';
+import { Work } from '#dist/state/redis/work.js';
 import { textOf } from '#dist/base/byte-strings.js';
 import { RELEASE } from '#dist/base/releases.js';
 import { checkSaved, Client, expire, open, setClock, type Opened } from '../kv.ts';
@@ -96,6 +99,14 @@ export function assertSameInBatches(batches: readonly (readonly Op[])[], options
     assert.deepEqual(together.stored, apart.stored);
   }
   checkSaved(together.opened);
+}
+
+/** Gives all requests of a test limits that can be lower than the settings allow. */
+export function lowerSettings(t: TestContext, settings: Partial<SettingValues>): void {
+  const begin = Reflect.get(Work.prototype, 'begin');
+  t.mock.method(Work.prototype, 'begin', function (this: Work, own: SettingValues, commands: string[][]) {
+    begin.call(this, { ...own, ...settings }, commands);
+  });
 }
 
 export function assertError(reply: Parsed | undefined, pattern: RegExp): void {

@@ -58,6 +58,6 @@ export class RespOutput extends ReplyBuffer {
     this.reserve(reply.length);
     if (typeof reply !== 'string') this.put(reply);
     else if (reply.length <= LOOP_CHARS_MAX) this.text(reply);
-    else this.put(Buffer.from(reply, 'latin1'));
+    else this.longText(reply);
   }
 }
