@@ -38,6 +38,9 @@ export function run(command, args, options = {}) {
 
 const modified = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0);
 
+/** The compiler prints its errors to standard output, which is discarded while npm installs and thereby builds the checkout. */
+const runCompiler = (...args) => run(process.execPath, [tsc, ...args], { stdio: ['ignore', 2, 2] });
+
 function newestBelow(folder) {
   let newest = 0;
   for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
@@ -118,7 +121,7 @@ export function installBuildTools() {
 /** Compiles a directory incrementally. */
 function compile(folder) {
   const known = join('dist', '.compiled', `${folder.replaceAll('/', '-')}.json`);
-  run(process.execPath, [tsc, '-p', folder, '--incremental', '--tsBuildInfoFile', known]);
+  runCompiler('-p', folder, '--incremental', '--tsBuildInfoFile', known);
 }
 
 const SOURCE_FOLDERS = ['src', 'test', 'bench', 'examples'];
@@ -151,12 +154,12 @@ export function build() {
   const isWhole = hasAllTools();
   if (modified(stamp) >= sources || (!isWhole && modified(serverStamp) >= sources)) return;
   forgetLostSources();
-  if (isWhole) run(process.execPath, [tsc, '--build']);
+  if (isWhole) runCompiler('--build');
   else {
     // This overwrites the output of a whole build, which then has to start over.
     for (const file of [stamp, join(root, 'dist', '.compiled')])
       rmSync(file, { recursive: true, force: true });
-    run(process.execPath, [tsc, '-p', 'tsconfig.server.json']);
+    runCompiler('-p', 'tsconfig.server.json');
   }
   run(process.execPath, [join(import.meta.dirname, 'bundle.mjs')]);
   writeCommonJs(root, manifest.exports);
