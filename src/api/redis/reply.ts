@@ -32,11 +32,12 @@ export const NULL_ARRAY: Reply = { type: 'null-array' };
 
 export const isList = (reply: Reply): reply is readonly Reply[] => Array.isArray(reply);
 
-export function encodeReply(reply: Reply, resp: RespVersion): string {
+/** `onProgress` is called regularly while a large reply is encoded. */
+export function encodeReply(reply: Reply, resp: RespVersion, onProgress?: () => void): string {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
   if (reply === null) return resp === 3 ? '_\r\n' : '$-1\r\n';
   if (typeof reply !== 'object') return `:${reply}\r\n`;
-  if (isList(reply)) return encodeItems(`*${reply.length}\r\n`, reply, resp);
+  if (isList(reply)) return encodeItems(`*${reply.length}\r\n`, reply, resp, onProgress);
   switch (reply.type) {
     case 'status':
       return `+${oneLine(reply.text)}\r\n`;
@@ -48,9 +49,9 @@ export function encodeReply(reply: Reply, resp: RespVersion): string {
     case 'set':
     case 'push': {
       const { type, items } = reply;
-      if (resp === 2) return encodeReply(items, resp);
+      if (resp === 2) return encodeReply(items, resp, onProgress);
       const head = type === 'map' ? `%${items.length / 2}` : `${type === 'set' ? '~' : '>'}${items.length}`;
-      return encodeItems(`${head}\r\n`, items, resp);
+      return encodeItems(`${head}\r\n`, items, resp, onProgress);
     }
     case 'null-array':
       return resp === 3 ? '_\r\n' : '*-1\r\n';
@@ -68,15 +69,22 @@ export function encodeReply(reply: Reply, resp: RespVersion): string {
 /** V8 keeps a concatenation as a tree, which takes over 100 bytes for each item. Joining this many makes a flat string of them. */
 const JOINED_ITEMS = 1_024;
 
-function encodeItems(head: string, items: readonly Reply[], resp: RespVersion): string {
+function encodeItems(
+  head: string,
+  items: readonly Reply[],
+  resp: RespVersion,
+  onProgress?: () => void,
+): string {
   let text = head;
   let at = 0;
-  for (; at + JOINED_ITEMS <= items.length; at += JOINED_ITEMS)
+  for (; at + JOINED_ITEMS <= items.length; at += JOINED_ITEMS) {
+    onProgress?.();
     text += items
       .slice(at, at + JOINED_ITEMS)
-      .map((item) => encodeReply(item, resp))
+      .map((item) => encodeReply(item, resp, onProgress))
       .join('');
-  for (; at < items.length; at++) text += encodeReply(items[at] as Reply, resp);
+  }
+  for (; at < items.length; at++) text += encodeReply(items[at] as Reply, resp, onProgress);
   return text;
 }
 

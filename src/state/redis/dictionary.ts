@@ -181,8 +181,11 @@ export class Dictionary {
 
   /** Maps the positions of `ranks`, starting with that of the lowest. */
   #mapAscending<T>(ranks: readonly number[], action: (at: number) => T): T[] {
-    this.collection.work.charge(costOfSorting(ranks.length));
-    const order = ranks.map((_, at) => at).sort((a, b) => (ranks[a] as number) - (ranks[b] as number));
+    const { work } = this.collection;
+    work.charge(costOfSorting(ranks.length));
+    const order = ranks
+      .map((_, at) => at)
+      .sort(work.pulsing((a, b) => (ranks[a] as number) - (ranks[b] as number)));
     const results = new Array<T>(ranks.length);
     for (const at of order) results[at] = action(at);
     return results;

@@ -76,6 +76,8 @@ export interface RedisAnswer {
   /** Whether the request did enough work to delay other clients. */
   readonly isLong: boolean;
   readonly reply: Reply;
+  /** The reply in the request's version of RESP. */
+  readonly encoded: string;
   readonly blocked: Blocked | null;
   readonly accesses: readonly KeyAccess[] | null;
   readonly exceeded?: ExceededLimit | undefined;
@@ -169,7 +171,9 @@ export class RedisExecutor {
     const value =
       reply === OK
         ? OK_BYTES
-        : bytesOf(encodeReply(isAborted ? new RedisError(work.describe(reply)) : reply, request.resp));
+        : bytesOf(
+            encodeReply(isAborted ? new RedisError(work.describe(reply)) : reply, request.resp, this.#pulse),
+          );
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
     let result = txn.fitsReply(value.length)
       ? this.#commit(isAborted ? null : db, success)
@@ -227,11 +231,12 @@ export class RedisExecutor {
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
-    const reply = execute(db, request, this.#abortRead);
+    const outcome = execute(db, request, this.#abortRead);
+    const isAborted = outcome instanceof Aborted;
+    const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
+    const encoded = encodeReply(reply, request.resp, this.#pulse);
     const { accesses, exceeded } = db;
-    if (reply instanceof Aborted)
-      return { reply: new RedisError(work.describe(reply)), blocked: null, accesses, exceeded, isLong };
-    return { reply, blocked: blockedOf(db, request), accesses, exceeded, isLong };
+    return { reply, encoded, blocked: isAborted ? null : blockedOf(db, request), accesses, exceeded, isLong };
   }
 
   get scriptCount(): number {

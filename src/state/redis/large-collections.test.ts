@@ -204,3 +204,35 @@ test('the strings that a change of their expiry rewrites count against the memor
   lowerSettings(t, { redisChangesBytesMax: 100_000 });
   assertError(redis.block(range(100, (at) => `EXPIRE ${at} 60`)), /redisChangesBytesMax/);
 });
+
+test('long sorts and large replies use the storage regularly, which lets the server send heartbeats', (t) => {
+  const redis = new Redis();
+  const members = range(5_000, String);
+  redis.call('ZADD', 'z', ...members.flatMap((each) => [each, each]));
+  let [steps, longest] = [0, 0];
+  const step = (count: number): number => (longest = Math.max(longest, (steps += count)));
+  const { storage } = redis.opened;
+  const get = storage.get.bind(storage);
+  storage.get = (key) => ((steps = 0), get(key));
+  const { sort, join } = Array.prototype;
+  t.after(() => Object.assign(Array.prototype, { sort, join }));
+  Object.assign(Array.prototype, {
+    sort(compare?: (a: unknown, b: unknown) => number) {
+      return sort.call(this, compare && ((a, b) => (step(1), compare(a, b))));
+    },
+    join(this: unknown[], separator?: string) {
+      step(this.length);
+      return join.call(this, separator);
+    },
+  });
+  for (const command of [
+    'ZUNION 1 z WITHSCORES',
+    'ZUNIONSTORE out 1 z',
+    'SORT z ALPHA',
+    'ZRANDMEMBER z 4000',
+  ]) {
+    longest = 0;
+    assert(!(redis.call(...command.split(' ')) instanceof Error), command);
+    assert(longest > 0 && longest < 6_000, `${command}: ${longest} steps without progress`);
+  }
+});

@@ -85,7 +85,7 @@ export class Sorter {
   #sort(): void {
     const { work } = this.#scratch;
     work.charge(costOfSorting(this.#items.length, this.#textBytes));
-    const items = this.#items.sort(compareItems);
+    const items = this.#items.sort(work.pulsing(compareItems));
     if (items.length <= this.#countMax) return;
     this.#items = this.#isDescending
       ? items.slice(items.length - this.#countMax)

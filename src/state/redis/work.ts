@@ -64,6 +64,7 @@ export class LimitExceeded extends Aborted {
 }
 
 const PULSE_UNITS = 20_000;
+const PULSE_CALLS = 4_096;
 
 /** This many removals of a request are free if they cost more than this. Without a limit, a loop of LREM could search forever. */
 const FREE_REMOVALS_MAX = 8;
@@ -166,6 +167,15 @@ export class Work {
     this.#checkAt = Math.min(this.used + PULSE_UNITS, budget + 1);
     this.pulse();
     longWork.onStep();
+  }
+
+  /** Wraps a function that runs for each of many items without a charge, such as the comparison of a sort, so that it sends pulses. */
+  pulsing<A, B, T>(run: (a: A, b: B) => T): (a: A, b: B) => T {
+    let calls = 0;
+    return (a, b) => {
+      if (++calls % PULSE_CALLS === 0) this.pulse();
+      return run(a, b);
+    };
   }
 
   /** Runs a command that removes data. Its work is bounded by the data, so the budget does not stop it. */

@@ -9,7 +9,6 @@ import {
 } from '../../../base/collections/commands.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
-import { encodeReply } from '../../../api/redis/reply.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
@@ -92,7 +91,7 @@ function guarded(request: RedisRequest, version: number | undefined): RedisReque
 function answerRead(store: RedisStore, request: RedisRequest, view: ReadView, exchange: HttpExchange): void {
   const { longAnswers } = store.admission;
   const result = new RedisReads(longAnswers).run(view, request);
-  if (result !== null) return answer(store, encodeReply(result.reply, 2), exchange);
+  if (result !== null) return answer(store, result.encoded, exchange);
   longAnswers.add(() => {
     exchange.principal.guard.run(() => {
       if (!exchange.isOver && exchange.hasCapacity(Infinity))

@@ -2,7 +2,6 @@ import { textOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import type { Message } from '../../../state/redis/pubsub.ts';
-import { encodeReply } from '../../../api/redis/reply.ts';
 import type { Blocked } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
@@ -412,7 +411,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       if (answer === null) return this.#yield(() => this.#read(outcome));
       if (answer === '') this.#answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
-      else this.#finish(step, encodeReply(answer.reply, step.request.resp), answer.blocked);
+      else this.#finish(step, answer.encoded, answer.blocked);
       if (this.#next === this.#steps.length || this.#isBusy || !this.#hasCapacity(Infinity)) break;
       if (clock.monotonicMs() >= endMs) return this.#yield(() => this.#read(outcome));
     }

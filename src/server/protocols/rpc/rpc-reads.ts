@@ -1,6 +1,5 @@
 import { bytesOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
-import { encodeReply as encodeResp } from '../../../api/redis/reply.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
@@ -192,7 +191,7 @@ export class RpcReads {
     if (fault !== null) throw fault;
     if (request === null || !isReadOnly(request)) return encodeReply.redis(id, null);
     const answer = this.#redis.run(view, request);
-    return answer && encodeReply.redis(id, fittingReply(bytesOf(encodeResp(answer.reply, 2))));
+    return answer && encodeReply.redis(id, fittingReply(bytesOf(answer.encoded)));
   }
 
   #versionOf({ past }: Pick<GetRequest, 'past'>, view: ReadView): number | null {

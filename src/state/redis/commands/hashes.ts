@@ -4,7 +4,7 @@ import { KEY, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { Dictionary } from '../dictionary.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
-import { randomEntries, scanDictionary } from './scanning.ts';
+import { flatten, randomEntries, scanDictionary } from './scanning.ts';
 import { collected, floatSum, longDouble, sum } from './strings.ts';
 
 export const hashCommands: readonly Command[] = [
@@ -15,7 +15,7 @@ export const hashCommands: readonly Command[] = [
   ),
   read('hget', 3, KEY, (db, [, key, field]) => hashAt(db, key).get(field) ?? null),
   read('hmget', -3, KEY, hmget),
-  read('hgetall', 2, KEY, (db, [, key]) => map(hashAt(db, key).collect('both').flat())),
+  read('hgetall', 2, KEY, (db, [, key]) => map(flatten(db, hashAt(db, key).collect('both')))),
   read('hkeys', 2, KEY, (db, [, key]) =>
     hashAt(db, key)
       .collect('keys')
@@ -33,7 +33,7 @@ export const hashCommands: readonly Command[] = [
   write('hincrby', 4, KEY, hincrby),
   write('hincrbyfloat', 4, KEY, hincrbyfloat),
   read('hrandfield', -2, KEY, (db, args) => randomEntries(db, args, 'hash')),
-  read('hscan', -3, KEY, (db, args) => scanDictionary(db, args, 'hash', (entries) => entries.flat())),
+  read('hscan', -3, KEY, (db, args) => scanDictionary(db, args, 'hash', (entries) => flatten(db, entries))),
 ];
 
 export const hashAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'hash'));

@@ -102,4 +102,10 @@ export function randomEntries(db: Database, args: Args, type: 'hash' | 'zset'): 
 
 /** RESP3 nests pairs, and RESP2 flattens them. */
 export const pairs = (db: Database, entries: readonly (readonly [Reply, Reply])[]): Reply =>
-  db.resp === 3 ? entries : ((entries as readonly unknown[]).flat() as Reply[]);
+  db.resp === 3 ? entries : flatten(db, entries);
+
+export function flatten<T>(db: Database, entries: readonly (readonly [T, T])[]): T[] {
+  const items: T[] = [];
+  entries.forEach(db.work.pulsing((entry) => items.push(entry[0], entry[1])));
+  return items;
+}

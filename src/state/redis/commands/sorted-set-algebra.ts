@@ -107,7 +107,7 @@ const bySize = (inputs: Query['inputs']): Query['inputs'] =>
 
 function sorted(db: Database, members: Scored[]): Scored[] {
   db.work.charge(costOfSorting(members.length));
-  return members.sort(byScore);
+  return members.sort(db.work.pulsing(byScore));
 }
 
 function union({ inputs, aggregate }: Query, range: HashRange): Scored[] {

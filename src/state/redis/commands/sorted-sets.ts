@@ -58,7 +58,7 @@ export const byScore = ([a, aScore]: Scored, [b, bScore]: Scored): number =>
 const withScore = ([member, score]: Scored): [Reply, Reply] => [member, double(score)];
 
 export const scoredReply = (db: Database, found: readonly Scored[], withScores: boolean): Reply =>
-  withScores ? pairs(db, found.map(withScore)) : found.map(([member]) => member);
+  withScores ? pairs(db, found.map(db.work.pulsing(withScore))) : found.map(([member]) => member);
 
 export function storeSorted(db: Database, key: string, members: Source<number>, event: string): number {
   const collection = db.newCollection('zset');
