@@ -65,7 +65,7 @@ async function open(t: TestContext, mode: TlsMode) {
     stop,
     admission: common.admission,
     usage: () => acceptor.usage?.report(),
-    expire: () => [...timers].forEach((fire) => fire()),
+    expire: () => [...timers].forEach((fire) => timers.delete(fire) && fire()),
     /** Connects, and waits until the server has reserved a slot for the connection. */
     async pending(): Promise<Socket> {
       const before = common.admission.connections;
@@ -116,6 +116,8 @@ bothWays('a silent client becomes a plaintext client, but a stalled handshake is
   const [silent, stalled] = [await server.pending(), await server.pending()];
   stalled.write('\x16');
   assert.equal(await answerOf(client.connect(server.address), 'a'), 'tls a');
+  // The timeout consists of two timers.
+  server.expire();
   server.expire();
   await new Promise((resolve) => stalled.resume().once('close', resolve));
   assert.equal(await answerOf(silent, 'late'), 'plaintext late');
