@@ -57,6 +57,8 @@ export interface KeyChange {
   readonly value: StoredValue | null;
   /** The value before the change, or `null` if the key did not exist. */
   readonly previous: StoredValue | null;
+  /** The milliseconds that the previous value would still live, or 1 if its time has passed. Absent if it had no TTL or lease. */
+  readonly previousTtl?: number;
 }
 
 export interface PutHashResult extends WriteResult {

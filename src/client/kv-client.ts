@@ -87,6 +87,7 @@ const NOTHING = new Uint8Array(0);
 const changeOf = ({ version, type, agoMs, record, previous }: RpcKeyChange): KeyChange => ({
   ...{ version, type, ago: agoMs, value: record && new ValueView(record) },
   previous: previous && new ValueView(previous),
+  ...(previous !== null && previous.ttlMs > 0 && { previousTtl: previous.ttlMs }),
 });
 
 /** The promise-based client, built on a connected `ClientCore`. */

@@ -47,6 +47,8 @@ export const clientFeature = {
   backupTime: 16,
   /** The `no-space` status. */
   noSpace: 32,
+  /** The remaining TTLs of the records that a read takes from the history. */
+  pastTtls: 64,
 } as const;
 
 const allOf = (bits: Readonly<Record<string, number>>): number =>

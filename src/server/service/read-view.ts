@@ -177,6 +177,11 @@ export class ReadView {
     return { ...page, settings: this.#source.machine.settings };
   }
 
+  /** The log time at which a record from the history would end, or 0 for never. */
+  endsAtMs(record: RecordView): number {
+    return this.#source.machine.endsAtMs(record);
+  }
+
   /** The version of the store at a log time; null if that is no longer in the history. */
   versionAt(logTimeMs: number): number | null {
     return this.#source.machine.versionAt(logTimeMs);

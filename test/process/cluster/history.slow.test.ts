@@ -134,6 +134,64 @@ test('a whole prefix can be read at a past version and restored', async () => {
   assert.equal((await run('undo', '--prefix', 'team/')).code, 2);
 });
 
+test('undo keeps expiry times, and brings back an expired key only on request', async () => {
+  const [lease, ended] = [await db.lease({ ttl: 600_000 }), await db.lease({ ttl: 600_000 })];
+  for (const prefix of ['ttl/', 'redis/3/']) await db.put(`${prefix}session`, '1', { ttl: 3_600_000 });
+  await db.put('ttl/leased', '1', { lease });
+  await db.put('ttl/ended', '1', { lease: ended });
+  const to = ['--to', String((await db.put('ttl/lasting', '1')).version)];
+  await ended.revoke();
+  const ttlOf = async (key: string): Promise<number | null | undefined> => (await db.get(key))?.ttl;
+  for (const key of ['ttl/session', 'redis/3/session'])
+    for (const args of [[key], [key, ...to], ['--prefix', key, ...to]]) {
+      const beganMs = performance.now();
+      const leftMs = (await ttlOf(key))!;
+      await db.delete(key);
+      await run('undo', ...args);
+      const ttlMs = (await ttlOf(key))!;
+      assert.ok(
+        ttlMs < 3_600_000 && Math.abs(ttlMs - leftMs) < performance.now() - beganMs + 10_000,
+        `${args.join(' ')}: ${ttlMs}`,
+      );
+    }
+  await db.deletePrefix('ttl/');
+  const { stdout, stderr } = await run('undo', '--prefix', 'ttl/', ...to);
+  assert.match(stdout + stderr, /^OK 3 brought back, .*\nskipped 1 of the keys/);
+  assert.deepEqual([await ttlOf('ttl/lasting'), await ttlOf('ttl/ended')], [null, undefined]);
+  assert.ok(((await ttlOf('ttl/leased')) ?? Infinity) <= 600_000);
+  const refused = await run('undo', 'ttl/ended');
+  assert.deepEqual([refused.code, /--expired-ttl/.test(refused.stderr)], [1, true]);
+  await run('undo', 'ttl/ended', '--expired-ttl', '2h');
+  assert.ok((await ttlOf('ttl/ended'))! > 3_600_000);
+  await run('undo', 'ttl/ended', ...to, '--expired-ttl', 'never');
+  assert.equal(await ttlOf('ttl/ended'), null);
+  await lease.revoke();
+});
+
+test('undo lists what it would change, and can leave newer keys alone', async () => {
+  await db.put('dry/changed', '1');
+  const args = ['--prefix', 'dry/', '--to', String((await db.put('dry/lost\n', '1')).version)];
+  await db.put('dry/changed', '2');
+  await db.delete('dry/lost\n');
+  const { version } = await db.put('dry/new', '1');
+  assert.equal(
+    (await run('undo', ...args, '--dry-run')).stdout,
+    'restore\tdry/changed\nrestore\tdry/lost\\n\ndelete\tdry/new\n2 would be brought back, 1 deleted; nothing was changed\n',
+  );
+  assert.equal(
+    (await run('undo', 'dry/new', '--dry-run', '--json')).stdout,
+    '{"action":"delete","key":"dry/new"}\n',
+  );
+  assert.equal((await run('undo', 'dry/new', '--keep-newer')).code, 1);
+  const { stdout } = await run('undo', ...args, '--keep-newer', '--json');
+  assert.deepEqual(JSON.parse(stdout), { restored: 1, deleted: 0, kept: 2, expired: 0, version });
+  assert.equal((await run('range', 'dry/')).stdout, 'dry/changed\t2\ndry/lost\\n\t1\ndry/new\t1\n');
+  assert.match(
+    (await run('undo', '--prefix', 'bull:', '--to', String(version))).stderr,
+    / redis\/0\/bull:\n/,
+  );
+});
+
 test('long keys and large values written over the etcd API can be restored', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(folder, { recursive: true }));

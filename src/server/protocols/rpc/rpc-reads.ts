@@ -8,7 +8,7 @@ import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-se
 import { blockFault, isReadOnly } from '../redis-block.ts';
 import { RedisReads } from '../redis-reads.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { fittingReply, oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
+import { fittingReply, pastRecordOf, recordOf, versionOf } from './rpc-records.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply, type RpcRangePage } from '../../../api/rpc/rpc-replies.ts';
@@ -220,8 +220,8 @@ export class RpcReads {
       .map(({ version, type, record, previous, stampMs: madeAtMs }) => ({
         ...{ version, type, agoMs: Math.max(0, view.stampMs - madeAtMs) },
         ...{
-          record: record && oldRecordOf(record, this.#host),
-          previous: previous && oldRecordOf(previous, this.#host),
+          record: record && pastRecordOf(record, this.#host, view.stampMs, view),
+          previous: previous && pastRecordOf(previous, this.#host, view.stampMs, view),
         },
       }));
     return encodeReply.history(id, changes);
@@ -244,7 +244,9 @@ export class RpcReads {
         const message = `the values exceed ${rpcLimits.readBytesMax} bytes in total: request fewer keys`;
         throw new KvraftError('TOO_LARGE', message);
       }
-      return at === null ? recordOf(record, this.#host, view.stampMs) : oldRecordOf(record, this.#host);
+      return at === null
+        ? recordOf(record, this.#host, view.stampMs)
+        : pastRecordOf(record, this.#host, view.stampMs, view);
     });
     return encodeReply.get(id, records);
   }
@@ -324,7 +326,7 @@ class RpcRanges {
       const isPartial = !scan.isComplete;
       const records = entries.map(({ key, record }) => ({
         key,
-        ...(at === null ? recordOf(record, this.#host, stampMs, scan) : oldRecordOf(record, this.#host)),
+        ...(at === null ? recordOf : pastRecordOf)(record, this.#host, stampMs, scan),
       }));
       if (next === null) this.close(id);
       else if (reverse) range.end = next;

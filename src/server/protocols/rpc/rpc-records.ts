@@ -33,6 +33,17 @@ export function recordOf(
   return converted(record, endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - stampMs), client);
 }
 
+/** Converts a record from the history, with the TTL that it would have now: 1 ms if that has passed. */
+export const pastRecordOf = (
+  record: RecordView,
+  client: Client,
+  stampMs: number,
+  source: Pick<Scan, 'endsAtMs'>,
+): RpcRecord =>
+  client.canRead(clientFeature.pastTtls)
+    ? recordOf(record, client, stampMs, source)
+    : oldRecordOf(record, client);
+
 const converted = (
   { version, flags, value, collection }: RecordView,
   ttlMs: number,
