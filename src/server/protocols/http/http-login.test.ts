@@ -14,7 +14,7 @@ const app = basic('app', 'pässword');
 /** Starts a server that requires authentication, and returns helpers that send requests as a user. */
 async function open(t: TestContext) {
   const store = new GuardedStore(nodeClock);
-  const running = await start(t, { store });
+  const running = await start(t, { store, connectionsMax: 1_000 });
   const ask = (
     method: string,
     path: string,
