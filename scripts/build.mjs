@@ -49,14 +49,16 @@ function newestBelow(folder) {
   return newest;
 }
 
-/** The development dependencies without which the server, the console and the lab cannot be built. */
+/** The development dependencies without which the server, the commands, the console and the lab cannot be built. */
 const BUILD_TOOLS = [
   'typescript',
   '@types/node',
   'esbuild',
   'rolldown',
+  '@aws-sdk/client-s3',
   '@noble/hashes',
   '@preact/signals',
+  'age-encryption',
   'buffer',
   'node-diff3',
   'preact',

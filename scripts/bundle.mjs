@@ -24,30 +24,44 @@ const ENTRY_POINTS = [
 /** The packages that are part of the server's bundle, with their dependencies. They consist of many small files. */
 const SERVER_PACKAGES = ['commander', 'jsonc-parser', 'pino'];
 
+/** The packages that are part of the command line's bundle. Installed, they would take 30 MB. */
+const COMMAND_PACKAGES = ['@aws-sdk/client-s3', 'age-encryption'];
+
 const options = {
   platform: 'node',
   external: (id) => !id.startsWith('.') && !isAbsolute(id),
   plugins: [spreadPlugin],
 };
 
+/** The options that include these packages and their dependencies in a bundle. */
+const including = (packages) => ({
+  ...options,
+  external: (id, importer = dist) =>
+    importer.startsWith(dist) ? options.external(id) && !packages.includes(id) : isBuiltin(id),
+  // A bundler cannot follow the imports of jsonc-parser's `main` file, or drop the unused parts of the AWS SDK's.
+  resolve: { mainFields: ['module', 'main'] },
+});
+
 rmSync(dir, { recursive: true, force: true });
 
 // Code splitting keeps a command from loading code that it does not need.
-await build({
-  ...options,
+const commands = await build({
+  ...including(COMMAND_PACKAGES),
   input: ENTRY_POINTS.map((file) => join(dist, file)),
-  output: { dir, format: 'esm', chunkFileNames: 'chunk-[name]-[hash].js', comments: false },
+  output: {
+    dir,
+    format: 'esm',
+    chunkFileNames: 'chunk-[name]-[hash].js',
+    comments: false,
+    paths: (id) => (isBuiltin(id) && !id.startsWith('node:') ? `node:${id}` : id),
+  },
 });
 
 // All code that every server needs is one CommonJS file. It loads faster than a graph of ES modules, and V8 can
 // fold its constants and functions into optimized code, which it does not do for exported or `var` bindings.
 const { output } = await build({
-  ...options,
+  ...including(SERVER_PACKAGES),
   input: { 'server-main': join(dist, 'cli', 'server-main.js') },
-  external: (id, importer = dist) =>
-    importer.startsWith(dist) ? options.external(id) && !SERVER_PACKAGES.includes(id) : isBuiltin(id),
-  // The `main` file of jsonc-parser is a UMD module, whose imports a bundler cannot follow.
-  resolve: { mainFields: ['module', 'main'] },
   output: {
     dir,
     format: 'cjs',
@@ -64,7 +78,7 @@ const { output } = await build({
     paths: { 'msgpackr/pack': 'msgpackr/index-no-eval' },
   },
 });
-const inputs = output.flatMap(({ moduleIds }) => moduleIds);
+const inputs = [...commands.output, ...output].flatMap(({ moduleIds }) => moduleIds);
 const licenses = licensesOf(inputs.map((file) => relative(root, file).replaceAll(sep, '/')));
 writeFileSync(join(dir, 'LICENSES.txt'), licenses);
 precompile(join(dir, 'server-core.cjs'));

@@ -12,9 +12,18 @@ export function licensesOf(inputs) {
   return [...new Set(packages.map((path) => resolve(root, path)))]
     .map((directory) => {
       const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
-      const file = readdirSync(directory).find((entry) => /^licen[cs]e/i.test(entry));
-      if (file === undefined) throw new Error(`${name} has no license file`);
-      return `${name} ${version} (${license})\n\n${readFileSync(join(directory, file), 'utf8').trim()}\n`;
+      // Some packages of the AWS SDK omit the license file that the others have.
+      const isOfSdk = name.startsWith('@aws-sdk/') && license === 'Apache-2.0';
+      const text =
+        licenseIn(directory) ??
+        (isOfSdk ? licenseIn(join(root, 'node_modules', '@aws-sdk', 'client-s3')) : null);
+      if (text === null) throw new Error(`${name} has no license file`);
+      return `${name} ${version} (${license})\n\n${text}\n`;
     })
     .join(`\n${'='.repeat(80)}\n\n`);
+}
+
+function licenseIn(directory) {
+  const file = readdirSync(directory).find((entry) => /^licen[cs]e/i.test(entry));
+  return file === undefined ? null : readFileSync(join(directory, file), 'utf8').trim();
 }
