@@ -17,6 +17,7 @@ const VARIABLES: Readonly<Record<string, Clean>> = {
   KVRAFT_CA: commandPath,
   KVRAFT_CERT: commandPath,
   KVRAFT_KEY: commandPath,
+  KVRAFT_S3_PATH_STYLE: trimWord,
   KVRAFT_SERVERS: trimWord,
   KVRAFT_ID: trimWord,
   KVRAFT_TIMEOUT: trimWord,
