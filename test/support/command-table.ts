@@ -109,6 +109,8 @@ export const invocations: readonly Invocation[] = [
   peer('remove', '1'),
   on('http')('probe', '0'),
 
+  local('backup', '--list {volume}'),
+  local('backup', '--verify {volume}/backup'),
   local('check-store', '{volume}/server-1'),
   local('wal dump', '{volume}/server-1'),
   local('init', '--config {volume}/config.json'),

@@ -1,10 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { statSync } from 'node:fs';
-import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../../base/errors.ts';
-import { timerDelay } from '../../base/node-clock.ts';
 import { addressText } from '../../client/address.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
 import type { Client, ClusterServer } from '../../client/index.ts';
@@ -14,16 +10,30 @@ import { programVersion } from '../../server/program-version.ts';
 import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';
 import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
-import { connectTo } from '../client/one-shot-session.ts';
+import { connectBy, connectTo } from '../client/one-shot-session.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { reportNotice } from '../errors.ts';
+import { exitCodeOf, exitCodes } from '../exit-codes.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
 import { durationOption } from '../options.ts';
+import { tableOf } from '../table.ts';
+import { backupsIn } from './catalog.ts';
+import {
+  identityOption,
+  loadRecipients,
+  recipientOption,
+  recipientsFileOption,
+  type Encrypt,
+  type RecipientOptions,
+} from './encryption.ts';
 import { promised } from './promised.ts';
-import { backupName, backupsIn, removeSurplus, timeOf } from './schedule.ts';
-import { targetOf, type BackupTarget } from './target.ts';
+import { keepBackingUp } from './schedule.ts';
+import { withSource } from './source.ts';
+import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
+import { StorageError, type Chunks } from './storage/storage.ts';
+import { storageTarget, targetOf, type BackupTarget } from './target.ts';
 import { bytesText, describeBackup, verifyBackup } from './verify.ts';
 
 /** The timeout for each response. It is long because the server flushes its memory to disk before the first one. */
@@ -32,10 +42,12 @@ const STEP_MS_MAX = 60_000;
 /** A short timeout, so that an unreachable server is skipped quickly. */
 const CONNECT_MS_MAX = 2_000;
 
-/** A failed backup is retried after this delay, or at the next scheduled time if that is sooner. */
-const AGAIN_MS = 60_000;
+/** A backup with this much data before its first key is not empty: the pages of a collection precede its key. */
+const LOOKAHEAD_BYTES_MAX = 16 * 1024 * 1024;
 
-interface BackupOptions {
+interface BackupOptions extends RecipientOptions {
+  readonly identity?: readonly string[];
+  readonly list?: true;
   readonly verify?: true;
   readonly every?: number;
   readonly keep?: number;
@@ -55,7 +67,13 @@ export function registerBackup(program: Command, session: ClientSession): void {
     )
     .summary('back up the cluster')
     .description('write a consistent backup of the whole cluster to one file')
-    .argument('<file>', 'output file, or - for standard output; with --every, a directory')
+    .argument('<file>', 'file, directory or s3://bucket/path, or - for standard output')
+    .addOption(
+      new Option('--list', 'list the backups in a directory or under s3://bucket/path').conflicts([
+        'verify',
+        'every',
+      ]),
+    )
     .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')
     .addOption(
       durationOption('--every <duration>', 'keep running and take a backup at this interval, such as 1h'),
@@ -66,44 +84,81 @@ export function registerBackup(program: Command, session: ClientSession): void {
       'with --every: also keep the last backup of each day for this many days',
       parseCount,
     )
+    .addOption(recipientOption())
+    .addOption(recipientsFileOption())
+    .addOption(identityOption())
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption())
     .addHelpText(
       'after',
-      '\nUse kvraft restore to restore a backup, or kvraft export to write a text file\nthat other programs can read.',
+      '\nUse kvraft restore to restore a backup, or kvraft export to write a text file\nthat other programs can read.' +
+        '\n\nS3 is configured with the usual variables, such as AWS_ACCESS_KEY_ID,\nAWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION and AWS_ENDPOINT_URL.',
     )
-    .action((file: string, options: BackupOptions, command: Command) => {
+    .action(async (file: string, options: BackupOptions, command: Command) => {
       checkOptions(file, options);
       if (options.verify) return verify(file, options);
+      if (options.list) return list(file, options);
+      if (command.getOptionValueSource('identity') === 'cli')
+        throw new KvraftError(
+          'INVALID_ARGUMENT',
+          '--identity requires --verify; to encrypt, use --recipient',
+        );
+      const encrypt = await loadRecipients(options);
       const action: ClientAction = async (client, signal) => {
-        const run = { session, client, command, signal, options };
+        const run = { session, client, command, signal, options, encrypt };
         if (options.every === undefined) await takeOnce(file, run);
         else await serve(file, options.every, run);
       };
-      return session.run(command, action, { waitsForCluster: options.every !== undefined });
+      // The schedule may start while the cluster is down, or before its users are restored.
+      const isService = options.every !== undefined;
+      return session.run(command, action, { waitsForCluster: isService, isLoginOptional: isService });
     });
 }
 
 function checkOptions(file: string, { verify, every, keep, keepDays, json }: BackupOptions): void {
+  const isS3 = parseS3Url(file) !== null;
   const fault =
     every === undefined && (keep ?? keepDays) !== undefined
       ? '--keep and --keep-days require --every'
-      : every !== undefined && (verify || !statSync(file, { throwIfNoEntry: false })?.isDirectory())
-        ? `--every requires ${file} to be an existing directory, and cannot be used with --verify`
+      : every !== undefined && (verify || !(isS3 || isDirectory(file)))
+        ? `--every requires ${file} to be an existing directory or s3://bucket/path, and cannot be used with --verify`
         : json && file === '-' && !verify
           ? '--json and the backup cannot both go to standard output'
           : null;
   if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
 }
 
-async function verify(file: string, { json, quiet }: BackupOptions): Promise<void> {
-  const found = await verifyBackup(file);
-  if (json) console.log(JSON.stringify({ ...found.head, ...found.totals, fileBytes: found.fileBytes }));
+async function verify(file: string, { json, quiet, identity }: BackupOptions): Promise<void> {
+  const found = await withSource(file, { identity }, verifyBackup);
+  if (json)
+    console.log(
+      JSON.stringify({ ...found.head, ...found.totals, fileBytes: found.fileBytes, location: found.name }),
+    );
   else if (!quiet) console.log(describeBackup(found));
 }
 
+async function list(directory: string, { json, quiet }: BackupOptions): Promise<void> {
+  const storage = await openStorage(directory, new AbortController().signal);
+  const backups = (await backupsIn(storage)).map(({ name, takenAtMs, bytes, isEmpty }) => ({
+    location: storage.prefix + name,
+    takenAt: new Date(takenAtMs).toISOString(),
+    fileBytes: bytes,
+    empty: isEmpty,
+  }));
+  if (json) console.log(JSON.stringify({ backups }));
+  else if (backups.length > 0) {
+    const rows = backups.map(({ takenAt, fileBytes, location }) => [
+      `${takenAt.slice(0, 19)}Z`,
+      bytesText(fileBytes),
+      location,
+    ]);
+    console.log(tableOf([['TAKEN', 'SIZE', 'LOCATION'], ...rows], (column) => column === 1).trimEnd());
+  } else if (!quiet) console.error(`no backups in ${directory}`);
+}
+
 interface Run {
+  readonly encrypt: Encrypt | null;
   readonly session: ClientSession;
   readonly client: Client;
   readonly command: Command;
@@ -115,42 +170,71 @@ async function takeOnce(file: string, run: Run): Promise<void> {
   const { quiet, json } = run.options;
   const progress = quiet || json ? noProgress : createProgress('backing up', 'keys');
   try {
-    const taken = await take(file, run, progress);
+    const target = await targetOf(file, run.encrypt, run.session, run.signal);
+    const taken = await take(target, run, progress);
     progress.end();
-    if (json) console.log(JSON.stringify({ ...taken.head, ...taken.totals }));
-    else if (!quiet) console.error(summary(file, taken));
+    if (json) console.log(JSON.stringify({ ...taken.head, ...taken.totals, location: taken.location }));
+    else if (!quiet) console.error(summary(taken));
   } finally {
     progress.end();
   }
 }
 
-const serve = (directory: string, everyMs: number, run: Run): Promise<void> =>
-  keepBackingUp(directory, {
-    everyMs,
-    keep: run.options.keep ?? KEEP,
-    keepDays: run.options.keepDays ?? 0,
-    signal: run.signal,
-    take: async (file) => summary(file, await take(file, run, noProgress)),
+async function serve(directory: string, everyMs: number, run: Run): Promise<void> {
+  const { command, signal, options } = run;
+  let members: readonly ClusterServer[] = [];
+  const learnMembers = async (client: Client): Promise<void> => {
+    members = (await client.status({ signal })).servers;
+  };
+  // Fail at once if the cluster requires other credentials. The schedule retries after all other errors.
+  await learnMembers(run.client).catch((error: unknown) => {
+    if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') throw error;
   });
+  let { clusterId } = run.client;
+  // A client is bound to one cluster id, and a restored cluster has a new one, so each backup connects again.
+  const reconnect = (): Promise<Client> =>
+    connectBy(command, signal).catch(async (error: unknown) => {
+      if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
+      // The configured servers may be down or replaced while the rest of the cluster works.
+      for (const server of members) {
+        const client = await connectTo(server, command, {
+          clusterId,
+          connectTimeout: CONNECT_MS_MAX,
+          signal,
+        }).catch(() => null);
+        if (client !== null) return client;
+      }
+      throw error;
+    });
+  await run.client.close();
+  const storage = await openStorage(directory, signal);
+  const target = storageTarget({ storage, name: null }, run.encrypt);
+  await keepBackingUp(storage, {
+    everyMs,
+    keep: options.keep ?? KEEP,
+    keepDays: options.keepDays ?? 0,
+    signal,
+    async take() {
+      await using client = await reconnect();
+      await learnMembers(client);
+      clusterId = client.clusterId;
+      const taken = await take(target, { ...run, client }, noProgress);
+      console.error(summary(taken));
+      return taken.location;
+    },
+  });
+}
 
-/** Takes one backup, and discards the partial output on failure. */
-async function take(file: string, run: Run, progress: Progress): Promise<TakenBackup> {
-  const { session, client, command, signal, options } = run;
+async function take(target: BackupTarget, run: Run, progress: Progress): Promise<TakenBackup> {
+  const { client, command, signal, options } = run;
   const stale = options.stale === true;
-  const target = targetOf(file, session);
   const onProgress = (keys: number, total: number): void => progress.update(keys, total);
-  try {
-    const by = (server: Client): Promise<TakenBackup> =>
-      takeBackup(server, target, { stale, signal, onProgress });
-    const servers = stale ? [] : await followersOf(client, signal);
-    const taken = await atSomeServer(servers, by, { client, command, signal, target });
-    await target.finish();
-    if (!stale) await recordBackup(client, command, signal, taken);
-    return taken;
-  } catch (error) {
-    await target.discard();
-    throw error;
-  }
+  const by = (server: Client): Promise<TakenBackup> =>
+    takeBackup(server, target, { stale, signal, onProgress });
+  const servers = stale ? [] : await followersOf(client, signal);
+  const taken = await atSomeServer(servers, by, { client, command, signal, target });
+  if (!stale) await recordBackup(client, command, signal, taken);
+  return taken;
 }
 
 /** Records the backup time, which the servers export as a metric. A failure here does not affect the backup. */
@@ -175,11 +259,12 @@ async function recordBackup(
   }
 }
 
-const summary = (file: string, { totals }: TakenBackup): string =>
-  `backed up ${counted(totals.keys, 'key')} (${bytesText(totals.bytes)})${file === '-' ? '' : ` to ${file}`}`;
+const summary = ({ location, totals }: TakenBackup): string =>
+  `backed up ${counted(totals.keys, 'key')} (${bytesText(totals.bytes)})${location === '-' ? '' : ` to ${location}`}`;
 
 /** A completed backup. */
 interface TakenBackup {
+  readonly location: string;
   readonly head: BackupHead;
   readonly totals: BackupTotals;
 }
@@ -192,7 +277,7 @@ interface TakeOptions {
   readonly onProgress: (keys: number, total: number) => void;
 }
 
-/** Writes a snapshot of one server's data to the target. The caller begins and finishes the target. */
+/** Writes a snapshot of one server's data to the target. */
 async function takeBackup(
   client: Client,
   target: BackupTarget,
@@ -200,7 +285,8 @@ async function takeBackup(
 ): Promise<TakenBackup> {
   const { core, clock } = KvClient.partsOf(client);
   const reader = new BackupReader(core, clock, STEP_MS_MAX);
-  const writer = new BackupWriter((bytes) => target.write(bytes));
+  const output: Uint8Array[] = [];
+  const writer = new BackupWriter(async (bytes) => void output.push(bytes));
   const takenAt = new Date().toISOString();
   try {
     const { version, keys, logTimeMs, wallTimeMs } = await promised<RpcBackup>(signal, (done) =>
@@ -216,13 +302,25 @@ async function takeBackup(
       program: programVersion,
     };
     await writer.begin(head);
-    for (;;) {
+    let isComplete = false;
+    const readBlock = async (): Promise<void> => {
       const block = await promised<Uint8Array | null>(signal, (done) => reader.next(done));
-      if (block === null) break;
-      await writer.add(block);
-      onProgress(writer.totals.keys, Math.max(keys, writer.totals.keys));
+      isComplete = block === null;
+      await (block === null ? writer.finish() : writer.add(block));
+    };
+    async function* chunks(): Chunks {
+      for (;;) {
+        yield* output.splice(0);
+        onProgress(writer.totals.keys, Math.max(keys, writer.totals.keys));
+        if (isComplete) return;
+        await readBlock();
+      }
     }
-    return { head, totals: await writer.finish() };
+    // The name of a backup says whether it is empty, and the server's count of keys is only an estimate.
+    while (!isComplete && writer.totals.keys === 0 && writer.totals.bytes < LOOKAHEAD_BYTES_MAX)
+      await readBlock();
+    const location = await target.write(chunks(), { takenAtMs: Date.parse(takenAt), isEmpty: isComplete });
+    return { location, head, totals: writer.totals };
   } finally {
     reader.close();
   }
@@ -260,7 +358,6 @@ async function atSomeServer<T>(
       continue;
     }
     try {
-      await target.begin();
       return await take(other);
     } catch (error) {
       if (!canRetry(error, target)) throw error;
@@ -273,7 +370,6 @@ async function atSomeServer<T>(
       await other.close();
     }
   }
-  await target.begin();
   return take(client);
 }
 
@@ -282,41 +378,7 @@ const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
 /** True if the failure is specific to this server and the target can be restarted. */
 const canRetry = (error: unknown, target: BackupTarget): boolean =>
-  target.mayBegin && error instanceof KvraftError && !FINAL.includes(error.code);
-
-interface ServiceOptions {
-  readonly everyMs: number;
-  readonly keep: number;
-  readonly keepDays: number;
-  readonly signal: AbortSignal;
-  /** Takes a backup and returns a one-line summary. */
-  readonly take: (file: string) => Promise<string>;
-}
-
-/**
- * Writes a backup to the directory at every interval until interrupted. The schedule continues from the
- * newest existing backup, so a restart does not trigger an extra one.
- */
-async function keepBackingUp(directory: string, options: ServiceOptions): Promise<void> {
-  const { everyMs, keep, keepDays, signal, take } = options;
-  const last = (await backupsIn(directory)).at(-1);
-  let dueMs = last === undefined ? 0 : (timeOf(last) ?? 0) + everyMs;
-  while (!signal.aborted) {
-    const startMs = Date.now();
-    if (startMs < dueMs) {
-      await sleep(timerDelay(dueMs - startMs), undefined, { signal }).catch(() => undefined);
-      continue;
-    }
-    try {
-      console.error(await take(join(directory, backupName(startMs))));
-      dueMs = startMs + everyMs;
-      await removeSurplus(directory, keep, keepDays);
-    } catch (error) {
-      if (signal.aborted) return;
-      dueMs = Math.min(startMs + everyMs, Date.now() + AGAIN_MS);
-      console.error(
-        `kvraft: backup failed, retrying at ${new Date(dueMs).toISOString()}: ${messageOf(error)}`,
-      );
-    }
-  }
-}
+  target.canRestart &&
+  error instanceof KvraftError &&
+  !(error instanceof StorageError) &&
+  !FINAL.includes(error.code);

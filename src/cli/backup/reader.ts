@@ -42,7 +42,7 @@ export class BackupFile {
   }
 
   /** `name` identifies the file in error messages. */
-  static async open(chunks: AsyncIterable<Buffer>, name: string): Promise<BackupFile> {
+  static async open(chunks: AsyncIterable<Uint8Array>, name: string): Promise<BackupFile> {
     const source = new ByteSource(chunks);
     await checkMagic(source, name);
     const { kind, content } = await readBlock(source, name, 0);
@@ -145,12 +145,12 @@ const cut = (name: string, end: number): KvraftError =>
 
 /** Reads exact byte counts from a stream of chunks. */
 class ByteSource {
-  readonly #chunks: AsyncIterator<Buffer>;
+  readonly #chunks: AsyncIterator<Uint8Array>;
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
   #offset = 0;
 
-  constructor(chunks: AsyncIterable<Buffer>) {
+  constructor(chunks: AsyncIterable<Uint8Array>) {
     this.#chunks = chunks[Symbol.asyncIterator]();
   }
 
@@ -174,7 +174,7 @@ class ByteSource {
     while (this.#waitingBytes < length) {
       const step = await this.#chunks.next();
       if (step.done === true) return null;
-      this.#waiting.push(step.value);
+      this.#waiting.push(Buffer.from(step.value.buffer, step.value.byteOffset, step.value.length));
       this.#waitingBytes += step.value.length;
     }
     const all = this.#waiting.length === 1 ? this.#waiting[0] : Buffer.concat(this.#waiting);

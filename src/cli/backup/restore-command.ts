@@ -11,13 +11,14 @@ import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../../api/rpc/rpc-requests.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
-import { withSourceFile } from '../client/source-file.ts';
 import { counted } from '../counted.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
+import { identityOption } from './encryption.ts';
 import { promised } from './promised.ts';
 import type { BackupFile } from './reader.ts';
 import { compare, existingChoices, restorePrefix, type Comparison, type Existing } from './restore-prefix.ts';
-import { ageText, openBackup, verifyBackup, type VerifiedBackup } from './verify.ts';
+import { withSource, type BackupSource } from './source.ts';
+import { ageText, verifyBackup, type VerifiedBackup } from './verify.ts';
 
 const ASK_MS_MAX = 60_000;
 
@@ -32,6 +33,7 @@ const ATTEMPT_MAX = 2 ** 48 - 1;
 interface RestoreOptions {
   readonly prefix?: string;
   readonly existing?: Existing;
+  readonly identity?: readonly string[];
   readonly discard?: true;
   readonly quiet?: true;
 }
@@ -40,7 +42,7 @@ interface RestoreOptions {
 interface Restoring {
   readonly client: Client;
   readonly signal: AbortSignal;
-  readonly path: string;
+  readonly source: BackupSource;
   readonly backup: VerifiedBackup;
   readonly progress: Progress;
 }
@@ -50,7 +52,10 @@ export function registerRestore(program: Command, session: ClientSession): void 
     .addOptions(withExitCodes(program.command('restore'), { ...clientExitCodes, 3: 'the backup is damaged' }))
     .summary('restore a backup')
     .description('restore a backup into an empty cluster, or restore the keys with one prefix')
-    .argument('[file]', 'file written by kvraft backup, or - for standard input')
+    .argument(
+      '[file]',
+      'backup file or s3://bucket/path, a directory for its newest backup, or - for standard input',
+    )
     .option(
       '--prefix <prefix>',
       'restore only keys with this prefix ("" for all); the cluster need not be empty',
@@ -61,6 +66,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
         'with --prefix: whether to keep or replace values that differ from the backup',
       ).choices(existingChoices),
     )
+    .addOption(identityOption())
     .option('--discard', 'abandon an interrupted restore and delete its data')
     .option('-q, --quiet', 'print only errors and warnings')
     .addHelpText(
@@ -74,10 +80,12 @@ export function registerRestore(program: Command, session: ClientSession): void 
         if (file === undefined) return discard(client, signal);
         const progress = options.quiet ? noProgress : createProgress('restoring', 'keys');
         try {
-          const summary = await withSourceFile(file, signal, async ({ path, name }) => {
+          const reading = { identity: options.identity, signal, isRepeatable: true };
+          const summary = await withSource(file, reading, async (source) => {
+            if (source.isSelected && !options.quiet) console.error(`restoring ${source.name}`);
             // Verify the whole file first, so that nothing is restored from a damaged backup.
-            const backup = { ...(await verifyBackup(path)), name };
-            const restoring = { client, signal, path, backup, progress };
+            const backup = await verifyBackup(source);
+            const restoring = { client, signal, source, backup, progress };
             return options.prefix === undefined
               ? restoreWhole(restoring)
               : restoreSome(restoring, options.prefix, options.existing);
@@ -116,11 +124,11 @@ async function warnOfLostProtection(
 }
 
 async function restoreWhole(restoring: Restoring): Promise<string> {
-  const { client, signal, path, backup, progress } = restoring;
+  const { client, signal, source, backup, progress } = restoring;
   const { keys: total } = backup.totals;
   const onProgress = (keys: number): void => progress.update(keys, total);
   try {
-    const { version, firstBlock } = await restoreAll(client, await openBackup(path), { signal, onProgress });
+    const { version, firstBlock } = await restoreAll(client, await source.open(), { signal, onProgress });
     await warnOfLostProtection(restoring, true);
     const went = firstBlock === 0 ? '' : ', resuming an interrupted restore';
     return `restored ${counted(total, 'key')} as of ${ageOf(backup)} ago${went}; new versions are above ${version}`;
@@ -150,8 +158,8 @@ async function restoreSome(
   prefix: string,
   existing: Existing | undefined,
 ): Promise<string> {
-  const { client, signal, path, backup, progress } = restoring;
-  const found = await compare(client, await openBackup(path), prefix, signal);
+  const { client, signal, source, backup, progress } = restoring;
+  const found = await compare(client, await source.open(), prefix, signal);
   if (found.missing + found.same + found.changed === 0)
     throw new KvraftError(
       'NOT_FOUND',
@@ -167,7 +175,7 @@ async function restoreSome(
     progress.update(keys, total);
   };
   try {
-    const file = await openBackup(path);
+    const file = await source.open();
     written = await restorePrefix(client, file, prefix, existing ?? 'keep', { signal, onProgress });
   } catch (error) {
     throw partialRestoreError(error, written, total);

@@ -1,95 +1,46 @@
-import { appendFile, open, rename, rm, type FileHandle } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { isSpecial, partialName } from '../client/export-file.ts';
+import { writeFile } from 'node:fs/promises';
+import { isSpecial } from '../client/export-file.ts';
 import type { ClientSession } from '../client/session.ts';
+import { backupName } from './catalog.ts';
+import type { Encrypt } from './encryption.ts';
+import { openLocation, parseS3Url, type Location } from './storage/location.ts';
+import type { Chunks } from './storage/storage.ts';
 
 /** The destination of a backup. */
 export interface BackupTarget {
   /** True if a new attempt can replace a failed one. */
-  readonly mayBegin: boolean;
-  /** Starts an attempt and discards any earlier output. */
-  begin(): Promise<void>;
-  write(bytes: Uint8Array): Promise<void>;
-  /** Completes the backup. */
-  finish(): Promise<void>;
-  /** Removes an incomplete backup if possible. Never rejects: the caller reports why the backup failed. */
-  discard(): Promise<void>;
+  readonly canRestart: boolean;
+  /** Writes a whole backup, and returns its path or URL. */
+  write(chunks: Chunks, backup: { readonly takenAtMs: number; readonly isEmpty: boolean }): Promise<string>;
 }
 
-/**
- * A file target writes to `<file>.partial` and renames it once it is complete and synced. Pipes are written directly.
- */
-export function targetOf(file: string, session: ClientSession): BackupTarget {
-  if (file === '-') return new StreamTarget((bytes) => session.write(bytes));
-  if (!isSpecial(file)) return new FileTarget(file);
-  return new StreamTarget((bytes) => appendFile(file, bytes));
+export async function targetOf(
+  location: string,
+  encrypt: Encrypt | null,
+  session: ClientSession,
+  signal: AbortSignal,
+): Promise<BackupTarget> {
+  const isPipe = location === '-' || (parseS3Url(location) === null && isSpecial(location));
+  if (!isPipe) return storageTarget(await openLocation(location, signal), encrypt);
+  const target = {
+    canRestart: true,
+    async write(plain: Chunks) {
+      target.canRestart = false;
+      const chunks = encrypt?.(plain) ?? plain;
+      if (location === '-') for await (const chunk of chunks) await session.write(chunk);
+      else await writeFile(location, chunks, { flag: 'a' });
+      return location;
+    },
+  };
+  return target;
 }
 
-/** A target whose output cannot be discarded once it is written. */
-class StreamTarget implements BackupTarget {
-  readonly #write: (bytes: Uint8Array) => Promise<void>;
-  mayBegin = true;
-
-  constructor(write: (bytes: Uint8Array) => Promise<void>) {
-    this.#write = write;
-  }
-
-  write(bytes: Uint8Array): Promise<void> {
-    this.mayBegin = false;
-    return this.#write(bytes);
-  }
-
-  begin(): Promise<void> {
-    return Promise.resolve();
-  }
-
-  finish(): Promise<void> {
-    return Promise.resolve();
-  }
-
-  discard(): Promise<void> {
-    return Promise.resolve();
-  }
-}
-
-class FileTarget implements BackupTarget {
-  readonly mayBegin = true;
-  readonly #file: string;
-  readonly #partial: string;
-  #handle: FileHandle | null = null;
-
-  constructor(file: string) {
-    this.#file = file;
-    this.#partial = partialName(file);
-  }
-
-  async begin(): Promise<void> {
-    await this.#removePartial();
-    this.#handle = await open(this.#partial, 'wx', PRIVATE_FILE);
-  }
-
-  async write(bytes: Uint8Array): Promise<void> {
-    await this.#handle?.appendFile(bytes);
-  }
-
-  async finish(): Promise<void> {
-    await this.#handle?.sync();
-    await this.#handle?.close();
-    this.#handle = null;
-    await rename(this.#partial, this.#file);
-    nodeVfs.syncDirectory(dirname(this.#file));
-  }
-
-  discard(): Promise<void> {
-    return this.#removePartial().catch(() => undefined);
-  }
-
-  async #removePartial(): Promise<void> {
-    // Ignore errors from closing the file, because its content is being discarded.
-    await this.#handle?.close().catch(() => undefined);
-    this.#handle = null;
-    await rm(this.#partial, { force: true });
-  }
-}
+/** In a directory, each backup gets a generated name. */
+export const storageTarget = ({ storage, name }: Location, encrypt: Encrypt | null): BackupTarget => ({
+  canRestart: true,
+  async write(chunks, { takenAtMs, isEmpty }) {
+    const object = name ?? backupName(takenAtMs, { isEmpty, isEncrypted: encrypt !== null });
+    await storage.write(object, encrypt?.(chunks) ?? chunks);
+    return storage.prefix + object;
+  },
+});

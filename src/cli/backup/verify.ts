@@ -1,13 +1,10 @@
-import { createReadStream } from 'node:fs';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { SETTINGS_KEY, type AccessSettings } from '../../state/access/access.ts';
 import { isSavedAccess } from '../../state/access/saved-access.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { counted } from '../counted.ts';
 import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
-import { BackupFile } from './reader.ts';
-
-const CHUNK_BYTES = 1024 * 1024;
+import type { BackupSource } from './source.ts';
 
 /** A summary of a backup that passed verification. */
 export interface VerifiedBackup {
@@ -20,16 +17,9 @@ export interface VerifiedBackup {
   readonly userNames: readonly string[];
 }
 
-/** Opens a backup file, or standard input for `-`. */
-export function openBackup(file: string): Promise<BackupFile> {
-  const chunks: AsyncIterable<Buffer> =
-    file === '-' ? process.stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
-  return BackupFile.open(chunks, file === '-' ? 'standard input' : file);
-}
-
 /** Reads the whole backup and throws if it is invalid. */
-export async function verifyBackup(file: string): Promise<VerifiedBackup> {
-  const backup = await openBackup(file);
+export async function verifyBackup(source: BackupSource): Promise<VerifiedBackup> {
+  const backup = await source.open();
   const blocks = backup.blocks();
   let requiresLogin = false;
   const userNames: string[] = [];
@@ -41,7 +31,7 @@ export async function verifyBackup(file: string): Promise<VerifiedBackup> {
         requiresLogin = (JSON.parse(Buffer.from(value).toString()) as AccessSettings).on;
     }
   }
-  const name = file === '-' ? 'standard input' : file;
+  const { name } = source;
   return { name, head: backup.head, totals: step.value, fileBytes: backup.offset, requiresLogin, userNames };
 }
 

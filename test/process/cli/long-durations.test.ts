@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { parsers } from 'prettier/plugins/typescript';
 import { childrenOf, type Node } from '../../released/interfaces/declaration-files.ts';
-import { Program } from '../../support/command.ts';
+import { kvraft, Program } from '../../support/command.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
 
@@ -18,6 +18,7 @@ test('monthly backups take one backup and keep the earlier ones', async (context
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
   await cluster.leader();
+  await kvraft('put', 'k', 'v', '--config', cluster.configFile);
   const args = [
     'backup',
     '--config',

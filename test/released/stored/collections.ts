@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { Client } from 'kvraft';
+import { withSource } from '#dist/cli/backup/source.js';
 import { verifyBackup } from '#dist/cli/backup/verify.js';
 import { kvraft } from '../../support/command.ts';
 import { base64 } from '../interfaces/etcd.ts';
@@ -135,7 +136,7 @@ export async function checkCopies(
 
 /** Sets the wall clock of this process, and so of its servers, back to the time of a backup, until the test ends. */
 async function setClockToBackup(t: TestContext, file: string): Promise<void> {
-  const { head } = await verifyBackup(file);
+  const { head } = await withSource(file, {}, verifyBackup);
   const now = Date.now.bind(Date);
   const ageMs = now() - Date.parse(head.takenAt);
   t.mock.method(Date, 'now', () => now() - ageMs);

@@ -1,0 +1,68 @@
+import { KvraftError } from '../../base/errors.ts';
+import { withSourceFile } from '../client/source-file.ts';
+import { backupsIn } from './catalog.ts';
+import { decrypted, loadIdentities } from './encryption.ts';
+import { BackupFile } from './reader.ts';
+import { isDirectory, openLocation, parseS3Url } from './storage/location.ts';
+import type { Chunks, Storage } from './storage/storage.ts';
+
+/** A backup to read. */
+export interface BackupSource {
+  /** Its path or URL, for messages. */
+  readonly name: string;
+  /** Whether it was selected as the newest backup of a directory. */
+  readonly isSelected: boolean;
+  /** Reads it from the start. Throws if another backup has replaced it since the first call. */
+  open(): Promise<BackupFile>;
+}
+
+interface SourceOptions {
+  readonly identity?: readonly string[] | undefined;
+  readonly signal?: AbortSignal;
+  /** Copies a pipe to a temporary file, still encrypted, so that it can be opened more than once. */
+  readonly isRepeatable?: boolean;
+}
+
+/** Calls `use` with a file, an object, the newest backup of a directory, or standard input for `-`. */
+export async function withSource<T>(
+  location: string,
+  options: SourceOptions,
+  use: (source: BackupSource) => Promise<T>,
+): Promise<T> {
+  const decrypter = await loadIdentities(options.identity);
+  const finished = new AbortController();
+  const signal = AbortSignal.any([finished.signal, ...(options.signal ? [options.signal] : [])]);
+  const useStream = (name: string, read: () => Chunks, isSelected = false): Promise<T> => {
+    let id: string | undefined;
+    const open = async (): Promise<BackupFile> => {
+      const file = await BackupFile.open(decrypted(read(), name, decrypter), name);
+      id ??= file.head.id;
+      if (file.head.id === id) return file;
+      throw new KvraftError('INVALID_ARGUMENT', `${name} was replaced after it was verified`);
+    };
+    return use({ name, isSelected, open });
+  };
+  const useStored = async (path: string, label?: string): Promise<T> => {
+    const { storage, name } = await openLocation(path, signal);
+    const object = name ?? (await newestIn(storage));
+    return useStream(label ?? storage.prefix + object, () => storage.read(object), name === null);
+  };
+  try {
+    if (options.isRepeatable && parseS3Url(location) === null && !isDirectory(location))
+      return await withSourceFile(location, signal, ({ path, name }) => useStored(path, name));
+    return await (location === '-' ? useStream('standard input', () => process.stdin) : useStored(location));
+  } finally {
+    // An unfinished download would keep the process alive.
+    finished.abort();
+  }
+}
+
+/** Ignores names that users chose, because a copy of an old backup has a new modification time. */
+async function newestIn(storage: Storage): Promise<string> {
+  const newest = (await backupsIn(storage)).findLast(({ isGenerated, isEmpty }) => isGenerated && !isEmpty);
+  if (newest !== undefined) return newest.name;
+  throw new KvraftError(
+    'NOT_FOUND',
+    `${storage.prefix || '.'} has no scheduled backup that contains keys: specify one of those that kvraft backup --list shows`,
+  );
+}
