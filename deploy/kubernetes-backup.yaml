@@ -52,7 +52,7 @@ spec:
             - --every=1h
             - --keep=48
             - --keep-days=30
-            - /backups
+            - '/backups'
           env:
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: KVRAFT_SERVERS, value: 'kvraft.$(POD_NAMESPACE).svc:8000' }

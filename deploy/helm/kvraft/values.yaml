@@ -98,13 +98,25 @@ networkPolicy:
   # The NetworkPolicy peers that can use the client ports, including Prometheus. If empty, all can.
   clients: []
 
-# Scheduled backups to a separate volume.
+# Scheduled backups to a separate volume, or to S3.
 backup:
   enabled: false
   every: 1h
   # The number of recent backups to keep, and the number of days for which the last backup is kept.
   keep: 48
   keepDays: 30
+  # The age public keys (age1...) to which backups are encrypted.
+  recipients: []
+  s3:
+    # s3://bucket/path. If set, no volume is created.
+    url: ''
+    # The URL of a service other than Amazon S3.
+    endpoint: ''
+    region: ''
+    # A Secret whose entries become variables: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    secretName: ''
+  # An existing service account, to use its IAM role instead of access keys.
+  serviceAccountName: ''
   storage:
     size: 50Gi
     className: ''

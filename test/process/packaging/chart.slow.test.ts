@@ -44,6 +44,20 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     assert.deepEqual([version, appVersion], [programVersion, programVersion]);
   });
 
+  test('passes S3 settings and recipients to the backups, which then need no volume', async () => {
+    const s3 = { url: 's3://bucket/db', endpoint: 'http://127.0.0.1:8333', region: 'r', secretName: 'keys' };
+    const recipients = ['q', 'p'].map((letter) => `age1${letter.repeat(58)}`);
+    const backup = { enabled: true, keepDays: 0, s3, recipients, serviceAccountName: 'role' };
+    for (const values of [{ backup }, { backup, tls, auth }]) {
+      const specOf = await render(values);
+      assert.throws(() => specOf('PersistentVolumeClaim'));
+      const pod = JSON.stringify(specOf('Deployment').template);
+      for (const text of [...Object.values(s3), recipients.join(), 'role'])
+        assert.ok(pod.includes(`"${text}"`), text);
+      assert.doesNotMatch(pod, /"backups"|keep-days|null/);
+    }
+  });
+
   test('is the source of the plain manifests', () => {
     const script = join(root, 'scripts', 'manifests.mjs');
     execFileSync(process.execPath, [script, '--check', '--helm', programFile('helm')]);

@@ -28,6 +28,13 @@ test('the backup unit restarts after any failure that may be transient', () => {
     assert.ok(backups.split('\n').includes(line), line);
 });
 
+test('the backup unit takes its credentials and location from an optional file', () => {
+  const backups = readFileSync(join(file, '..', 'kvraft-backup.service'), 'utf8');
+  assert.match(backups, /^EnvironmentFile=-\/etc\/kvraft\/backup-environment$/m);
+  assert.match(backups, /^ExecStart=.* \$\{BACKUP_LOCATION\}$/m);
+  assert.doesNotMatch(backups, /--config/, 'the option would override KVRAFT_SERVERS');
+});
+
 const isInstalled = spawnSync('systemd-analyze', ['--version']).status === 0;
 
 test('systemd accepts the unit file', { skip: !isInstalled && 'systemd is not installed' }, () => {

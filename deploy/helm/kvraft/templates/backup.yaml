@@ -2,6 +2,8 @@
 {{- $name := print .Release.Name "-backup" }}
 {{- $usesTls := include "kvraft.clientsUseTls" . }}
 {{- $tls := .Values.tls }}
+{{- $s3 := .Values.backup.s3 | default dict }}
+{{- if not $s3.url }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -12,6 +14,7 @@ metadata:
 spec:
   {{- include "kvraft.claim" .Values.backup.storage | nindent 2 }}
 ---
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -27,6 +30,9 @@ spec:
       labels: { app: {{ $name }} }
     spec:
       {{- include "kvraft.podSettings" . | nindent 6 }}
+      {{- with .Values.backup.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       containers:
         - name: backup
           {{- include "kvraft.containerSettings" . | nindent 10 }}
@@ -34,9 +40,24 @@ spec:
             - backup
             - --every={{ .Values.backup.every }}
             - --keep={{ int .Values.backup.keep }}
-            - --keep-days={{ int .Values.backup.keepDays }}
-            - /backups
+            {{- with int .Values.backup.keepDays }}
+            - --keep-days={{ . }}
+            {{- end }}
+            - {{ $s3.url | default "/backups" | quote }}
+          {{- with $s3.secretName }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
           env:
+            {{- with $s3.endpoint }}
+            - { name: AWS_ENDPOINT_URL_S3, value: {{ quote . }} }
+            {{- end }}
+            {{- with $s3.region }}
+            - { name: AWS_REGION, value: {{ quote . }} }
+            {{- end }}
+            {{- with .Values.backup.recipients }}
+            - { name: KVRAFT_BACKUP_RECIPIENTS, value: {{ join "," . | quote }} }
+            {{- end }}
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: KVRAFT_SERVERS, value: '{{ .Release.Name }}.$(POD_NAMESPACE).svc:{{ int .Values.ports.client }}' }
             {{- if $usesTls }}
@@ -55,14 +76,19 @@ spec:
           resources:
             {{- toYaml . | nindent 12 }}
           {{- end }}
+          {{- if or $usesTls (not $s3.url) }}
           volumeMounts:
+            {{- if not $s3.url }}
             - { name: backups, mountPath: /backups }
+            {{- end }}
             {{- if $usesTls }}
             - { name: tls, mountPath: /etc/kvraft, readOnly: true }
             {{- end }}
       volumes:
+        {{- if not $s3.url }}
         - name: backups
           persistentVolumeClaim: { claimName: {{ .Release.Name }}-backups }
+        {{- end }}
         {{- if $usesTls }}
         - name: tls
           projected:
@@ -77,4 +103,5 @@ spec:
                   items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
               {{- end }}
         {{- end }}
+          {{- end }}
 {{- end }}
