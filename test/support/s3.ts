@@ -77,8 +77,10 @@ export async function startS3(): Promise<S3Server> {
   };
   const isReady = async (): Promise<boolean> => {
     await direct.send(new CreateBucketCommand({ Bucket: BUCKET })).catch(() => null);
-    return direct
-      .send(new PutObjectCommand({ Bucket: BUCKET, Key: 'ready', Body: 'x' }))
+    const put = () => direct.send(new PutObjectCommand({ Bucket: BUCKET, Key: 'ready', Body: 'x' }));
+    // After a start, SeaweedFS answers one write at once and holds the next for about 15 seconds.
+    return put()
+      .then(put)
       .then(Boolean, () => false);
   };
   await until('the S3 server accepts writes', isReady, 60_000).catch(async (cause: unknown) => {
