@@ -12,6 +12,8 @@ export interface BackupSource {
   readonly name: string;
   /** Whether it was selected as the newest backup of a directory. */
   readonly isSelected: boolean;
+  /** The stored bytes that have been read since it was last opened, before decryption. */
+  bytesRead(): number;
   /** Reads it from the start. Throws if another backup has replaced it since the first call. */
   open(): Promise<BackupFile>;
 }
@@ -34,13 +36,32 @@ export async function withSource<T>(
   const signal = AbortSignal.any([finished.signal, ...(options.signal ? [options.signal] : [])]);
   const useStream = (name: string, read: () => Chunks, isSelected = false): Promise<T> => {
     let id: string | undefined;
+    let bytesRead = 0;
+    async function* counting(): Chunks {
+      bytesRead = 0;
+      for await (const chunk of read()) {
+        bytesRead += chunk.length;
+        yield chunk;
+      }
+    }
     const open = async (): Promise<BackupFile> => {
-      const file = await BackupFile.open(decrypted(read(), name, decrypter), name);
+      const file = await BackupFile.open(decrypted(counting(), name, decrypter), name).catch(
+        (error: unknown) => {
+          // Some services return an empty object for a directory.
+          const isAbsent =
+            error instanceof KvraftError &&
+            bytesRead === 0 &&
+            ['NOT_FOUND', 'INVALID_ARGUMENT'].includes(error.code);
+          if (isAbsent && !isSelected && parseS3Url(location) !== null)
+            error.message += '; for the newest backup under a path, end it with a slash';
+          throw error;
+        },
+      );
       id ??= file.head.id;
       if (file.head.id === id) return file;
       throw new KvraftError('INVALID_ARGUMENT', `${name} was replaced after it was verified`);
     };
-    return use({ name, isSelected, open });
+    return use({ name, isSelected, open, bytesRead: () => bytesRead });
   };
   const useStored = async (path: string, label?: string): Promise<T> => {
     const { storage, name } = await openLocation(path, signal);

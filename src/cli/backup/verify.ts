@@ -32,7 +32,14 @@ export async function verifyBackup(source: BackupSource): Promise<VerifiedBackup
     }
   }
   const { name } = source;
-  return { name, head: backup.head, totals: step.value, fileBytes: backup.offset, requiresLogin, userNames };
+  return {
+    name,
+    head: backup.head,
+    totals: step.value,
+    fileBytes: source.bytesRead(),
+    requiresLogin,
+    userNames,
+  };
 }
 
 export function describeBackup({ name, head, totals, fileBytes }: VerifiedBackup): string {

@@ -147,7 +147,9 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
       input: await buffer(storage.read('monday.kvb.age')),
     });
     execFileSync(programFile('age'), ['-r', recipient, '-o', `${plain}.age`, plain]);
-    await succeeds('backup', '--verify', `${plain}.age`, '--identity', key);
+    const described = await succeeds('backup', '--verify', `${plain}.age`, '--identity', key, '--json');
+    assert.equal(JSON.parse(described).fileBytes, readFileSync(`${plain}.age`).length);
+    assert.match((await kvraft('backup', '--verify', 's3://backups/one')).stderr, /end it with a slash/);
     await storage.write('altered', streamOf(readFileSync(`${plain}.age`).fill(0, 100_000, 100_100)));
     const altered = await kvraft('backup', '--verify', 's3://backups/one/altered', '--identity', key);
     assert.equal(altered.code, 3, altered.stderr);
