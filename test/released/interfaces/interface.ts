@@ -24,11 +24,24 @@ export interface Answering<Request> {
 export function shapeOf(value: unknown): unknown {
   if (Array.isArray(value)) {
     const shapes = value.map(shapeOf);
-    // If all items have the same shape, keep only the first.
-    return new Set(shapes.map((shape) => JSON.stringify(shape))).size === 1 ? shapes.slice(0, 1) : shapes;
+    // If all items have the same shape, keep only one.
+    const common = shapes.find((shape) => shapes.every((other) => fits(other, shape)));
+    return common === undefined ? shapes : [common];
   }
   if (typeof value !== 'object' || value === null) return value === null ? 'null' : typeof value;
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, shapeOf(field)]));
+}
+
+/** Whether two shapes are equal, except that the first can have empty lists where the second has items. */
+function fits(shape: unknown, other: unknown): boolean {
+  if (typeof shape !== 'object' || typeof other !== 'object') return shape === other;
+  if (Array.isArray(shape) !== Array.isArray(other)) return false;
+  if (Array.isArray(shape) && shape.length === 0) return true;
+  const [own, others] = [Object.entries(shape!), Object.entries(other!)];
+  return (
+    own.length === others.length &&
+    own.every(([name, field], at) => name === others[at]![0] && fits(field, others[at]![1]))
+  );
 }
 
 /** Represents names as object keys, so that later releases can add more. */
