@@ -77,6 +77,10 @@ export const keyEntryOf = (key: string, { version, ttlMs, flags, collection }: R
   ...(collection !== undefined && { collection }),
 });
 
+/** Moves the TTL of a new entry to `pastTtl` if it was read at an earlier moment. */
+export const asOf = <Item extends KeyEntry>(at: unknown, entry: Item): Item =>
+  at === undefined || entry.ttl === null ? entry : Object.assign(entry, { ttl: null, pastTtl: entry.ttl });
+
 /** An entry that is also a watch's `put` event. */
 export class PutEventView extends EntryView {
   readonly type = 'put';

@@ -39,7 +39,7 @@ import type {
 } from './coordination.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import type { Entry, KeyEntry } from './entry.ts';
-import { EntryView, keyEntryOf, ValueView } from './entry-view.ts';
+import { asOf, EntryView, keyEntryOf, ValueView } from './entry-view.ts';
 import type { ClientEvents } from './events.ts';
 import { HeldLease, leaseTtlMs } from './held.ts';
 import {
@@ -204,11 +204,11 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
   }
 
   range(options: RangeOptions = {}): Range {
-    return this.#range(options, false, (entry) => new EntryView(entry.key, entry));
+    return this.#range(options, false, (entry) => asOf(options.at, new EntryView(entry.key, entry)));
   }
 
   keys(options: RangeOptions = {}): Range<KeyEntry> {
-    return this.#range(options, true, (entry) => keyEntryOf(entry.key, entry));
+    return this.#range(options, true, (entry) => asOf(options.at, keyEntryOf(entry.key, entry)));
   }
 
   async history(key: Bytes, options: HistoryOptions = {}): Promise<KeyChange[]> {
@@ -310,7 +310,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     }
     return texts.map((key, i) => {
       const record = records[i] ?? null;
-      return record === null ? null : new EntryView(key, record);
+      return record === null ? null : asOf(options.at, new EntryView(key, record));
     });
   }
 

@@ -67,7 +67,7 @@ async function pastValueOf(
 ): Promise<PastValue | null | undefined> {
   if (to !== undefined) {
     const value = await client.get(key, { signal, at: to });
-    return value && { value, ttlMs: value.ttl };
+    return value && { value, ttlMs: value.pastTtl ?? null };
   }
   const [change] = await client.history(key, { signal, limit: 1 });
   return change?.previous && { value: change.previous, ttlMs: change.previousTtl ?? null };

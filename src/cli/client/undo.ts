@@ -155,7 +155,7 @@ async function* changes(past: Range, present: Range): AsyncGenerator<Change, voi
     const before = value && {
       value,
       get ttlMs() {
-        return value.ttl === null ? null : value.ttl - (performance.now() - openedMs);
+        return value.pastTtl === undefined ? null : value.pastTtl - (performance.now() - openedMs);
       },
     };
     yield { key: (value ?? now) as Entry, before, now };
