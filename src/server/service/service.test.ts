@@ -107,7 +107,7 @@ test('every method of a view that returns data requires authentication', () => {
     redisTopics: (view) => view.redisTopics('c'),
     watchedKey: (view) => view.watchedKey('redis/0/a'),
   };
-  const withoutData = ['constructor', 'metadata', 'versionAt'];
+  const withoutData = ['constructor', 'endsAtMs', 'metadata', 'versionAt'];
   assert.deepEqual(
     Object.getOwnPropertyNames(ReadView.prototype).toSorted(),
     [...Object.keys(reads), ...withoutData].toSorted(),
