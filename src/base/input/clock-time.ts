@@ -1,0 +1,55 @@
+// oxlint-disable no-restricted-globals -- this converts between time zones, and reads no clock
+
+const DATE = /(?:(?<year>\d{4})[-/](?<month>\d\d?)[-/](?<day>\d\d?)|(?<relative>today|yesterday))/;
+const TIME =
+  /(?<hour>\d\d?):(?<minute>[0-5]\d)(?::(?<second>[0-5]\d)(?:[.,](?<fraction>\d+))?)? ?(?<half>am|pm)?/;
+const ZONE = /(?<utc>z|utc|gmt)?(?:(?<sign>[+-])(?<zoneHours>0?\d|1[0-4])(?::?(?<zoneMinutes>[0-5]\d))?)?/;
+const CLOCK_TIME = new RegExp(`^(?:${DATE.source}(?:t|,? ))?${TIME.source} ?${ZONE.source}$`);
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 24 * 60 * MINUTE_MS;
+
+/** Describes the accepted format, for error messages. */
+export const CLOCK_TIME_RULE =
+  'a clock time is local unless it has an offset, as in 14:05, "yesterday 23:10", "2026-01-30 14:05:30" or 2026-01-30T13:05:30Z';
+
+type Groups = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Parses a time of day with an optional date and offset. Without a date, it is today's. A local time that occurs twice, at the
+ * end of daylight saving time, means the earlier one. Returns milliseconds since 1970, or null if there is no such time.
+ */
+export function parseClockTime(text: string, nowMs: number): number | null {
+  const groups = CLOCK_TIME.exec(text.trim().toLowerCase().replaceAll(/\s+/g, ' '))?.groups;
+  if (groups === undefined) return null;
+  const offsetMs = offsetOf(groups);
+  const shownMs = dayOf(groups, nowMs + (offsetMs ?? localOffsetMs(nowMs))) + timeOfDay(groups);
+  if (Number.isNaN(shownMs)) return null;
+  if (offsetMs !== null) return shownMs - offsetMs;
+  // Without the final Z, an ISO time is local.
+  const atMs = Date.parse(new Date(shownMs).toISOString().slice(0, -1));
+  return atMs + localOffsetMs(atMs) === shownMs ? atMs : null;
+}
+
+const localOffsetMs = (atMs: number): number => -new Date(atMs).getTimezoneOffset() * MINUTE_MS;
+
+function offsetOf({ utc, sign, zoneHours, zoneMinutes = '0' }: Groups): number | null {
+  if (sign === undefined) return utc === undefined ? null : 0;
+  return (sign === '-' ? -1 : 1) * (Number(zoneHours) * 60 + Number(zoneMinutes)) * MINUTE_MS;
+}
+
+/** Returns the start of the day as if it were in UTC, or NaN. `todayMs` is the current time plus the zone's offset. */
+function dayOf({ year, month, day, relative }: Groups, todayMs: number): number {
+  if (year === undefined) return (Math.floor(todayMs / DAY_MS) - (relative === 'yesterday' ? 1 : 0)) * DAY_MS;
+  const date = new Date(Date.UTC(Number(year), Number(month) - 1, Number(day)));
+  const exists = date.getUTCFullYear() === Number(year) && date.getUTCMonth() === Number(month) - 1;
+  return exists ? date.getTime() : NaN;
+}
+
+/** Returns the milliseconds since midnight, or NaN. */
+function timeOfDay({ hour, minute, second = '0', fraction = '', half }: Groups): number {
+  if (Number(hour) > (half === undefined ? 23 : 12)) return NaN;
+  const hours = half === undefined ? Number(hour) : (Number(hour) % 12) + (half === 'pm' ? 12 : 0);
+  const ms = Number(fraction.slice(0, 3).padEnd(3, '0'));
+  return (hours * 60 + Number(minute)) * MINUTE_MS + Number(second) * 1_000 + ms;
+}
