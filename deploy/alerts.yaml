@@ -141,6 +141,16 @@ groups:
           description: >-
             Check the log of the job that runs `kvraft backup` for the reason, then run the command manually.
 
+      # Remove this rule if you have stopped using `kvraft backup --continuous`.
+      - alert: KvraftBackupLagging
+        expr: min(kvraft_backup_lag_seconds{job="kvraft"} > 0) > 120
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup is {{ $value | humanizeDuration }} behind
+          description: >-
+            Newer writes cannot be restored. Check that `kvraft backup --continuous` is running, and read its log.
+
       - alert: KvraftQuotaNearlyUsed
         expr: >-
           max by (prefix) (kvraft_quota_keys{job="kvraft"}) / max by (prefix) (kvraft_quota_keys_max{job="kvraft"}) > 0.9

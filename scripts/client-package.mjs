@@ -70,6 +70,8 @@ export function buildClientPackage() {
     join(folder, 'dist', 'library'),
   );
   const commands = bundle({ main: './dist/cli/client/main.js' }, join(folder, 'dist', 'commands'), {
+    // Replaying a continuous backup needs the server's native store.
+    external: [...Object.keys(manifest.peerDependencies), './replay.js'],
     // Bundled CommonJS packages need `require`.
     banner: {
       js: `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`,

@@ -11,7 +11,7 @@ export const RELEASE = 4;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 3;
+export const DRAFT: number = 4;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -59,6 +59,8 @@ const FEATURES = {
 
   /** The leader sets the cluster's wall clock with the clock command, and the TTLs of Redis keys count downtime. */
   clusterClock: 4,
+  /** The cluster records how far a continuous backup has stored the log, and servers keep the entries after that. */
+  continuousBackups: 4,
   /** The changes of Redis keys have their own share of the history, which is compacted separately. */
   historyShares: 4,
   /** The work budget of a Redis request grows with its data. Charges and random seeds do not depend on caches. */

@@ -64,6 +64,8 @@ export interface StateMachine<Result = unknown> {
   readonly isWatched?: boolean;
   /** An estimate of the time that the commands since the last `save` took beyond what their size suggests. Default: 0. */
   readonly replayMs?: number;
+  /** The last entry that a continuous backup has stored. Later entries stay in the log for as long as they fit into its limit. */
+  readonly archived?: { readonly index: number } | null;
   readonly space?: SpaceUser;
   /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */
   load(): void;

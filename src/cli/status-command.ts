@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ServerStatus } from '../server/status.ts';
+import { ageText } from './backup/verify.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { exitCodes } from './exit-codes.ts';
@@ -26,6 +27,8 @@ const textColumns = new Set([1, 8, 9]);
 
 /** A clock that is off by more than this is reported, as by the alert in deploy/alerts.yaml. */
 const CLOCK_SKEW_MS_MAX = 1_000;
+/** The same for the lag of a continuous backup. */
+const BACKUP_LAG_MS_MAX = 120_000;
 
 export function registerStatus(program: Command): void {
   addClusterOptions(
@@ -51,6 +54,7 @@ export function registerStatus(program: Command): void {
             ...formatField(rows, 'refusal', 'rejects writes'),
             ...formatLimits(rows),
             ...formatClockSkew(rows),
+            ...formatBackupLag(rows),
             ...releaseLine(rows),
             // Under the primary-backup engine, the monitors report what the cluster is waiting for.
             ...(monitors.length > 0
@@ -126,6 +130,15 @@ const formatClockSkew = (rows: readonly StatusRow[]): string[] =>
       `warning: the clock of server ${row.id} is ${skew} the cluster's clock: synchronize it, for example with NTP`,
     ];
   });
+
+function formatBackupLag(rows: readonly StatusRow[]): string[] {
+  const leader = leaderOf(rows);
+  const lagMs = (leader?.up ? leader.backupLagMs : null) ?? 0;
+  if (lagMs <= BACKUP_LAG_MS_MAX) return [];
+  return [
+    `warning: the continuous backup is ${ageText(lagMs)} behind: check the log of kvraft backup --continuous`,
+  ];
+}
 
 /** Returns a warning if the servers belong to different clusters. */
 function formatClusters(rows: readonly StatusRow[]): string[] {

@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
 import { feature } from '../api/rpc/rpc-handshake.ts';
-import { parseReply, type RpcBackup } from '../api/rpc/rpc-replies.ts';
+import { parseReply, type RpcBackup, type RpcSnapshot } from '../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { addressText } from './address.ts';
 import type { CallDone } from './calls.ts';
@@ -45,7 +45,20 @@ export class BackupReader {
     const { link } = this.#core;
     if (link !== null && (link.welcome.features & feature.backups) === 0)
       return this.#clock.defer(() => done({ ok: false, error: tooOld(link) }));
-    this.#ask({ type: 'backup', stale }, parseReply.backup, null, (outcome, on) => {
+    this.#open({ type: 'backup', stale }, parseReply.backup, done);
+  }
+
+  /** Starts the snapshot of a continuous backup. */
+  openSnapshot(done: (outcome: CallOutcome<RpcSnapshot>) => void): void {
+    this.#open({ type: 'backup-snapshot' }, parseReply.snapshot, done);
+  }
+
+  #open<T extends { readonly backup: number }>(
+    request: RpcRequest,
+    parse: (fields: Fields) => T,
+    done: (outcome: CallOutcome<T>) => void,
+  ): void {
+    this.#ask(request, parse, null, (outcome, on) => {
       if (outcome.ok && on !== null) {
         on.hold();
         this.#held = { link: on, backup: outcome.value.backup };

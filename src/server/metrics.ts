@@ -17,6 +17,7 @@ import type { Wal } from '../replication/wal/wal-types.ts';
 import type { Refusals } from './service/refusals.ts';
 import type { AuditLog } from './audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
+import { backupLagMs } from './status.ts';
 
 /** The components of a server that metrics are read from. */
 export interface MeasuredParts {
@@ -173,12 +174,17 @@ function addClock(to: PrometheusText, { replica }: MeasuredParts): void {
   to.gauge('kvraft_clock_skew_seconds', help, Math.abs(replica.clockSkewMs ?? 0) / MS_PER_S);
 }
 
-function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {
+function addBackup(to: PrometheusText, { machine, replica }: MeasuredParts): void {
   const takenAtS = (machine.lastBackupMs ?? 0) / MS_PER_S;
   to.gauge(
     'kvraft_backup_timestamp_seconds',
     'Unix time of the last backup, or 0 if there was none.',
     takenAtS,
+  );
+  to.gauge(
+    'kvraft_backup_lag_seconds',
+    'Time since the last moment that the continuous backup can restore, or 0 if there has been none.',
+    (backupLagMs(machine, replica.logTimeMs) ?? 0) / MS_PER_S,
   );
 }
 

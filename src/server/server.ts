@@ -43,7 +43,7 @@ import { AddressProbe } from './members/address-probe.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
-import { visibleStatus, type ServerStatus } from './status.ts';
+import { backupLagMs, visibleStatus, type ServerStatus } from './status.ts';
 import { ProgressMarker } from './progress-mark.ts';
 
 /** The identity of a server that joins a cluster for the first time, or with a new data directory. */
@@ -443,6 +443,7 @@ class Server implements OpenServer {
       migrating: machine.isMigrating,
       clockSkewMs: replica.clockSkewMs,
       lastBackupAt: machine.lastBackupMs,
+      backupLagMs: backupLagMs(machine, replica.logTimeMs),
       places: this.#directory.addresses,
       arePlacesReplicated: addressBookOf(this.#open)?.isReplicated === true,
       differences: this.#directory.differences,

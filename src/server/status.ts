@@ -1,5 +1,6 @@
 import type { ConnectionUsage } from './listeners/tls-usage.ts';
 import type { ServerEntry } from '../replication/replica/envelope.ts';
+import type { KvStateMachine } from '../state/machine.ts';
 import type { Principal } from './service/access/principal.ts';
 import type { RecentRefusal } from './service/refusals.ts';
 import type { SpaceLevel } from '../base/state-machine.ts';
@@ -85,6 +86,8 @@ export interface ServerStatus {
   readonly clockSkewMs?: number | null;
   /** When the cluster's last backup was taken, as Unix time in milliseconds, or null. Absent before version 0.3.0. */
   readonly lastBackupAt?: number | null;
+  /** See `backupLagMs`. Absent before version 0.4.0. */
+  readonly backupLagMs?: number | null;
   /** The addresses of all servers, as known to this server. */
   readonly places?: readonly KnownAddress[];
   /** True if all servers use the replicated addresses; false if each uses its own configuration. */
@@ -94,6 +97,15 @@ export interface ServerStatus {
   /** Absent without TLS, and before version 0.3.0. */
   readonly tls?: TlsStatus;
 }
+
+/** The time since the last moment that the continuous backup has confirmed as restorable, or null if there has been none. */
+export const backupLagMs = (
+  { archived, epochMs }: Pick<KvStateMachine, 'archived' | 'epochMs'>,
+  logTimeMs: number,
+): number | null =>
+  archived === null || archived.timeMs === 0
+    ? null
+    : Math.max(0, logTimeMs + (epochMs ?? 0) - archived.timeMs);
 
 /** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
 export type StatusRow<Status = ServerStatus> =

@@ -46,10 +46,19 @@ type RestoreStep =
   /** Aborts the restore in progress. */
   | { readonly command: 'restore-drop' };
 
+export interface ArchiveProgress {
+  /** The last log entry that is stored. */
+  readonly index: number;
+  /** The wall-clock time up to which every write can be restored, or 0 if there is no complete snapshot yet. */
+  readonly timeMs: number;
+}
+
 export type ManagingCommand =
   | RestoreCommand
   /** Records that a complete backup was taken at this wall-clock time. */
   | (Managing & { readonly command: 'note-backup'; readonly takenAtMs: number })
+  /** Records the progress of a continuous backup. From release 4. */
+  | (Managing & ArchiveProgress & { readonly command: 'note-archive' })
   /**
    * Makes new versions continue above `above`, if they do not already, before keys from another cluster are imported.
    */
@@ -110,6 +119,7 @@ const CODE = {
   clock: 20,
   /** Like `restoreBegin`, with `takenAtMs`. */
   restoreBeginAt: 21,
+  noteArchive: 22,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -173,6 +183,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return encodeManaging(command, CODE.restoreDrop);
     case 'note-backup':
       return encodeManaging(command, CODE.noteBackup, command.takenAtMs);
+    case 'note-archive':
+      return encodeManaging(command, CODE.noteArchive, command.index, command.timeMs);
     case 'raise-versions':
       return encodeManaging(command, CODE.raiseVersions, command.above);
     case 'compact':
@@ -233,6 +245,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
   if (command !== null && 'isNearlyFull' in command && !supports(clusterRelease, 'spaceReserve')) return null;
+  if (command?.command === 'note-archive' && !supports(clusterRelease, 'continuousBackups')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
   if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
@@ -279,6 +292,7 @@ function parseCommand(fields: readonly unknown[]): Command | null {
     case CODE.restoreEnd:
     case CODE.restoreDrop:
     case CODE.noteBackup:
+    case CODE.noteArchive:
     case CODE.raiseVersions:
     case CODE.compact:
       return parseManaging(fields);
@@ -329,6 +343,7 @@ const managingFields: ReadonlyMap<unknown, number> = new Map([
   [CODE.restoreEnd, 2],
   [CODE.restoreDrop, 0],
   [CODE.noteBackup, 1],
+  [CODE.noteArchive, 2],
   [CODE.raiseVersions, 1],
   [CODE.compact, 1],
 ]);
@@ -344,6 +359,8 @@ function parseManaging([code, ...fields]: readonly unknown[]): ManagingCommand |
 function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[]): ManagingCommand | null {
   if (code === CODE.restoreDrop) return { command: 'restore-drop' };
   if (code === CODE.noteBackup) return isUint(first) ? { command: 'note-backup', takenAtMs: first } : null;
+  if (code === CODE.noteArchive)
+    return isUint(first) && isUint(number) ? { command: 'note-archive', index: first, timeMs: number } : null;
   if (code === CODE.raiseVersions) return isUint(first) ? { command: 'raise-versions', above: first } : null;
   if (code === CODE.compact) return isUint(first) ? { command: 'compact', version: first } : null;
   if (!isBytes(first) || first.length !== BACKUP_ID_BYTES || !isUint(number)) return null;

@@ -8,6 +8,7 @@ import {
   decodeCommand,
   encodeCommand,
   describeCommand,
+  type ArchiveProgress,
   type Command,
   type ManagingCommand,
 } from './commands.ts';
@@ -34,7 +35,7 @@ import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
 import type { SettingValues } from '../api/settings.ts';
-import { runBatch } from './txn/batch.ts';
+import { runBatch, type OperationGate } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
 import { withOutcomes } from '../api/transaction-codec.ts';
 
@@ -55,6 +56,9 @@ export class KvStateMachine implements StateMachine<Reply> {
   isWatched = false;
   /** Called in the middle of each change, with its version and its key (empty for a flush). */
   onKeyChange: (version: number, key: string) => void = () => undefined;
+
+  /** Set only by the replay of a backup, which can stop in the middle of an entry. */
+  gate: OperationGate | null = null;
 
   readonly describe = describeCommand;
   /** Users and their permissions, as of the last applied entry. */
@@ -148,6 +152,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
   get lastBackupMs(): number | null {
     return this.#parts.restore.lastBackupMs;
+  }
+
+  /** The progress of the continuous backup, or null if there has been none. */
+  get archived(): ArchiveProgress | null {
+    return this.#parts.restore.archived;
   }
 
   /**
@@ -502,7 +511,7 @@ export class KvStateMachine implements StateMachine<Reply> {
       return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
     if (admission.verdict !== 'execute') return { status: admission.verdict };
     if (!this.#parts.txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
-    const results = runBatch(this.#parts.txn, batch);
+    const results = runBatch(this.#parts.txn, batch, this.gate);
     this.#parts.sessions.record(session, number, results);
     return { status: 'ok', results };
   }

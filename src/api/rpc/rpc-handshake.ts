@@ -31,6 +31,8 @@ export const feature = {
   clientNames: 32,
   /** A restore can name the time at which its backup was taken. */
   backupTime: 64,
+  /** The requests of a continuous backup are supported. */
+  continuousBackups: 128,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */

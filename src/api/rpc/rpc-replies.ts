@@ -107,6 +107,31 @@ export interface RpcBackup {
   readonly wallTimeMs?: number;
 }
 
+/** A log entry, and a wall-clock time at which it was the last one. */
+interface RpcLogPosition {
+  readonly index: number;
+  readonly term: number;
+  readonly timeMs: number;
+}
+
+/** The reply that opens a snapshot. */
+export interface RpcSnapshot extends RpcLogPosition, Pick<RpcBackup, 'backup' | 'version'> {
+  /** The log time of the entry. */
+  readonly stampMs: number;
+  /** The cluster version, and its draft or 0. */
+  readonly release: number;
+  readonly draft: number;
+}
+
+/** Log entries, and the position of the last one. */
+export interface RpcLogPage extends RpcLogPosition {
+  readonly entries: Uint8Array;
+  /** The state after these entries, or null if more entries follow. */
+  readonly state: { readonly version: number; readonly hash: string } | null;
+}
+
+const HASH_CHARS_MAX = 128;
+
 /** The progress of a restore. */
 export interface RpcRestore {
   /** The number of the next block, or the total once the restore is complete. */
@@ -174,6 +199,12 @@ export const encodeReply = {
   servers: (servers: readonly RpcServerAddress[]): Buffer => ok(0, serverFields(servers)),
   backup: (id: number, { backup, version, keys, logTimeMs, wallTimeMs }: RpcBackup): Buffer =>
     ok(id, backup, version, keys, logTimeMs, ...(wallTimeMs === undefined ? [] : [wallTimeMs])),
+  snapshot: (
+    id: number,
+    { backup, index, term, timeMs, stampMs, version, release, draft }: RpcSnapshot,
+  ): Buffer => ok(id, backup, index, term, timeMs, stampMs, version, release, draft),
+  logPage: (id: number, { entries, index, term, timeMs, state }: RpcLogPage): Buffer =>
+    ok(id, entries, index, term, timeMs, ...(state === null ? [] : [state.version, state.hash])),
   /** `block` is null after the last block. */
   backupBlock: (id: number, block: Uint8Array | null): Buffer => ok(id, block),
   restore: (id: number, { next, isOver }: RpcRestore): Buffer => ok(id, next, isOver),
@@ -302,6 +333,21 @@ export const parseReply = {
       logTimeMs: fields.uint(),
       ...(fields.hasMore && { wallTimeMs: fields.uint() }),
     })),
+  snapshot: (fields: Fields): RpcSnapshot =>
+    whole(fields, () => ({
+      backup: fields.uint(),
+      ...logPositionOf(fields),
+      stampMs: fields.uint(),
+      version: fields.uint(),
+      release: fields.uint(),
+      draft: fields.uint(),
+    })),
+  logPage: (fields: Fields): RpcLogPage =>
+    whole(fields, () => ({
+      entries: fields.bytes(),
+      ...logPositionOf(fields),
+      state: fields.hasMore ? { version: fields.uint(), hash: fields.text(HASH_CHARS_MAX) } : null,
+    })),
   backupBlock: (fields: Fields): Uint8Array | null =>
     whole(fields, () => fields.optional(() => fields.bytes())),
   restore: (fields: Fields): RpcRestore =>
@@ -309,6 +355,12 @@ export const parseReply = {
   redis: (fields: Fields): Uint8Array | null => whole(fields, () => fields.optional(() => fields.bytes())),
   done: (fields: Fields): void => fields.end(),
 };
+
+const logPositionOf = (fields: Fields): RpcLogPosition => ({
+  index: fields.uint(),
+  term: fields.uint(),
+  timeMs: fields.uint(),
+});
 
 function whole<T>(fields: Fields, parse: () => T): T {
   const value = parse();

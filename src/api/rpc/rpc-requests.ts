@@ -151,6 +151,12 @@ export type RpcRequest =
   | { readonly type: 'backup-close'; readonly backup: number }
   /** Records that a backup was taken at this wall clock time. */
   | { readonly type: 'backup-taken'; readonly takenAtMs: number }
+  /** Like `backup`, for a snapshot of the whole replicated state, from which the log can be replayed. */
+  | { readonly type: 'backup-snapshot' }
+  /** Reads the committed entries after this one. With null, returns only the end of the log. */
+  | { readonly type: 'backup-log'; readonly after: { readonly index: number; readonly term: number } | null }
+  /** Records that the log is stored up to this index, and that every write up to this wall-clock time can be restored. */
+  | { readonly type: 'backup-progress'; readonly index: number; readonly timeMs: number }
   /** Raises the store's version above `above`, before keys are imported from another cluster. */
   | { readonly type: 'raise-versions'; readonly above: number }
   | RestoreRequest
@@ -320,6 +326,20 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
     code: 20,
     encode: ({ takenAtMs }) => [takenAtMs],
     decode: (fields) => ({ type: 'backup-taken', takenAtMs: fields.uint() }),
+  },
+  'backup-snapshot': { code: 29, encode: () => [], decode: () => ({ type: 'backup-snapshot' }) },
+  'backup-log': {
+    code: 30,
+    encode: ({ after }) => (after === null ? [] : [after.index, after.term]),
+    decode: (fields) => ({
+      type: 'backup-log',
+      after: fields.hasMore ? { index: fields.uint(), term: fields.uint() } : null,
+    }),
+  },
+  'backup-progress': {
+    code: 31,
+    encode: ({ index, timeMs }) => [index, timeMs],
+    decode: (fields) => ({ type: 'backup-progress', index: fields.uint(), timeMs: fields.uint() }),
   },
   'raise-versions': {
     code: 26,

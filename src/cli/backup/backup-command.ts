@@ -1,25 +1,21 @@
 import { randomBytes } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../../base/errors.ts';
-import { addressText } from '../../client/address.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
-import type { Client, ClusterServer } from '../../client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { parseReply, type RpcBackup } from '../../api/rpc/rpc-replies.ts';
 import { programVersion } from '../../server/program-version.ts';
 import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';
 import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
-import { connectBy, connectTo } from '../client/one-shot-session.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { reportNotice } from '../errors.ts';
-import { exitCodeOf, exitCodes } from '../exit-codes.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
 import { durationOption } from '../options.ts';
-import { tableOf } from '../table.ts';
-import { backupsIn } from './catalog.ts';
+import { fromClusterOption, pointOption } from './archive/selection.ts';
 import {
   identityOption,
   loadRecipients,
@@ -28,36 +24,32 @@ import {
   type Encrypt,
   type RecipientOptions,
 } from './encryption.ts';
-import { promised } from './promised.ts';
+import { list, listDeletions, verify, type InspectOptions } from './inspect.ts';
+import { ask, promised } from './promised.ts';
 import { keepBackingUp } from './schedule.ts';
-import { withSource } from './source.ts';
+import { atSomeServer, followersOf, reconnecting, STEP_MS_MAX } from './servers.ts';
 import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
-import { StorageError, type Chunks } from './storage/storage.ts';
+import type { Chunks } from './storage/storage.ts';
 import { storageTarget, targetOf, type BackupTarget } from './target.ts';
-import { bytesText, describeBackup, verifyBackup } from './verify.ts';
-
-/** The timeout for each response. It is long because the server flushes its memory to disk before the first one. */
-const STEP_MS_MAX = 60_000;
-
-/** A short timeout, so that an unreachable server is skipped quickly. */
-const CONNECT_MS_MAX = 2_000;
+import { bytesText } from './verify.ts';
 
 /** A backup with this much data before its first key is not empty: the pages of a collection precede its key. */
 const LOOKAHEAD_BYTES_MAX = 16 * 1024 * 1024;
 
-interface BackupOptions extends RecipientOptions {
-  readonly identity?: readonly string[];
+interface BackupOptions extends RecipientOptions, InspectOptions {
+  readonly continuous?: true;
+  readonly deletions?: true;
   readonly list?: true;
   readonly verify?: true;
   readonly every?: number;
   readonly keep?: number;
   readonly keepDays?: number;
-  readonly quiet?: true;
-  readonly json?: true;
   readonly stale?: true;
 }
 
 const KEEP = 48;
+const DAY_MS = 24 * 60 * 60 * 1_000;
+const CONTINUOUS_KEEP_DAYS = 7;
 const NOTE_MS_MAX = 10_000;
 
 export function registerBackup(program: Command, session: ClientSession): void {
@@ -66,27 +58,49 @@ export function registerBackup(program: Command, session: ClientSession): void {
       withExitCodes(program.command('backup'), { ...clientExitCodes, 3: 'the backup is damaged (--verify)' }),
     )
     .summary('back up the cluster')
-    .description('write a consistent backup of the whole cluster to one file')
+    .description('write a consistent backup of the whole cluster, once, on a schedule or continuously')
     .argument('<file>', 'file, directory or s3://bucket/path, or - for standard output')
     .addOption(
-      new Option('--list', 'list the backups in a directory or under s3://bucket/path').conflicts([
+      new Option('--continuous', 'keep running and store every write, for kvraft restore --to').conflicts([
+        'list',
+        'verify',
+        'deletions',
+        'stale',
+      ]),
+    )
+    .addOption(
+      new Option('--deletions', 'list the flushes and mass deletions in a continuous backup').conflicts([
+        'list',
         'verify',
         'every',
       ]),
     )
+    .addOption(
+      pointOption('--since', 'with --deletions: where to start (default: an hour before the backup ends)'),
+    )
+    .addOption(
+      new Option(
+        '--list',
+        'list the backups and restorable periods in a directory or under s3://bucket/path',
+      ).conflicts(['verify', 'every']),
+    )
     .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')
     .addOption(
-      durationOption('--every <duration>', 'keep running and take a backup at this interval, such as 1h'),
+      durationOption(
+        '--every <duration>',
+        'keep running and take a backup at this interval, such as 1h; with --continuous: the interval of snapshots (default: 24h)',
+      ),
     )
     .option('--keep <count>', `with --every: number of recent backups to keep (default: ${KEEP})`, parseCount)
     .option(
       '--keep-days <count>',
-      'with --every: also keep the last backup of each day for this many days',
+      `with --every: also keep the last backup of each day for this many days; with --continuous: the days that stay restorable (default: ${CONTINUOUS_KEEP_DAYS})`,
       parseCount,
     )
     .addOption(recipientOption())
     .addOption(recipientsFileOption())
     .addOption(identityOption())
+    .addOption(fromClusterOption())
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption())
@@ -99,62 +113,43 @@ export function registerBackup(program: Command, session: ClientSession): void {
       checkOptions(file, options);
       if (options.verify) return verify(file, options);
       if (options.list) return list(file, options);
+      if (options.deletions) return listDeletions(file, options);
       if (command.getOptionValueSource('identity') === 'cli')
         throw new KvraftError(
           'INVALID_ARGUMENT',
-          '--identity requires --verify; to encrypt, use --recipient',
+          '--identity requires --verify or --deletions; to encrypt, use --recipient',
         );
       const encrypt = await loadRecipients(options);
       const action: ClientAction = async (client, signal) => {
         const run = { session, client, command, signal, options, encrypt };
-        if (options.every === undefined) await takeOnce(file, run);
+        if (options.continuous) await archive(file, run);
+        else if (options.every === undefined) await takeOnce(file, run);
         else await serve(file, options.every, run);
       };
       // The schedule may start while the cluster is down, or before its users are restored.
-      const isService = options.every !== undefined;
+      const isService = options.continuous ?? options.every !== undefined;
       return session.run(command, action, { waitsForCluster: isService, isLoginOptional: isService });
     });
 }
 
-function checkOptions(file: string, { verify, every, keep, keepDays, json }: BackupOptions): void {
+function checkOptions(file: string, options: BackupOptions): void {
+  const { verify, every, continuous, keep, keepDays, json, since, deletions } = options;
   const isS3 = parseS3Url(file) !== null;
-  const fault =
-    every === undefined && (keep ?? keepDays) !== undefined
-      ? '--keep and --keep-days require --every'
-      : every !== undefined && (verify || !(isS3 || isDirectory(file)))
-        ? `--every requires ${file} to be an existing directory or s3://bucket/path, and cannot be used with --verify`
-        : json && file === '-' && !verify
-          ? '--json and the backup cannot both go to standard output'
-          : null;
-  if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
-}
-
-async function verify(file: string, { json, quiet, identity }: BackupOptions): Promise<void> {
-  const found = await withSource(file, { identity }, verifyBackup);
-  if (json)
-    console.log(
-      JSON.stringify({ ...found.head, ...found.totals, fileBytes: found.fileBytes, location: found.name }),
-    );
-  else if (!quiet) console.log(describeBackup(found));
-}
-
-async function list(directory: string, { json, quiet }: BackupOptions): Promise<void> {
-  const storage = await openStorage(directory, new AbortController().signal);
-  const backups = (await backupsIn(storage)).map(({ name, takenAtMs, bytes, isEmpty }) => ({
-    location: storage.prefix + name,
-    takenAt: new Date(takenAtMs).toISOString(),
-    fileBytes: bytes,
-    empty: isEmpty,
-  }));
-  if (json) console.log(JSON.stringify({ backups }));
-  else if (backups.length > 0) {
-    const rows = backups.map(({ takenAt, fileBytes, location }) => [
-      `${takenAt.slice(0, 19)}Z`,
-      bytesText(fileBytes),
-      location,
-    ]);
-    console.log(tableOf([['TAKEN', 'SIZE', 'LOCATION'], ...rows], (column) => column === 1).trimEnd());
-  } else if (!quiet) console.error(`no backups in ${directory}`);
+  const refuseIf = (isFaulty: boolean | undefined, message: string): void => {
+    if (isFaulty) throw new KvraftError('INVALID_ARGUMENT', message);
+  };
+  refuseIf(continuous && keep !== undefined, '--continuous retains backups by age: use --keep-days');
+  refuseIf(
+    every === undefined && !continuous && (keep ?? keepDays) !== undefined,
+    '--keep and --keep-days require --every',
+  );
+  refuseIf(
+    every !== undefined && (verify ?? !(isS3 || isDirectory(file))),
+    `--every requires ${file} to be an existing directory or s3://bucket/path, and cannot be used with --verify`,
+  );
+  refuseIf(json && file === '-' && !verify, '--json and the backup cannot both go to standard output');
+  refuseIf(since !== undefined && !deletions, '--since requires --deletions');
+  refuseIf(options.fromCluster !== undefined && !verify, '--from-cluster requires --verify');
 }
 
 interface Run {
@@ -182,31 +177,7 @@ async function takeOnce(file: string, run: Run): Promise<void> {
 
 async function serve(directory: string, everyMs: number, run: Run): Promise<void> {
   const { command, signal, options } = run;
-  let members: readonly ClusterServer[] = [];
-  const learnMembers = async (client: Client): Promise<void> => {
-    members = (await client.status({ signal })).servers;
-  };
-  // Fail at once if the cluster requires other credentials. The schedule retries after all other errors.
-  await learnMembers(run.client).catch((error: unknown) => {
-    if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') throw error;
-  });
-  let { clusterId } = run.client;
-  // A client is bound to one cluster id, and a restored cluster has a new one, so each backup connects again.
-  const reconnect = (): Promise<Client> =>
-    connectBy(command, signal).catch(async (error: unknown) => {
-      if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
-      // The configured servers may be down or replaced while the rest of the cluster works.
-      for (const server of members) {
-        const client = await connectTo(server, command, {
-          clusterId,
-          connectTimeout: CONNECT_MS_MAX,
-          signal,
-        }).catch(() => null);
-        if (client !== null) return client;
-      }
-      throw error;
-    });
-  await run.client.close();
+  const reconnect = await reconnecting(run.client, command, signal);
   const storage = await openStorage(directory, signal);
   const target = storageTarget({ storage, name: null }, run.encrypt);
   await keepBackingUp(storage, {
@@ -216,13 +187,27 @@ async function serve(directory: string, everyMs: number, run: Run): Promise<void
     signal,
     async take() {
       await using client = await reconnect();
-      await learnMembers(client);
-      clusterId = client.clusterId;
       const taken = await take(target, { ...run, client }, noProgress);
       console.error(summary(taken));
       return taken.location;
     },
   });
+}
+
+async function archive(directory: string, { client, command, signal, options, encrypt }: Run): Promise<void> {
+  const { Archiver } = await import('./archive/archiver.ts');
+  const { ClusterFeed } = await import('./archive/cluster-feed.ts');
+  const storage = await openStorage(directory, signal);
+  const reconnect = await reconnecting(client, command, signal);
+  const archiver = new Archiver({
+    ...{ storage, encrypt, signal },
+    connect: async () => new ClusterFeed(await reconnect(), command, signal),
+    snapshotEveryMs: options.every ?? DAY_MS,
+    keepMs: (options.keepDays ?? CONTINUOUS_KEEP_DAYS) * DAY_MS,
+    inform: (message) => void (options.quiet ?? console.error(message)),
+    warn: (message) => console.error(`kvraft: warning: ${message}`),
+  });
+  await archiver.run();
 }
 
 async function take(target: BackupTarget, run: Run, progress: Progress): Promise<TakenBackup> {
@@ -244,13 +229,9 @@ async function recordBackup(
   signal: AbortSignal,
   { head }: TakenBackup,
 ): Promise<void> {
-  const { core, clock } = KvClient.partsOf(client);
   const request = { type: 'backup-taken', takenAtMs: Date.parse(head.takenAt) } as const;
-  const deadlineMs = clock.monotonicMs() + NOTE_MS_MAX;
   try {
-    await promised<void>(signal, (done) =>
-      core.call({ request, parse: parseReply.done, deadlineMs, waits: false, only: null }, done),
-    );
+    await ask(client, signal, request, parseReply.done, NOTE_MS_MAX);
   } catch (error) {
     reportNotice(
       command,
@@ -325,60 +306,3 @@ async function takeBackup(
     reader.close();
   }
 }
-
-interface Surroundings {
-  /** A client that is connected to any server of the cluster. */
-  readonly client: Client;
-  readonly command: Command;
-  readonly signal: AbortSignal;
-  readonly target: BackupTarget;
-}
-
-/** Returns the followers. They are preferred for backups because the leader is the busiest server. */
-async function followersOf(client: Client, signal: AbortSignal): Promise<ClusterServer[]> {
-  const { servers } = await client.status({ signal });
-  return servers.filter(({ isLeader }) => !isLeader);
-}
-
-/**
- * Tries the servers in turn until one completes the backup. Falls back to `client`, since the other servers
- * may be unreachable from here. Partial output from a failed attempt is discarded.
- */
-async function atSomeServer<T>(
-  servers: readonly ClusterServer[],
-  take: (client: Client) => Promise<T>,
-  { client, command, signal, target }: Surroundings,
-): Promise<T> {
-  const { clusterId } = client;
-  for (const server of servers) {
-    let other: Client;
-    try {
-      other = await connectTo(server, command, { clusterId, connectTimeout: CONNECT_MS_MAX, signal });
-    } catch {
-      continue;
-    }
-    try {
-      return await take(other);
-    } catch (error) {
-      if (!canRetry(error, target)) throw error;
-      const name = `server ${server.id} (${addressText(server)})`;
-      reportNotice(
-        command,
-        `${name} did not finish the backup; starting over on another server: ${messageOf(error)}`,
-      );
-    } finally {
-      await other.close();
-    }
-  }
-  return take(client);
-}
-
-/** Errors that every other server would return too. */
-const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
-
-/** True if the failure is specific to this server and the target can be restarted. */
-const canRetry = (error: unknown, target: BackupTarget): boolean =>
-  target.canRestart &&
-  error instanceof KvraftError &&
-  !(error instanceof StorageError) &&
-  !FINAL.includes(error.code);

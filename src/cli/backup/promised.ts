@@ -1,5 +1,11 @@
+import type { RpcRequest } from '../../api/rpc/rpc-requests.ts';
 import { KvraftError } from '../../base/errors.ts';
+import type { Fields } from '../../base/fields.ts';
+import type { Client } from '../../client/index.ts';
+import { KvClient } from '../../client/kv-client.ts';
 import type { CallOutcome } from '../../client/pending-call.ts';
+
+const ASK_MS_MAX = 60_000;
 
 /** Wraps a callback-style request in a promise that rejects as soon as the command is interrupted. */
 export function promised<T>(
@@ -16,4 +22,19 @@ export function promised<T>(
       else reject(outcome.error);
     });
   });
+}
+
+/** Sends a request that is safe to repeat, for which the client has no method. */
+export function ask<T>(
+  client: Client,
+  signal: AbortSignal,
+  request: RpcRequest,
+  parse: (fields: Fields) => T,
+  timeoutMs = ASK_MS_MAX,
+): Promise<T> {
+  const { core, clock } = KvClient.partsOf(client);
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  return promised(signal, (done) =>
+    core.call({ request, parse, deadlineMs, waits: false, only: null }, done),
+  );
 }

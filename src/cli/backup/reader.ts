@@ -1,10 +1,6 @@
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { decodeBlock, type BackupEntry } from '../../state/backup/backup-block.ts';
 import {
-  BLOCK_HEADER_BYTES,
-  checksumOf,
-  CONTENT_BYTES_MAX,
-  decodeBlockHeader,
   decompress,
   MAGIC,
   NOTHING,
@@ -12,20 +8,15 @@ import {
   isSeal,
   SEAL_BYTES_MAX,
   type BackupHead,
-  type BlockKind,
   type BackupTotals,
 } from '../../state/backup/format.ts';
+import { ByteSource, damaged, parseJson, readBlock, truncated } from './blocks.ts';
 
 /** One block of entries from a backup. */
 export interface EntryBlock {
   /** The encoded entries, in the form that a server accepts for a restore. */
   readonly bytes: Uint8Array;
   readonly entries: readonly BackupEntry[];
-}
-
-interface Block {
-  readonly kind: BlockKind;
-  readonly content: Buffer;
 }
 
 /** Reads and validates a backup. Throws `STORE_DAMAGED` with the kind and position of any damage. */
@@ -47,7 +38,7 @@ export class BackupFile {
     await checkMagic(source, name);
     const { kind, content } = await readBlock(source, name, 0);
     if (kind !== 'head') throw damaged(name, 'it does not start with a header block');
-    return new BackupFile(source, name, parse(content, name) as BackupHead);
+    return new BackupFile(source, name, parseJson(content, name) as BackupHead);
   }
 
   /** The number of bytes read so far. */
@@ -62,7 +53,7 @@ export class BackupFile {
       const at = `block ${this.#number}`;
       const { kind, content } = await readBlock(this.#source, this.#name, this.#number++);
       if (kind === 'end') {
-        const totals = parse(content, this.#name) as BackupTotals;
+        const totals = parseJson(content, this.#name) as BackupTotals;
         if (totals.keys !== found.keys || totals.bytes !== found.bytes)
           throw damaged(
             this.#name,
@@ -100,7 +91,7 @@ async function checkMagic(source: ByteSource, name: string): Promise<void> {
     const message = `${name} is a backup of format ${format}, and this kvraft reads format 1: use a newer version`;
     throw new KvraftError('UNSUPPORTED_VERSION', message);
   }
-  if (MAGIC.startsWith(magic) && magic !== '') throw cut(name, source.end);
+  if (MAGIC.startsWith(magic) && magic !== '') throw truncated(name, source.end);
   const isOfEtcd = (await source.take(BBOLT_MAGIC.length))?.equals(BBOLT_MAGIC) === true;
   const hint = magic.startsWith('{')
     ? ': use kvraft load for JSON lines written by kvraft export'
@@ -108,80 +99,4 @@ async function checkMagic(source: ByteSource, name: string): Promise<void> {
       ? ': it is an etcd snapshot. Restore it into etcd, then run kvraft import etcd'
       : '';
   throw new KvraftError('INVALID_ARGUMENT', `${name} is not a kvraft backup${hint}`);
-}
-
-async function readBlock(source: ByteSource, name: string, number: number): Promise<Block> {
-  const { offset } = source;
-  const at = `block ${number}, byte ${offset}`;
-  const header = await source.take(BLOCK_HEADER_BYTES);
-  if (header === null) throw cut(name, source.end);
-  const { length, number: found, kind, checksum } = decodeBlockHeader(header);
-  // Reject a corrupt length here, before buffering the rest of the file in search of the block's end.
-  if (length > CONTENT_BYTES_MAX || kind === undefined) throw damaged(name, `${at}, has an invalid header`);
-  const content = await source.take(length);
-  if (content === null) throw cut(name, source.end);
-  if (checksumOf(header, content) !== checksum) throw damaged(name, `${at}, has a wrong checksum`);
-  if (found !== number)
-    throw damaged(name, `${at}, is block ${found}: part of the file is missing or duplicated`);
-  return { kind, content };
-}
-
-const parse = (content: Buffer, name: string): unknown => {
-  try {
-    return JSON.parse(content.toString('utf8'));
-  } catch (cause) {
-    throw damaged(name, messageOf(cause));
-  }
-};
-
-const damaged = (name: string, what: string): KvraftError =>
-  new KvraftError('STORE_DAMAGED', `${name} is damaged: ${what}; use another copy or another backup`);
-
-const cut = (name: string, end: number): KvraftError =>
-  new KvraftError(
-    'STORE_DAMAGED',
-    `${name} is truncated: it ends at byte ${end}, before its last block; use another copy or another backup`,
-  );
-
-/** Reads exact byte counts from a stream of chunks. */
-class ByteSource {
-  readonly #chunks: AsyncIterator<Uint8Array>;
-  #waiting: Buffer[] = [];
-  #waitingBytes = 0;
-  #offset = 0;
-
-  constructor(chunks: AsyncIterable<Uint8Array>) {
-    this.#chunks = chunks[Symbol.asyncIterator]();
-  }
-
-  /** The number of bytes consumed. */
-  get offset(): number {
-    return this.#offset;
-  }
-
-  /** The number of bytes received. */
-  get end(): number {
-    return this.#offset + this.#waitingBytes;
-  }
-
-  /** The bytes that have been received but not consumed. */
-  get rest(): Buffer {
-    return Buffer.concat(this.#waiting);
-  }
-
-  /** Consumes the next `length` bytes. Returns null if the stream ends first. */
-  async take(length: number): Promise<Buffer | null> {
-    while (this.#waitingBytes < length) {
-      const step = await this.#chunks.next();
-      if (step.done === true) return null;
-      this.#waiting.push(Buffer.from(step.value.buffer, step.value.byteOffset, step.value.length));
-      this.#waitingBytes += step.value.length;
-    }
-    const all = this.#waiting.length === 1 ? this.#waiting[0] : Buffer.concat(this.#waiting);
-    const bytes = all ?? Buffer.alloc(0);
-    this.#waiting = [bytes.subarray(length)];
-    this.#waitingBytes -= length;
-    this.#offset += length;
-    return bytes.subarray(0, length);
-  }
 }

@@ -1,26 +1,23 @@
 import { randomInt } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
-import type { Fields } from '../../base/fields.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { mayRepeat, versionAfter, Restorer } from '../../client/restorer.ts';
 import { wallTimeOf } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
-import type { RpcRequest } from '../../api/rpc/rpc-requests.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
+import { fromClusterOption, pointOption, type Selection } from './archive/selection.ts';
 import { identityOption } from './encryption.ts';
-import { promised } from './promised.ts';
+import { ask, promised } from './promised.ts';
 import type { BackupFile } from './reader.ts';
 import { compare, existingChoices, restorePrefix, type Comparison, type Existing } from './restore-prefix.ts';
 import { withSource, type BackupSource } from './source.ts';
 import { ageText, verifyBackup, type VerifiedBackup } from './verify.ts';
-
-const ASK_MS_MAX = 60_000;
 
 const NAMES_SHOWN_MAX = 5;
 
@@ -30,7 +27,7 @@ const STEP_MS_MAX = 60_000;
 const AHEAD = 8;
 const ATTEMPT_MAX = 2 ** 48 - 1;
 
-interface RestoreOptions {
+interface RestoreOptions extends Selection {
   readonly prefix?: string;
   readonly existing?: Existing;
   readonly identity?: readonly string[];
@@ -66,6 +63,13 @@ export function registerRestore(program: Command, session: ClientSession): void 
         'with --prefix: whether to keep or replace values that differ from the backup',
       ).choices(existingChoices),
     )
+    .addOption(
+      pointOption(
+        '--to',
+        'restore a continuous backup as of this clock time, this long ago, or this version',
+      ),
+    )
+    .addOption(fromClusterOption())
     .addOption(identityOption())
     .option('--discard', 'abandon an interrupted restore and delete its data')
     .option('-q, --quiet', 'print only errors and warnings')
@@ -80,7 +84,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
         if (file === undefined) return discard(client, signal);
         const progress = options.quiet ? noProgress : createProgress('restoring', 'keys');
         try {
-          const reading = { identity: options.identity, signal, isRepeatable: true };
+          const reading = { ...options, signal, isRepeatable: true };
           const summary = await withSource(file, reading, async (source) => {
             if (source.isSelected && !options.quiet) console.error(`restoring ${source.name}`);
             // Verify the whole file first, so that nothing is restored from a damaged backup.
@@ -221,19 +225,6 @@ function undecided({ missing, same, changed, firstChanged }: Comparison): Kvraft
     `of the keys in the backup, ${missing} are missing, ${same} are unchanged and ${changed} now have a different value, such as ` +
     `${JSON.stringify(firstChanged)}: nothing was restored; use --existing keep to keep the current values, or --existing replace to overwrite them`;
   return new KvraftError('EXISTS', message);
-}
-
-function ask<T>(
-  client: Client,
-  signal: AbortSignal,
-  request: RpcRequest,
-  parse: (fields: Fields) => T,
-): Promise<T> {
-  const { core, clock } = KvClient.partsOf(client);
-  const deadlineMs = clock.monotonicMs() + ASK_MS_MAX;
-  return promised(signal, (done) =>
-    core.call({ request, parse, deadlineMs, waits: false, only: null }, done),
-  );
 }
 
 async function discard(client: Client, signal: AbortSignal): Promise<void> {

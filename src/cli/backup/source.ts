@@ -1,9 +1,10 @@
 import { KvraftError } from '../../base/errors.ts';
 import { withSourceFile } from '../client/source-file.ts';
-import { backupsIn } from './catalog.ts';
+import { Archive, type ReplayOptions } from './archive/archive.ts';
+import { backupsIn, type ListedBackup } from './catalog.ts';
 import { decrypted, loadIdentities } from './encryption.ts';
 import { BackupFile } from './reader.ts';
-import { isDirectory, openLocation, parseS3Url } from './storage/location.ts';
+import { isDirectory, openLocation, openStorage, parseS3Url } from './storage/location.ts';
 import type { Chunks, Storage } from './storage/storage.ts';
 
 /** A backup to read. */
@@ -18,20 +19,24 @@ export interface BackupSource {
   open(): Promise<BackupFile>;
 }
 
-interface SourceOptions {
+interface SourceOptions extends ReplayOptions {
   readonly identity?: readonly string[] | undefined;
   readonly signal?: AbortSignal;
   /** Copies a pipe to a temporary file, still encrypted, so that it can be opened more than once. */
   readonly isRepeatable?: boolean;
 }
 
-/** Calls `use` with a file, an object, the newest backup of a directory, or standard input for `-`. */
+/**
+ * Calls `use` with a file, an object, the newest backup of a directory, or standard input for `-`. A state of a continuous backup
+ * is presented as an ordinary backup.
+ */
 export async function withSource<T>(
   location: string,
   options: SourceOptions,
   use: (source: BackupSource) => Promise<T>,
 ): Promise<T> {
   const decrypter = await loadIdentities(options.identity);
+  const isPointInTime = (options.to ?? options.fromCluster) !== undefined;
   const finished = new AbortController();
   const signal = AbortSignal.any([finished.signal, ...(options.signal ? [options.signal] : [])]);
   const useStream = (name: string, read: () => Chunks, isSelected = false): Promise<T> => {
@@ -63,12 +68,23 @@ export async function withSource<T>(
     };
     return use({ name, isSelected, open, bytesRead: () => bytesRead });
   };
+  const useDirectory = async (storage: Storage): Promise<T> => {
+    const archive = await Archive.open(storage, decrypter, signal);
+    const newest = isPointInTime ? undefined : await newestIn(storage);
+    if (newest !== undefined && newest.takenAtMs > archive.endMs)
+      return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
+    if (archive.endMs === -Infinity && !isPointInTime) throw withoutBackup(storage);
+    await using state = await archive.replay(options);
+    return await useStream(state.name, () => state.backup(), true);
+  };
   const useStored = async (path: string, label?: string): Promise<T> => {
     const { storage, name } = await openLocation(path, signal);
-    const object = name ?? (await newestIn(storage));
-    return useStream(label ?? storage.prefix + object, () => storage.read(object), name === null);
+    return name === null
+      ? useDirectory(storage)
+      : useStream(label ?? storage.prefix + name, () => storage.read(name));
   };
   try {
+    if (isPointInTime) return await useDirectory(await openStorage(location, signal));
     if (options.isRepeatable && parseS3Url(location) === null && !isDirectory(location))
       return await withSourceFile(location, signal, ({ path, name }) => useStored(path, name));
     return await (location === '-' ? useStream('standard input', () => process.stdin) : useStored(location));
@@ -79,11 +95,11 @@ export async function withSource<T>(
 }
 
 /** Ignores names that users chose, because a copy of an old backup has a new modification time. */
-async function newestIn(storage: Storage): Promise<string> {
-  const newest = (await backupsIn(storage)).findLast(({ isGenerated, isEmpty }) => isGenerated && !isEmpty);
-  if (newest !== undefined) return newest.name;
-  throw new KvraftError(
+const newestIn = async (storage: Storage): Promise<ListedBackup | undefined> =>
+  (await backupsIn(storage)).findLast(({ isGenerated, isEmpty }) => isGenerated && !isEmpty);
+
+const withoutBackup = ({ prefix }: Storage): KvraftError =>
+  new KvraftError(
     'NOT_FOUND',
-    `${storage.prefix || '.'} has no scheduled backup that contains keys: specify one of those that kvraft backup --list shows`,
+    `${prefix || '.'} has no scheduled backup that contains keys: specify one of those that kvraft backup --list shows`,
   );
-}

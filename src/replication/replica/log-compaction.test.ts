@@ -145,3 +145,29 @@ test('a log that conserves disk space is compacted as soon as the state allows, 
   };
   assert.deepEqual([stepsAt(9, 0), stepsAt(10, 9), stepsAt(12, 10)], [[], ['checkpoint'], ['disk 10 3']]);
 });
+
+test('the log keeps what a continuous backup lacks, but only within its limit', () => {
+  const cutOf = (logBytes: number, archivedIndex: number): number | undefined => {
+    let cut: number | undefined;
+    const position = { index: 1_000 };
+    const parts = {
+      node: {
+        logBytes,
+        firstIndex: 501,
+        progress: () => [],
+        indexFromEnd: () => 991,
+        termAt: () => 1,
+        compact: (index: number) => (cut = index),
+      },
+      store: { dirtyBytes: 0, bytesOnDisk: 0, position, durablePosition: position },
+      wal: { wantedCut: null, compact: () => undefined },
+      machine: { archived: { index: archivedIndex } },
+      prng: createPrng(1),
+      options: { logBytesMax: 100, dirtyBytesMax: 100 },
+    };
+    new LogCompaction(parts as unknown as ConstructorParameters<typeof LogCompaction>[0]).run(Infinity);
+    return cut;
+  };
+  assert.deepEqual([cutOf(100, 700), cutOf(101, 700), cutOf(100, 500)], [700, 700, undefined]);
+  assert.deepEqual([cutOf(101, 500), cutOf(100, 499)], [990, 990]);
+});

@@ -16,7 +16,7 @@ export type LogNode = Pick<
 interface CompactionParts {
   readonly node: LogNode;
   readonly store: Store;
-  readonly machine: Pick<StateMachine, 'replayMs'>;
+  readonly machine: Pick<StateMachine, 'replayMs' | 'archived'>;
   readonly wal: Wal;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
@@ -78,12 +78,14 @@ export class LogCompaction {
 
   /** Checkpoints and compacts as needed. `heldIndex` is the lowest index of a snapshot in transfer. */
   run(heldIndex: number): void {
-    const { node, store, wal, prng, options } = this.#parts;
+    const { node, store, machine, wal, prng, options } = this.#parts;
     if (this.#needsCheckpoint) store.checkpoint();
     if (wal.wantedCut !== null) this.#freeSegments(wal.wantedCut);
     const cutAboveBytes = this.#isIdle() ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
-    let neededIndex = Infinity;
+    const unarchivedIndex = (machine.archived?.index ?? Infinity) + 1;
+    if (unarchivedIndex === node.firstIndex && node.logBytes <= options.logBytesMax) return;
+    let neededIndex = unarchivedIndex > node.firstIndex ? unarchivedIndex : Infinity;
     for (const peer of node.progress()) {
       if (peer.member !== node.id && peer.recentActive && peer.state === 'replicate') {
         neededIndex = Math.min(neededIndex, peer.matchIndex + 1);

@@ -11,6 +11,7 @@ import { ClusterRelease } from './cluster-release.ts';
 import { decodeEntry, releaseNeededBy } from './envelope.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { LogCompaction } from './log-compaction.ts';
+import { exportLog, type EntryId, type LogPage } from './log-export.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
 import { LongWork } from './long-work.ts';
@@ -163,6 +164,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
     this.#holds.open(stale, deadlineMs, done);
+  }
+
+  /** See `exportLog`. */
+  readLog(after: EntryId | null): LogPage | KvraftError {
+    return exportLog(this.#node, this.#parts.store.position, after);
   }
 
   leaderServer(): number | null {
@@ -507,6 +513,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     wal.reset(snapshot.index, snapshot.term, hardState, () => undefined);
   }
 
+  /** `LogReplay` must pass the same commands to its state machine. */
   #execute(entry: Entry): void {
     const content = entry.type === 'normal' ? decodeEntry(entry.data) : null;
     if (content?.kind === 'proposals') return this.#requests.apply(content.proposals, entry);

@@ -7,11 +7,14 @@ import type { KvStateMachine } from '../../state/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
 import { hasManyArguments, type RequestOrigin } from '../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
+import type { RpcLogPage } from '../../api/rpc/rpc-replies.ts';
 import { nearlyFull } from '../../api/wire/op-failures.ts';
 import { usesScripts } from '../../state/redis/table.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import type { LeaderView } from '../../replication/replica/leader-contact.ts';
+import type { EntryId, LogPage } from '../../replication/replica/log-export.ts';
 import type {
+  HoldOutcome,
   ProposeOutcome,
   ReadOutcome as BarrierOutcome,
   Replicator,
@@ -22,6 +25,7 @@ import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
+import { archivePage, archiveSnapshot, type ArchiveSnapshot } from './archive-source.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
 import { PendingRenewals } from './pending-renewals.ts';
 import { RangeCounts } from './range-counts.ts';
@@ -46,6 +50,7 @@ export interface ServiceSetup
     ClockSource & {
       readonly leaderContact: LeaderView;
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
+      readLog(after: EntryId | null): LogPage | KvraftError;
       runLong<T>(work: () => T, isLarge: boolean): T;
     };
   readonly machine: KvStateMachine;
@@ -272,13 +277,48 @@ export class Service {
     deadlineMs: number,
     done: (backup: StateBackup | KvraftError) => void,
   ): void {
+    this.#hold(principal, isStale, deadlineMs, ({ state, stampMs }) => new StateBackup(state, stampMs), done);
+  }
+
+  /** Like `backup`, for the snapshot of a continuous backup. */
+  backupSnapshot(
+    principal: Principal,
+    deadlineMs: number,
+    done: (snapshot: ArchiveSnapshot | KvraftError) => void,
+  ): void {
+    this.#hold(principal, false, deadlineMs, (held) => archiveSnapshot(this.#machine, held), done);
+  }
+
+  /** Reads committed log entries for a continuous backup. With `isStep`, the client continues to read, which is not audited again. */
+  backupLog(
+    principal: Principal,
+    { after, isStep }: { readonly after: EntryId | null; readonly isStep: boolean },
+    deadlineMs: number,
+    done: (page: RpcLogPage | KvraftError) => void,
+  ): void {
+    const read = (outcome: BarrierOutcome): void => {
+      if (!outcome.ok) return done(outcome.error);
+      const refusal = this.check(principal, { type: 'admin', action: 'backup', isStep });
+      const page = refusal ?? this.#replica.readLog(after);
+      done(page instanceof KvraftError ? page : archivePage(this.#machine, page, outcome.stampMs));
+    };
+    this.readBarrier(deadlineMs, (outcome) => principal.guard.run(read, outcome), principal);
+  }
+
+  #hold<T>(
+    principal: Principal,
+    isStale: boolean,
+    deadlineMs: number,
+    open: (held: Extract<HoldOutcome, { ok: true }>) => T,
+    done: (backup: T | KvraftError) => void,
+  ): void {
     this.authorize(principal, { type: 'admin', action: 'backup' }, deadlineMs, (refusal) => {
       if (refusal !== null) return done(refusal);
       this.#replica.holdState(isStale, deadlineMs, (outcome) => {
         if (!outcome.ok) return principal.guard.run(done, outcome.error);
-        let backup: StateBackup | KvraftError;
+        let backup: T | KvraftError;
         try {
-          backup = new StateBackup(outcome.state, outcome.stampMs);
+          backup = open(outcome);
         } catch (error) {
           if (!(error instanceof KvraftError)) throw error;
           outcome.state.close();
@@ -515,11 +555,13 @@ function requestOf(command: ClientCommand): AccessRequest {
     case 'keep-alive':
     case 'end-session':
       return AUTHENTICATED;
+    case 'note-backup':
+    case 'note-archive':
+      return { type: 'admin', action: 'backup-taken', target: '', isStep: true };
     default: {
       const name = command.command;
       const target = name === 'compact' ? String(command.version) : '';
-      const isStep = name === 'restore-block' || name === 'note-backup';
-      return { type: 'admin', action: name === 'note-backup' ? 'backup-taken' : name, target, isStep };
+      return { type: 'admin', action: name, target, isStep: name === 'restore-block' };
     }
   }
 }

@@ -5,7 +5,7 @@ import { supports } from '../../base/releases.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
 import { isSavedAccess } from '../access/saved-access.ts';
 import { decodeBlock, type BackupEntry } from './backup-block.ts';
-import type { ManagingCommand, RestoreCommand } from '../commands.ts';
+import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { namespaces } from '../namespaces.ts';
@@ -99,16 +99,24 @@ export class Restore {
   readonly #parts: RestoredParts;
   readonly #metadata: MetadataEntry<RestoreState>;
   readonly #lastBackup: MetadataEntry<{ readonly takenAtMs: number }>;
+  readonly #archived: MetadataEntry<ArchiveProgress>;
 
   constructor(parts: RestoredParts) {
     this.#parts = parts;
     this.#metadata = new MetadataEntry(parts.storage, parts.hash, NAME);
     this.#lastBackup = new MetadataEntry(parts.storage, parts.hash, 'backup');
+    this.#archived = new MetadataEntry(parts.storage, parts.hash, 'archived');
   }
 
-  /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
+  get archived(): ArchiveProgress | null {
+    return this.#archived.value;
+  }
+
+  /** The wall-clock time of the last backup of any kind in milliseconds, or null if none is known. */
   get lastBackupMs(): number | null {
-    return this.#lastBackup.value?.takenAtMs ?? null;
+    const takenAtMs = this.#lastBackup.value?.takenAtMs ?? null;
+    const archivedMs = this.archived?.timeMs ?? 0;
+    return archivedMs > (takenAtMs ?? 0) ? archivedMs : takenAtMs;
   }
 
   /** True while a backup is only partly restored. */
@@ -119,6 +127,7 @@ export class Restore {
   load(): void {
     this.#metadata.load();
     this.#lastBackup.load();
+    this.#archived.load();
   }
 
   run(command: Exclude<ManagingCommand, { command: 'compact' }>, stampMs: number): Reply {
@@ -127,6 +136,12 @@ export class Restore {
       case 'note-backup':
         // Concurrent backups may finish in any order, so keep the newest time.
         this.#lastBackup.value = { takenAtMs: Math.max(command.takenAtMs, this.lastBackupMs ?? 0) };
+        return { status: 'noted' };
+      case 'note-archive':
+        this.#archived.value = {
+          index: command.index,
+          timeMs: command.timeMs || (this.archived?.timeMs ?? 0),
+        };
         return { status: 'noted' };
       case 'raise-versions':
         if (this.isInFlight) return { status: 'half-restored' };

@@ -10,10 +10,15 @@ import { handlerOf } from './handlers.ts';
 const DEFERRED = failed('deferred');
 const DONE: OpResult = { status: 'ok', version: 0 };
 
+/** Called before each transaction of a batch, with its first operation. If it returns false, the rest of the batch is deferred. */
+export type OperationGate = (op: Op, batch: BatchCommand) => boolean;
+
 /** Executes a batch and returns a result for each operation. */
-export function runBatch(txn: Txn, { ops, atomic, fence }: BatchCommand): OpResult[] {
+export function runBatch(txn: Txn, batch: BatchCommand, gate: OperationGate | null): OpResult[] {
+  const { ops, atomic, fence } = batch;
   if (fence !== undefined && !isHeld(txn, fence)) return ops.map(() => failed('fenced'));
-  if (!atomic) return runPlain(txn, ops);
+  if (!atomic) return runPlain(txn, batch, gate);
+  if (ops[0] !== undefined && gate?.(ops[0], batch) === false) return ops.map(() => DEFERRED);
   assert(ops.every(isKeyOp), 'an atomic batch has operations on keys only');
   return runAtomic(txn, ops);
 }
@@ -28,10 +33,11 @@ function isHeld(txn: Txn, { lock, token }: Fence): boolean {
  * Commits each operation separately. After a deferred one, all the rest are deferred too, so that a retry
  * keeps their order.
  */
-function runPlain(txn: Txn, ops: readonly Op[]): OpResult[] {
+function runPlain(txn: Txn, batch: BatchCommand, gate: OperationGate | null): OpResult[] {
+  const { ops } = batch;
   let last = DONE;
   return ops.map((op, at) => {
-    last = last.status === 'deferred' ? DEFERRED : runAlone(txn, op);
+    last = last.status === 'deferred' || gate?.(op, batch) === false ? DEFERRED : runAlone(txn, op);
     if (op.op === 'redis' && ops[at + 1]?.op !== 'redis') txn.finishRedis();
     return last;
   });

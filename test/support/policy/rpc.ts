@@ -261,6 +261,13 @@ const entries: Readonly<
     ),
   ),
   'backup-taken': request('admin', ['unaudited'], () => ({ type: 'backup-taken', takenAtMs: 1 })),
+  'backup-snapshot': request('admin', ['alone'], () => ({ type: 'backup-snapshot' })),
+  'backup-log': request('admin', ['alone'], () => ({ type: 'backup-log', after: null })),
+  'backup-progress': request('admin', ['unaudited'], () => ({
+    type: 'backup-progress',
+    index: 1,
+    timeMs: 0,
+  })),
   'raise-versions': request('admin', [], () => ({ type: 'raise-versions', above: 1 })),
   'restore-begin': request(
     'admin',

@@ -2,9 +2,16 @@ import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
+import type { RpcRequest } from '../../../api/rpc/rpc-requests.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { KvService, StateBackup } from '../../service/kv-service.ts';
+import type { KvService } from '../../service/kv-service.ts';
+
+/** A backup or a snapshot. */
+interface Blocks {
+  next(blockBytes: number): Uint8Array | null;
+  close(): void;
+}
 
 /** A pending request for a block. */
 interface Next {
@@ -21,8 +28,11 @@ export class RpcBackups {
   readonly #principal: Principal;
   readonly #host: RpcExecutionHost;
   /** The open backup, identified by its request id. `backup` is null until the state is available. */
-  #open: { readonly id: number; readonly backup: StateBackup | null } | null = null;
+  #open: { readonly id: number; readonly backup: Blocks | null } | null = null;
   #waiting: Next[] = [];
+  #isReadingLog = false;
+  /** The user whose reading of the log is already in the audit log. */
+  #auditedUserId: number | null = null;
 
   constructor(service: KvService, host: RpcExecutionHost, principal: Principal) {
     this.#service = service;
@@ -31,10 +41,42 @@ export class RpcBackups {
   }
 
   start(call: RpcCall, stale: boolean): void {
-    if (this.#open !== null)
-      return call.fail(new KvraftError('OVERLOADED', 'this connection already has a backup in progress'));
-    this.#open = { id: call.id, backup: null };
-    this.#service.backup(this.#principal, stale, call.deadlineMs, (backup) => this.#opened(call, backup));
+    if (!this.#reserve(call)) return;
+    this.#service.backup(this.#principal, stale, call.deadlineMs, (backup) => {
+      if (backup instanceof KvraftError) return this.#refused(call, backup);
+      const { wallTimeMs: _wallTimeMs, ...olderFacts } = backup.facts;
+      const facts = this.#host.canRead(clientFeature.backupTime) ? backup.facts : olderFacts;
+      this.#opened(call, backup, encodeReply.backup(call.id, { backup: call.id, ...facts }));
+    });
+  }
+
+  startSnapshot(call: RpcCall): void {
+    if (!this.#reserve(call)) return;
+    this.#service.backupSnapshot(this.#principal, call.deadlineMs, (snapshot) => {
+      if (snapshot instanceof KvraftError) return this.#refused(call, snapshot);
+      this.#opened(
+        call,
+        snapshot.state,
+        encodeReply.snapshot(call.id, { backup: call.id, ...snapshot.facts }),
+      );
+    });
+  }
+
+  /** A page is large, so a client gets the next one only when it has read the previous one. */
+  readLog(call: RpcCall, { after }: Extract<RpcRequest, { type: 'backup-log' }>): void {
+    if (this.#isReadingLog || !this.#host.hasCapacity())
+      return call.fail(
+        new KvraftError('OVERLOADED', 'this connection is already reading the log', { retryable: true }),
+      );
+    this.#isReadingLog = true;
+    const { userId } = this.#principal;
+    const request = { after, isStep: this.#auditedUserId === userId };
+    this.#service.backupLog(this.#principal, request, call.deadlineMs, (page) => {
+      this.#isReadingLog = false;
+      if (page instanceof KvraftError) return call.fail(page);
+      this.#auditedUserId = userId;
+      call.answer(encodeReply.logPage(call.id, page));
+    });
   }
 
   next(call: RpcCall, backup: number): void {
@@ -65,19 +107,27 @@ export class RpcBackups {
     for (const { call } of this.#waiting.splice(0)) call.fail(ended());
   }
 
-  #opened(call: RpcCall, backup: StateBackup | KvraftError): void {
+  /** Fails the call and returns false if a backup is already open. */
+  #reserve(call: RpcCall): boolean {
+    const isFree = this.#open === null;
+    if (isFree) this.#open = { id: call.id, backup: null };
+    else call.fail(new KvraftError('OVERLOADED', 'this connection already has a backup in progress'));
+    return isFree;
+  }
+
+  #refused(call: RpcCall, error: KvraftError): void {
+    const isCancelled = this.#open?.id !== call.id;
+    this.close(call.id);
+    call.fail(isCancelled ? cancelled() : error);
+  }
+
+  #opened(call: RpcCall, backup: Blocks, reply: Buffer): void {
     if (this.#open?.id !== call.id) {
-      if (!(backup instanceof KvraftError)) backup.close();
-      return call.fail(new KvraftError('ABORTED', 'the client cancelled the backup'));
-    }
-    if (backup instanceof KvraftError) {
-      this.#open = null;
-      return call.fail(backup);
+      backup.close();
+      return call.fail(cancelled());
     }
     this.#open = { id: call.id, backup };
-    const { wallTimeMs: _wallTimeMs, ...olderFacts } = backup.facts;
-    const facts = this.#host.canRead(clientFeature.backupTime) ? backup.facts : olderFacts;
-    call.answer(encodeReply.backup(call.id, { backup: call.id, ...facts }));
+    call.answer(reply);
   }
 
   #answer({ call, backup: id }: Next): void {
@@ -98,3 +148,5 @@ export class RpcBackups {
 
 const ended = (): KvraftError =>
   new KvraftError('SNAPSHOT_EXPIRED', 'the snapshot for this backup has expired: start the backup again');
+
+const cancelled = (): KvraftError => new KvraftError('ABORTED', 'the client cancelled the backup');

@@ -54,6 +54,9 @@ const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   'backup-next': false,
   'backup-close': true,
   'backup-taken': false,
+  'backup-snapshot': false,
+  'backup-log': false,
+  'backup-progress': false,
   'raise-versions': false,
   'restore-begin': false,
   'restore-block': false,
@@ -154,12 +157,17 @@ export class RpcExecution {
         );
       case 'backup':
         return this.#backups.start(call, request.stale);
+      case 'backup-snapshot':
+        return this.#backups.startSnapshot(call);
+      case 'backup-log':
+        return this.#backups.readLog(call, request);
       case 'backup-next':
         return this.#backups.next(call, request.backup);
       case 'backup-close':
         this.#backups.close(request.backup);
         return call.answer(encodeReply.done(id));
       case 'backup-taken':
+      case 'backup-progress':
       case 'raise-versions':
       case 'restore-begin':
       case 'restore-block':

@@ -9,7 +9,9 @@ import type { RpcCall } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';
 
-type Request = RestoreRequest | Extract<RpcRequest, { readonly type: 'backup-taken' | 'raise-versions' }>;
+type Request =
+  | RestoreRequest
+  | Extract<RpcRequest, { readonly type: 'backup-taken' | 'backup-progress' | 'raise-versions' }>;
 
 /** Executes a step of a restore, or records a backup, through the log. Steps are idempotent. */
 export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
@@ -36,6 +38,8 @@ function commandOf(request: Request, release: number): ManagingCommand {
   switch (request.type) {
     case 'backup-taken':
       return { command: 'note-backup', takenAtMs: request.takenAtMs };
+    case 'backup-progress':
+      return { command: 'note-archive', index: request.index, timeMs: request.timeMs };
     case 'raise-versions':
       return { command: 'raise-versions', above: request.above };
     case 'restore-begin': {

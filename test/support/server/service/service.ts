@@ -37,6 +37,7 @@ export class TestService extends Service {
           replica.propose === undefined ? refuse(proposal[2]) : replica.propose(...proposal),
         holdState: (...hold) =>
           replica.holdState === undefined ? refuse(hold[2]) : replica.holdState(...hold),
+        readLog: () => error,
         readBarrier(...barrier) {
           if (replica.readBarrier !== undefined) return replica.readBarrier(...barrier);
           clock.defer(() => barrier[1]({ ok: true, stampMs: machine.stampMs }));

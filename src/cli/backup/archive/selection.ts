@@ -1,0 +1,152 @@
+/** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
+import { InvalidArgumentError, Option } from 'commander';
+import { KvraftError } from '../../../base/errors.ts';
+import { CLOCK_TIME_RULE, parseClockTime } from '../../../base/input/clock-time.ts';
+import { parseDuration } from '../../../base/input/parse-duration.ts';
+import { parseVersion } from '../../client/arguments.ts';
+import {
+  missingAfter,
+  periodsOf,
+  timeText,
+  type ArchiveObject,
+  type Mark,
+  type Period,
+  type Timeline,
+} from './timelines.ts';
+
+/** A state, identified by the value of one field of a `Mark`. */
+export interface Point {
+  readonly by: 'timeMs' | 'version' | 'index';
+  readonly value: number;
+}
+
+export interface Selection {
+  /** Default: the newest state. */
+  readonly to?: Point | undefined;
+  /** A cluster id, or the start of one. */
+  readonly fromCluster?: string | undefined;
+}
+
+export interface Plan {
+  readonly period: Period;
+  readonly to: Point;
+  /** Each of these leads to the state. The first needs the least log. */
+  readonly snapshots: readonly ArchiveObject[];
+}
+
+function parsePoint(text: string): Point {
+  if (/^\d+$/.test(text)) return { by: 'version', value: parseVersion(text) };
+  const agoMs = parseDuration(text.replace(/\s+ago$/i, ''));
+  const value = agoMs === null ? parseClockTime(text, Date.now()) : Math.max(0, Date.now() - agoMs);
+  if (value !== null) return { by: 'timeMs', value };
+  throw new InvalidArgumentError(
+    `expected a version, a duration such as 10m, or a clock time; ${CLOCK_TIME_RULE}`,
+  );
+}
+
+export const pointOption = (name: string, description: string): Option =>
+  new Option(`${name} <version or time>`, description).argParser(parsePoint);
+
+export const fromClusterOption = (): Option =>
+  new Option('--from-cluster <id>', 'select a cluster, if the continuous backup has several');
+
+export const markText = ({ timeMs, version }: Pick<Mark, 'timeMs' | 'version'>): string =>
+  `${timeText(timeMs)} (version ${version})`;
+
+const pointText = ({ by, value }: Point): string => (by === 'timeMs' ? timeText(value) : `${by} ${value}`);
+
+export const unrestorable = (
+  cause: string,
+  last: Pick<Mark, 'timeMs' | 'version'> | undefined,
+): KvraftError =>
+  new KvraftError(
+    'STORE_DAMAGED',
+    `${cause}; ${last === undefined ? 'no earlier time can be restored' : `the last restorable time before that is ${markText(last)}`}`,
+  );
+
+export const planFor = (period: Period, to: Point): Plan => ({
+  period,
+  to,
+  snapshots: period.timeline.snapshots
+    .filter(
+      (snapshot) =>
+        snapshot.index >= period.start.index &&
+        snapshot.index <= period.end.index &&
+        snapshot[to.by] <= to.value,
+    )
+    .reverse(),
+});
+
+export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.index });
+
+/** `prefix` is that of the storage. */
+export function select(all: readonly Timeline[], { to, fromCluster = '' }: Selection, prefix: string): Plan {
+  const timelines = all.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
+  if (timelines.length === 0) {
+    const which = fromCluster === '' ? '' : ` of cluster ${fromCluster}`;
+    throw new KvraftError(
+      'NOT_FOUND',
+      `${prefix || '.'} has no continuous backup${which}: see kvraft backup --list`,
+    );
+  }
+  return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix);
+}
+
+/** The backup of a new cluster starts before an operator restores it, so an empty cluster is skipped. */
+function selectNewest(timelines: readonly Timeline[], prefix: string): Plan {
+  const newest = timelines.findLast(({ end }) => end.version > 0) ?? (timelines.at(-1) as Timeline);
+  // A restore raises the version, so a cluster with a lower one does not have the data of its predecessor.
+  const other = timelines.findLast(
+    ({ clusterId, end }) => clusterId !== newest.clusterId && end.version > newest.end.version,
+  );
+  if (other !== undefined) throw ambiguous([other, newest], prefix);
+  const period = periodsOf(newest).at(-1);
+  if (period?.end.index === newest.end.index) return planFor(period, endOf(period));
+  throw whyUnavailable(timelines, { by: 'timeMs', value: newest.end.timeMs }, prefix);
+}
+
+function selectPoint(timelines: readonly Timeline[], to: Point, prefix: string): Plan {
+  const periods = timelines
+    .flatMap(periodsOf)
+    .filter(({ start, end }) => start[to.by] <= to.value && to.value <= end[to.by]);
+  const period = periods.at(-1);
+  if (period === undefined) throw whyUnavailable(timelines, to, prefix);
+  const other = periods.findLast(({ timeline }) => timeline.clusterId !== period.timeline.clusterId);
+  if (other !== undefined) throw ambiguous([other.timeline, period.timeline], prefix);
+  return planFor(period, to);
+}
+
+function ambiguous(timelines: readonly Timeline[], prefix: string): KvraftError {
+  const clusters = timelines
+    .map(({ clusterId, end }) => `${clusterId} until ${markText(end)}`)
+    .join(', and ');
+  return new KvraftError(
+    'INVALID_ARGUMENT',
+    `${prefix || '.'} has backups of several clusters: ${clusters}; select one with --from-cluster`,
+  );
+}
+
+function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: string): KvraftError {
+  const { by, value } = to;
+  const periods = timelines.flatMap(periodsOf);
+  const before = periods.findLast(({ end }) => end[by] <= value);
+  const after = periods.find(({ start }) => start[by] > value);
+  const logged = timelines.findLast(
+    ({ segments: [first], snapshots: [base], end }) =>
+      Math.min(first?.[by] ?? Infinity, base?.[by] ?? Infinity) <= value && value <= end[by],
+  );
+  const missing =
+    logged &&
+    (before?.timeline === logged
+      ? missingAfter(logged, before.end.index, prefix)
+      : `${prefix}kvraft-${logged.clusterId}-${logged.timeline}-*.snapshot, the snapshot before ${pointText(to)}, is missing or was never completed`);
+  if (typeof missing === 'string') return unrestorable(missing, before?.end);
+  const bounds = [
+    ...(before === undefined ? [] : [`; the last restorable time before it is ${markText(before.end)}`]),
+    ...(after === undefined ? [] : [`; the first restorable time after it is ${markText(after.start)}`]),
+  ];
+  return new KvraftError(
+    'NOT_FOUND',
+    `the continuous backup in ${prefix || '.'} does not cover ${pointText(to)}${bounds.join('')}`,
+  );
+}

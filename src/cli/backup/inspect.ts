@@ -1,0 +1,140 @@
+/** The options of `kvraft backup` that read backups, and need no cluster. */
+import { bytesOf, decodeUtf8 } from '../../base/byte-strings.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { counted } from '../counted.ts';
+import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
+import { tableOf } from '../table.ts';
+import { lineText } from '../terminal.ts';
+import { Archive } from './archive/archive.ts';
+import type { Deletion } from './archive/deletions.ts';
+import type { Point } from './archive/selection.ts';
+import { timeText, type Period } from './archive/timelines.ts';
+import { backupsIn } from './catalog.ts';
+import { loadIdentities } from './encryption.ts';
+import { withSource } from './source.ts';
+import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
+import { bytesText, describeBackup, verifyBackup } from './verify.ts';
+
+const HOUR_MS = 60 * 60 * 1_000;
+
+export interface InspectOptions {
+  readonly identity?: readonly string[];
+  readonly since?: Point;
+  readonly fromCluster?: string;
+  readonly quiet?: true;
+  readonly json?: true;
+}
+
+/** Lets `work` remove its temporary files, which hold decrypted data, before a signal ends the process. */
+async function interruptibly<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const interrupted = new AbortController();
+  const stopListening = onSignals(STOP_SIGNALS, (signal) => {
+    stopListening();
+    interrupted.abort(signal);
+  });
+  try {
+    return await work(interrupted.signal);
+  } finally {
+    stopListening();
+    if (interrupted.signal.aborted) endBy(interrupted.signal.reason as NodeJS.Signals);
+  }
+}
+
+export async function verify(file: string, options: InspectOptions): Promise<void> {
+  const read = (signal?: AbortSignal) =>
+    withSource(file, { ...options, verify: true, ...(signal && { signal }) }, verifyBackup);
+  // A single file needs no cleanup, and reading a pipe cannot be cancelled.
+  const found = await (parseS3Url(file) !== null || isDirectory(file) ? interruptibly(read) : read());
+  if (options.json)
+    console.log(
+      JSON.stringify({ ...found.head, ...found.totals, fileBytes: found.fileBytes, location: found.name }),
+    );
+  else if (!options.quiet) console.log(describeBackup(found));
+}
+
+export async function list(directory: string, { json, quiet }: InspectOptions): Promise<void> {
+  const { signal } = new AbortController();
+  const storage = await openStorage(directory, signal);
+  const archive = await Archive.open(storage, null, signal);
+  const periods = archive.periods.map(describePeriod);
+  const backups = (await backupsIn(storage)).map(({ name, takenAtMs, bytes, isEmpty }) => ({
+    location: storage.prefix + name,
+    takenAt: timeText(takenAtMs),
+    fileBytes: bytes,
+    empty: isEmpty,
+  }));
+  for (const { message } of archive.holes) console.error(`kvraft: warning: ${message}`);
+  if (json) return console.log(JSON.stringify({ backups, periods }));
+  printTable(
+    ['TAKEN', 'SIZE', 'LOCATION'],
+    backups.map(({ takenAt, fileBytes, location }) => [
+      `${takenAt.slice(0, 19)}Z`,
+      bytesText(fileBytes),
+      location,
+    ]),
+  );
+  printTable(
+    ['RESTORABLE FROM', 'UNTIL', 'VERSIONS', 'SIZE', 'CLUSTER'],
+    periods.map((each) => [
+      each.from,
+      each.until,
+      `${each.firstVersion}-${each.lastVersion}`,
+      bytesText(each.fileBytes),
+      each.clusterId,
+    ]),
+  );
+  if (backups.length + periods.length === 0 && !quiet) console.error(`no backups in ${directory}`);
+}
+
+const describePeriod = ({ timeline: { clusterId, snapshots, segments }, start, end }: Period) => ({
+  clusterId,
+  from: timeText(start.timeMs),
+  until: timeText(end.timeMs),
+  firstVersion: start.version,
+  lastVersion: end.version,
+  fileBytes: [...snapshots, ...segments]
+    .filter(({ index }) => index >= start.index && index <= end.index)
+    .reduce((sum, { bytes }) => sum + bytes, 0),
+});
+
+export async function listDeletions(directory: string, options: InspectOptions): Promise<void> {
+  const decrypter = await loadIdentities(options.identity);
+  const found = await interruptibly(async (signal) => {
+    const archive = await Archive.open(await openStorage(directory, signal), decrypter, signal);
+    if (archive.periods.length === 0)
+      throw new KvraftError('NOT_FOUND', `${directory} has no continuous backup`);
+    for (const { message } of archive.holes) console.error(`kvraft: warning: ${message}`);
+    return archive.deletions(options.since ?? { by: 'timeMs', value: archive.endMs - HOUR_MS }, options);
+  });
+  if (options.json) {
+    const deletions = found.map(({ timeMs, version, user, command, prefix, isRange, keys, elements }) => ({
+      ...{ time: timeText(timeMs), versionBefore: version, user: user || null, command },
+      ...{ prefix: decodeUtf8(prefix), keys: isRange ? null : keys, elements },
+    }));
+    return console.log(JSON.stringify({ deletions }));
+  }
+  printTable(
+    ['TIME', 'VERSION BEFORE', 'USER', 'COMMAND', 'DELETED', 'PREFIX'],
+    found.map((each) => [
+      timeText(each.timeMs),
+      String(each.version),
+      each.user || '-',
+      each.command,
+      amountOf(each),
+      lineText(bytesOf(each.prefix)),
+    ]),
+  );
+  if (found.length === 0 && !options.quiet)
+    console.error(
+      `no flushes or mass deletions ${options.since ? 'since then' : 'in the last hour of the backup; use --since to search further'}`,
+    );
+}
+
+function amountOf({ isRange, keys, elements }: Deletion): string {
+  if (isRange) return 'a range';
+  return counted(keys, 'key') + (elements === 0 ? '' : `, ${counted(elements, 'element')}`);
+}
+
+function printTable(head: readonly string[], rows: readonly (readonly string[])[]): void {
+  if (rows.length > 0) console.log(tableOf([head, ...rows], (column) => head[column] === 'SIZE').trimEnd());
+}

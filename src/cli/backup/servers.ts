@@ -1,0 +1,116 @@
+/** Selects the servers from which backups are read, and connects to them. */
+import type { Command } from 'commander';
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import { addressText } from '../../client/address.ts';
+import type { Client, ClusterServer } from '../../client/index.ts';
+import { connectBy, connectTo } from '../client/one-shot-session.ts';
+import { reportNotice } from '../errors.ts';
+import { exitCodeOf, exitCodes } from '../exit-codes.ts';
+import { StorageError } from './storage/storage.ts';
+import type { BackupTarget } from './target.ts';
+
+/** The timeout for each response. It is long because the server flushes its memory to disk before the first one. */
+export const STEP_MS_MAX = 60_000;
+
+/** A short timeout, so that an unreachable server is skipped quickly. */
+const CONNECT_MS_MAX = 2_000;
+
+/**
+ * Closes the first client of a command that keeps running, and returns a function that connects again. A client is bound to one
+ * cluster id, and a restored cluster has a new one.
+ */
+export async function reconnecting(
+  first: Client,
+  command: Command,
+  signal: AbortSignal,
+): Promise<() => Promise<Client>> {
+  let members: readonly ClusterServer[] = [];
+  let { clusterId } = first;
+  const learnMembers = async (client: Client): Promise<void> => {
+    members = (await client.status({ signal })).servers;
+    clusterId = client.clusterId;
+  };
+  // Fail at once if the cluster requires other credentials. The command retries after all other errors.
+  await learnMembers(first).catch((error: unknown) => {
+    if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') throw error;
+  });
+  await first.close();
+  // The configured servers may be down or replaced while the rest of the cluster works.
+  const connectToMember = async (error: unknown): Promise<Client> => {
+    if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
+    for (const server of members) {
+      const client = await tryServer(server, clusterId, command, signal);
+      if (client !== null) return client;
+    }
+    throw error;
+  };
+  return async () => {
+    const client = await connectBy(command, signal).catch(connectToMember);
+    await learnMembers(client).catch(async (error: unknown) => {
+      await client.close();
+      throw error;
+    });
+    return client;
+  };
+}
+
+const tryServer = (
+  server: ClusterServer,
+  clusterId: string,
+  command: Command,
+  signal: AbortSignal,
+): Promise<Client | null> =>
+  connectTo(server, command, { clusterId, connectTimeout: CONNECT_MS_MAX, signal }).catch(() => null);
+
+interface Surroundings {
+  /** A client that is connected to any server of the cluster. */
+  readonly client: Client;
+  readonly command: Command;
+  readonly signal: AbortSignal;
+  readonly target: Pick<BackupTarget, 'canRestart'>;
+}
+
+/** Returns the followers. They are preferred for backups because the leader is the busiest server. */
+export async function followersOf(client: Client, signal: AbortSignal): Promise<ClusterServer[]> {
+  const { servers } = await client.status({ signal });
+  return servers.filter(({ isLeader }) => !isLeader);
+}
+
+/**
+ * Tries the servers in turn until one completes the backup. Falls back to `client`, since the other servers
+ * may be unreachable from here. Partial output from a failed attempt is discarded.
+ */
+export async function atSomeServer<T>(
+  servers: readonly ClusterServer[],
+  take: (client: Client) => Promise<T>,
+  { client, command, signal, target }: Surroundings,
+): Promise<T> {
+  const { clusterId } = client;
+  for (const server of servers) {
+    const other = await tryServer(server, clusterId, command, signal);
+    if (other === null) continue;
+    try {
+      return await take(other);
+    } catch (error) {
+      if (!canRetry(error, target)) throw error;
+      const name = `server ${server.id} (${addressText(server)})`;
+      reportNotice(
+        command,
+        `${name} did not finish the backup; starting over on another server: ${messageOf(error)}`,
+      );
+    } finally {
+      await other.close();
+    }
+  }
+  return take(client);
+}
+
+/** Errors that every other server would return too. */
+const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
+
+/** True if the failure is specific to this server and the target can be restarted. */
+const canRetry = (error: unknown, target: Pick<BackupTarget, 'canRestart'>): boolean =>
+  target.canRestart &&
+  error instanceof KvraftError &&
+  !(error instanceof StorageError) &&
+  !FINAL.includes(error.code);

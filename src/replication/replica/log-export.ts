@@ -1,0 +1,151 @@
+/**
+ * Exports a replica's state and its committed log, and replays that log outside a cluster. Continuous backups store both.
+ *
+ * A page of the log is a sequence of consecutive entries. Numbers are little-endian:
+ *
+ *     0   term       f64
+ *     8   timestamp  f64
+ *     16  type       u8     0 normal, 1 membership change
+ *     17  length     u32
+ *     21  data              see envelope.ts
+ */
+import { bufferOf } from '../../base/buffer-of.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
+import type { StateMachine } from '../../base/state-machine.ts';
+import { decodeConfEntry } from '../raft/confchange/encoding.ts';
+import type { CoreNode } from '../raft/core-node.ts';
+import type { Entry } from '../raft/types.ts';
+import { LAST_KEY } from '../store/keys.ts';
+import { SnapshotEncoder } from '../store/snapshot-format.ts';
+import type { HeldState, Position, Store } from '../store/store.ts';
+import { decodeEntry, type Proposal } from './envelope.ts';
+import { membersOf } from './members/membership.ts';
+import { SlicedCommands } from './sliced-commands.ts';
+
+const HEADER_BYTES = 21;
+const PAGE_BYTES = 2 * 1024 * 1024;
+const PAGE_ENTRIES_MAX = 10_000;
+
+export type EntryId = Pick<Position, 'index' | 'term'>;
+
+export interface LogPage {
+  readonly entries: Uint8Array;
+  readonly last: Position;
+  /** Whether `last` is the last applied entry. */
+  readonly isLast: boolean;
+}
+
+/**
+ * Returns the applied entries that follow `after`, or none if it is null. Call this behind a read barrier. Returns a `COMPACTED`
+ * error if the log does not contain `after`.
+ */
+export function exportLog(
+  node: Pick<CoreNode, 'termAt' | 'entries' | 'firstIndex'>,
+  applied: Position,
+  after: EntryId | null,
+): LogPage | KvraftError {
+  const { index, term } = after ?? applied;
+  if (index + 1 < node.firstIndex)
+    return new KvraftError('COMPACTED', `the log after entry ${index} has been compacted`);
+  if (index > applied.index || node.termAt(index) !== term)
+    return new KvraftError('COMPACTED', `the log does not contain entry ${index} of term ${term}`);
+  const entries: Entry[] = [];
+  let bytes = 0;
+  for (const entry of node.entries(index + 1, Math.min(applied.index, index + PAGE_ENTRIES_MAX) + 1)) {
+    if (bytes > 0 && bytes + entry.data.length > PAGE_BYTES) break;
+    entries.push(entry);
+    bytes += HEADER_BYTES + entry.data.length;
+  }
+  const last = entries.at(-1) ?? applied;
+  return { entries: encodePage(entries, bytes), last, isLast: last.index === applied.index };
+}
+
+function encodePage(entries: readonly Entry[], bytes: number): Buffer {
+  const page = Buffer.allocUnsafe(bytes);
+  let at = 0;
+  for (const { term, stampMs, type, data } of entries) {
+    page.writeDoubleLE(term, at);
+    page.writeDoubleLE(stampMs, at + 8);
+    page[at + 16] = type === 'normal' ? 0 : 1;
+    page.writeUInt32LE(data.length, at + 17);
+    page.set(data, at + HEADER_BYTES);
+    at += HEADER_BYTES + data.length;
+  }
+  return page;
+}
+
+/** Yields the entries of a page that follows the index `after`. Their data shares its memory. Throws `LOG_DAMAGED`. */
+export function* decodePage(bytes: Uint8Array, after: number): Generator<Entry, undefined> {
+  const page = bufferOf(bytes);
+  for (let at = 0, index = after + 1; at < page.length; index++) {
+    const start = at + HEADER_BYTES;
+    const end = start > page.length ? Infinity : start + page.readUInt32LE(at + 17);
+    if (end > page.length) throw new KvraftError('LOG_DAMAGED', `log entry ${index} is truncated`);
+    const [term, stampMs] = [page.readDoubleLE(at), page.readDoubleLE(at + 8)];
+    const type = page[at + 16] === 0 ? 'normal' : 'conf-change';
+    yield { index, term, type, stampMs, data: page.subarray(start, end) };
+    at = end;
+  }
+  return undefined;
+}
+
+/** Reads a whole held state as the snapshot that `Store.beginInstall` accepts. */
+export class StateExport {
+  readonly #held: HeldState;
+  readonly #encoder: SnapshotEncoder;
+  /** The unread part of the last frame, which can be larger than a message. */
+  #rest: Uint8Array | null = new Uint8Array();
+
+  constructor(held: HeldState) {
+    this.#held = held;
+    const entries = held.read((state) => state.range({ start: '', end: LAST_KEY }));
+    this.#encoder = new SnapshotEncoder(held.position, entries, limits.snapshotChunkBytes);
+  }
+
+  /** Returns the next chunk, or null after the last. Throws `SNAPSHOT_EXPIRED`. */
+  next(): Uint8Array | null {
+    const frame = this.#rest?.length === 0 ? this.#held.read(() => this.#encoder.next()) : this.#rest;
+    this.#rest = frame?.subarray(PAGE_BYTES) ?? null;
+    return frame?.subarray(0, PAGE_BYTES) ?? null;
+  }
+
+  close(): void {
+    this.#held.close();
+  }
+}
+
+/** Gives a state machine the same commands as `Replica` does for the same entries. Ignores the records of the engine. */
+export class LogReplay {
+  readonly #store: Store;
+  readonly #machine: Pick<StateMachine, 'apply' | 'upgrade'>;
+  readonly #sliced: SlicedCommands;
+
+  constructor(store: Store, machine: Pick<StateMachine, 'apply' | 'upgrade'>) {
+    this.#store = store;
+    this.#machine = machine;
+    this.#sliced = new SlicedCommands(store);
+  }
+
+  apply(entry: Entry): void {
+    const content = entry.type === 'normal' ? decodeEntry(entry.data) : null;
+    if (content === null) {
+      const conf = decodeConfEntry(entry.data)?.conf;
+      if (conf !== undefined) this.#sliced.retain(membersOf(conf));
+    } else if (content.kind === 'proposals') this.#applyProposals(content.proposals, entry);
+    else if (content.kind === 'slice') {
+      const proposal = this.#sliced.take(content.slice);
+      if (proposal !== null) this.#applyProposals([proposal], entry);
+    } else if (content.kind === 'record' && content.record.record === 'release')
+      this.#machine.upgrade?.(content.record.release, entry.stampMs);
+    this.#store.setLogDurable(entry.index);
+    this.#store.advance(entry);
+  }
+
+  #applyProposals(proposals: readonly Proposal[], { stampMs, index }: Entry): void {
+    for (const [at, { origin, boot, command }] of proposals.entries()) {
+      if (at === 0) this.#sliced.hear(origin, boot);
+      this.#machine.apply(command, stampMs, at === 0, index);
+    }
+  }
+}

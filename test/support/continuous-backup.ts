@@ -1,0 +1,25 @@
+/** Runs `kvraft backup --continuous`, and waits for its progress. */
+import assert from 'node:assert/strict';
+import { periodsOf, timelinesIn, type Period } from '#dist/cli/backup/archive/timelines.js';
+import { openStorage } from '#dist/cli/backup/storage/location.js';
+import { Command, kvraft, type Program } from './command.ts';
+import { until, type ProcessCluster } from './processes.ts';
+
+export const startBackup = (cluster: ProcessCluster, location: string, ...more: string[]): Program =>
+  cluster.adopt(new Command('backup', '--continuous', location, '--config', cluster.configFile, ...more));
+
+/** Waits until the version can be restored, and returns its period. */
+export async function restorable(location: string, version: number): Promise<Period> {
+  const storage = await openStorage(location, new AbortController().signal);
+  const find = async () =>
+    (await timelinesIn(storage)).flatMap(periodsOf).findLast(({ end }) => end.version >= version);
+  return until(`version ${version} is backed up`, find, 60_000);
+}
+
+/** Runs a command that must succeed without a warning, and returns its standard output. */
+export async function succeeds(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await kvraft(...args);
+  assert.equal(code, 0, stderr);
+  assert.doesNotMatch(stderr, /warning/);
+  return stdout;
+}
