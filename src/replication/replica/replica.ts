@@ -113,7 +113,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       return save(bytesMax);
     };
     this.#unapplied = new Unapplied(parts, (entry) => this.#execute(entry));
-    this.#holds = new StateHolds(store, (...read) => this.readBarrier(...read), schedule);
+    this.#holds = new StateHolds(parts, (...read) => this.readBarrier(...read), schedule);
     const append = (data: Uint8Array): boolean => typeof node.propose(data, logTime.nowMs()) === 'number';
     const release = new ClusterRelease({ ...parts, append });
     this.#release = release;

@@ -40,7 +40,7 @@ export type HoldOutcome =
 /** Provides point-in-time views of the state. */
 export interface StateHolder {
   /**
-   * Calls `done` once with a durable state that includes every write acknowledged by any server before this
+   * Calls `done` once with a committed state that includes every write acknowledged by any server before this
    * call. With `stale`, it includes only what this server has applied.
    */
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void;

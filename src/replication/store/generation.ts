@@ -1,6 +1,6 @@
 import { Slabs } from '../../base/slabs.ts';
 import { SortedKeys } from '../../base/sorted-keys.ts';
-import { ByteMap, type Layered } from './byte-map.ts';
+import { ByteMap, keyOf, valueOf, type Layered } from './byte-map.ts';
 import { hashKey } from '../../base/key-hash.ts';
 import { namespaces, type StateKey } from './store.ts';
 
@@ -117,6 +117,13 @@ export class Generation {
       }
     }
     return undefined;
+  }
+
+  /** Returns a generation with the same entries, which later writes do not change. */
+  copy(): Generation {
+    const copy = new Generation();
+    for (const entry of this.#entries.all()) copy.put(keyOf(entry), valueOf(entry), entry.hash);
+    return copy;
   }
 
   /** All entries, unsorted. Callers must not modify the map. */

@@ -334,3 +334,31 @@ test('an install rejects an early commit, overlapping writes and a second instal
   assert.throws(() => install.write(header ?? assert.fail(), () => undefined), AssertionError);
   assert.throws(() => store.beginInstall(at(10)), AssertionError);
 });
+
+test('the applied state can be held on a full disk, and later writes and checkpoints do not change it', () => {
+  const { store, finish, scheduler } = makeStore();
+  store.setLogDurable(100);
+  for (const key of ['ka', 'kb', 'kc', 'kd']) store.put(key, bytes('disk'));
+  store.advance(at(1));
+  store.checkpoint();
+  finish();
+  for (const key of ['kb', 'kc']) store.put(key, bytes('frozen'));
+  store.advance(at(2));
+  store.checkpoint();
+  finish(diskFull());
+  store.put('kc', bytes('active'));
+  store.delete('kd');
+  store.advance(at(3));
+  store.beforeFreeze = () => (store.put('ke', bytes('saved')), true);
+  const held = store.holdAppliedState();
+  store.put('kc', bytes('latest'));
+  store.delete('ka');
+  scheduler.runFor(1_000);
+  finish();
+  assert.deepEqual(held.position, at(3));
+  const entries = held.read((state) => [...state.range({ start: 'k', end: 'l' })]);
+  assert.deepEqual(
+    entries.map(([key, value]) => `${key} ${text(value)}`),
+    ['ka disk', 'kb frozen', 'kc active', 'ke saved'],
+  );
+});

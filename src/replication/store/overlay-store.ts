@@ -293,6 +293,10 @@ export class OverlayStore implements Store {
     return this.#snapshots.hold(this.#openInBackend, () => this.bytesOnDisk);
   }
 
+  holdAppliedState(): HeldState {
+    return this.#snapshots.hold(this.#openApplied, () => this.bytesOnDisk);
+  }
+
   beginInstall(position: Position): StoreInstall {
     assert(this.#install === null, 'one install at a time');
     const { index, term, stampMs } = position;
@@ -323,6 +327,14 @@ export class OverlayStore implements Store {
   readonly #openInBackend = (): BackendSnapshot => {
     const snapshot = this.#backend.openSnapshot();
     return snapshot.isWhole ? snapshot : completed(snapshot, this.#checkpoint?.generation);
+  };
+
+  readonly #openApplied = (): BackendSnapshot => {
+    const isSaved = this.beforeFreeze(Infinity);
+    assert(isSaved, 'an unlimited save completes');
+    const durable = this.#backend.openSnapshot();
+    const frozen = this.#checkpoint === null ? durable : completed(durable, this.#checkpoint.generation);
+    return { ...completed(frozen, this.#active.copy()), position: this.#position };
   };
 
   /** Reads a value that a backend scan skipped. */

@@ -81,7 +81,7 @@ export class OpenSnapshots {
   }
 }
 
-/** Overlays a snapshot with the write in progress, which the backend has only partly applied. */
+/** Overlays a snapshot with a generation that the backend has applied only partly, or not at all. */
 export function completed(snapshot: BackendSnapshot, generation: Generation | undefined): BackendSnapshot {
   assert(generation !== undefined, 'a write in progress stays in memory until it completes');
   return {

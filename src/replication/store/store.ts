@@ -184,7 +184,7 @@ export interface Store extends StateStorage {
   /**
    * Called before a generation is frozen, to save about `bytesMax` of in-memory state to the storage. If it
    * returns false, it is called again in a later event-loop iteration. The generation is frozen as soon as it
-   * returns true.
+   * returns true, unless the caller is `holdAppliedState`.
    */
   beforeFreeze: (bytesMax: number) => boolean;
   /** Called after a checkpoint changed `durablePosition`. */
@@ -215,6 +215,11 @@ export interface Store extends StateStorage {
    * concurrent writes use too much disk space. Throws `OVERLOADED`.
    */
   holdState(): HeldState;
+  /**
+   * Like `holdState`, but at `position`, without waiting for the disk. It calls `beforeFreeze` and copies the unfrozen writes in one
+   * step, so use it only while checkpoints cannot complete.
+   */
+  holdAppliedState(): HeldState;
   /** Starts staging a state for `position`, which must match the position in the chunks. */
   beginInstall(position: Position): StoreInstall;
   /** Waits for a checkpoint that is in progress or requested, but does not start one. */

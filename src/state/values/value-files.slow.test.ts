@@ -108,6 +108,26 @@ test('a snapshot and a backup keep their values while the files are collected', 
   assert.equal(await verifyDirectory(`${root}/target`), snapshot.position.index + 10);
 });
 
+test('a backup of the applied state equals one of its checkpoint, and removes no file that a restart needs', async () => {
+  const [stuck, twin] = [openWorkload(`${root}/stuck`), openWorkload(`${root}/twin`)];
+  for (const each of [stuck, twin]) await each.checkpoint(30);
+  stuck.store.setLogDurable(30);
+  for (let i = 0; i < 5; i++) {
+    stuck.apply(20);
+    await twin.checkpoint(20);
+    const [found, expected] = [stuck.store.holdAppliedState(), twin.store.holdState()].map((held) => {
+      const backup = new StateBackup(held);
+      const contents = [backup.facts, backup.next(Infinity)];
+      backup.close();
+      return contents;
+    });
+    assert.deepEqual(found, expected);
+  }
+  stuck.verify();
+  await Promise.all([stuck.close(), twin.close()]);
+  assert.equal(await verifyDirectory(`${root}/stuck`), 30);
+});
+
 test('a damaged value file is not sent to another server', async () => {
   const workload = openWorkload(`${root}/damaged`);
   await workload.checkpoint(5);

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
@@ -239,3 +240,59 @@ test(
     assert.deepEqual(await cluster.kill('SIGTERM', one, other), [0, 0]);
   },
 );
+
+/** Takes a backup, and checks it against the values of the cluster. */
+async function assertBackedUp(cluster: ProcessCluster, keys: number, ...options: string[]): Promise<void> {
+  const args = [join(cluster.folder, 'backup.kvb'), '--config', cluster.configFile];
+  const { code, stderr } = await kvraft('backup', ...args, ...options);
+  assert.equal(code, 0, stderr);
+  const compared = await kvraft('restore', ...args, '--prefix', 'key-', '--dry-run', '--json');
+  assert.match(compared.stdout, new RegExp(`"missing":0,"changed":0,"same":${keys},`), compared.stderr);
+}
+
+for (const engine of ['Raft', 'primary/backup']) {
+  test(`a backup from a full disk has every acknowledged write: ${engine}`, { skip }, async () => {
+    await using whole =
+      engine === 'Raft'
+        ? await ProcessCluster.create(1, settings)
+        : await PrimaryBackupCluster.create(1, 1, undefined, settings);
+    const cluster = whole instanceof ProcessCluster ? whole : whole.servers;
+    using disk = mountFor(cluster, 0);
+    if (whole instanceof PrimaryBackupCluster) whole.startMonitors(0);
+    cluster.startAll();
+    await cluster.up();
+    await takesWrites(cluster, 0);
+    const text = await cluster.client(0);
+    assert.match(await text.set('key-0', value), /^OK /);
+    text.close();
+    await fill(cluster, 0, disk);
+    const written = Math.max(1, await writeUntilRefused(cluster, 0, [disk]));
+    await assertBackedUp(cluster, written, '--stale');
+    await assertBackedUp(cluster, written);
+    disk.free();
+    await takesWrites(cluster, 0);
+    await cluster.kill('SIGKILL', 0);
+    cluster.startAll();
+    await cluster.up();
+    await takesWrites(cluster, 0);
+    await assertAllThere(cluster, 0, written);
+  });
+}
+
+test('a backup skips a follower that has fallen behind on a full disk', { skip }, async () => {
+  await using cluster = await ProcessCluster.create(3, settings);
+  using disk = mountFor(cluster, 0);
+  cluster.startAll();
+  await cluster.leader();
+  const client = await cluster.client(1);
+  await fill(cluster, 0, disk);
+  const keys = 200;
+  for (let written = 0; written < keys; disk.fill())
+    if ((await client.set(`key-${written}`, value)).startsWith('OK ')) written++;
+  client.close();
+  const servers = `127.0.0.1:${cluster.address(1).ClientPort}`;
+  const { code, stderr } = await kvraft('backup', join(cluster.folder, 'backup.kvb'), '--servers', servers);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /server 0 .*starting over on another server: .*its disk accepts none/);
+  assert.match(stderr, new RegExp(`backed up ${keys} keys`));
+});
