@@ -78,14 +78,28 @@ export class CollectionWriter {
   }
 
   /** Resolves with false if the key exists and is not to be replaced. */
-  async finish(ttlMs: number | null, replaces: boolean): Promise<boolean> {
+  finish(ttlMs: number | null, replaces: boolean): Promise<boolean> {
+    return this.#rename([], ttlMs, replaces);
+  }
+
+  /** Like `add` followed by `finish`, but a small collection takes only one request. */
+  async finishWith(rows: readonly Row[], ttlMs: () => number | null, replaces: boolean): Promise<boolean> {
+    // A block continues after an error, so the rename can share it only with a single command that creates the whole key.
+    if (!this.#isStarted && this.#type !== 'stream')
+      return this.#rename(commandsFor(this.#type, this.#partial, rows), ttlMs(), replaces);
+    await this.add(rows);
+    return this.finish(ttlMs(), replaces);
+  }
+
+  async #rename(before: Commands, ttlMs: number | null, replaces: boolean): Promise<boolean> {
     const partial = this.#partial;
-    const [, renamed] = await this.#call(
+    const replies = await this.#call(
+      ...before,
       ttlMs === null ? ['PERSIST', partial] : ['PEXPIRE', partial, String(Math.max(1, Math.round(ttlMs)))],
       [replaces ? 'RENAME' : 'RENAMENX', partial, this.#key.name],
       ['DEL', partial],
     );
-    return renamed !== 0;
+    return replies.at(-2) !== 0;
   }
 
   async #call(...commands: Commands): ReturnType<typeof call> {

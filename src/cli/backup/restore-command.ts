@@ -1,23 +1,35 @@
 import { randomInt } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
-import type { Client } from '../../client/index.ts';
+import type { AccessInfo, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { mayRepeat, versionAfter, Restorer } from '../../client/restorer.ts';
-import { wallTimeOf } from '../../state/backup/format.ts';
+import { ADMIN } from '../../state/access/access.ts';
+import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
+import { databasePrefix } from '../../api/redis/request.ts';
+import { jsonOption } from '../client/arguments.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
+import { reportNotice } from '../errors.ts';
 import { clientExitCodes, withExitCodes } from '../help.ts';
-import { fromClusterOption, pointOption, type Selection } from './archive/selection.ts';
+import { fromClusterOption, pointOption, type PointSelection } from './archive/selection.ts';
 import { identityOption } from './encryption.ts';
 import { ask, promised } from './promised.ts';
 import type { BackupFile } from './reader.ts';
 import { compare, existingChoices, restorePrefix, type Comparison, type Existing } from './restore-prefix.ts';
+import {
+  comparisonJson,
+  comparisonLines,
+  keysAsOf,
+  reportJson,
+  type RestoreReport,
+} from './restore-report.ts';
+import { SavedKeys, type Selection } from './saved-keys.ts';
 import { withSource, type BackupSource } from './source.ts';
-import { ageText, verifyBackup, type VerifiedBackup } from './verify.ts';
+import { verifyBackup, type VerifiedBackup } from './verify.ts';
 
 const NAMES_SHOWN_MAX = 5;
 
@@ -27,9 +39,12 @@ const STEP_MS_MAX = 60_000;
 const AHEAD = 8;
 const ATTEMPT_MAX = 2 ** 48 - 1;
 
-interface RestoreOptions extends Selection {
+interface RestoreOptions extends PointSelection {
   readonly prefix?: string;
+  readonly into?: string;
   readonly existing?: Existing;
+  readonly dryRun?: true;
+  readonly json?: true;
   readonly identity?: readonly string[];
   readonly discard?: true;
   readonly quiet?: true;
@@ -42,6 +57,8 @@ interface Restoring {
   readonly source: BackupSource;
   readonly backup: VerifiedBackup;
   readonly progress: Progress;
+  /** Prints a warning, even with `--quiet`. */
+  readonly warn: (warning: string) => void;
 }
 
 export function registerRestore(program: Command, session: ClientSession): void {
@@ -57,6 +74,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
       '--prefix <prefix>',
       'restore only keys with this prefix ("" for all); the cluster need not be empty',
     )
+    .option('--into <prefix>', 'with --prefix: replace that prefix with this one in the restored keys')
     .addOption(
       new Option(
         '--existing <what>',
@@ -70,32 +88,39 @@ export function registerRestore(program: Command, session: ClientSession): void 
       ),
     )
     .addOption(fromClusterOption())
+    .addOption(new Option('--dry-run', 'report what would change, and change nothing').conflicts('discard'))
     .addOption(identityOption())
     .option('--discard', 'abandon an interrupted restore and delete its data')
     .option('-q, --quiet', 'print only errors and warnings')
+    .addOption(jsonOption().conflicts('discard'))
     .addHelpText(
       'after',
       '\nTo resume an interrupted full restore, run the same command again. The cluster' +
-        '\nrejects other clients until the restore is complete.',
+        '\nrejects other clients until the restore is complete.' +
+        '\n\nTo restore a queue from Redis database 0 into database 1:' +
+        '\n  kvraft restore old.kvb --prefix redis/0/bull:mail: --into redis/1/bull:mail:',
     )
     .action((file: string | undefined, options: RestoreOptions, command: Command) => {
       checkOptions(file, options);
       const action: ClientAction = async (client, signal) => {
         if (file === undefined) return discard(client, signal);
-        const progress = options.quiet ? noProgress : createProgress('restoring', 'keys');
+        const warn = (warning: string): void => reportNotice(command, `warning: ${warning}`);
+        const isQuiet = options.quiet ?? options.json;
+        const progress = isQuiet ? noProgress : createProgress('restoring', 'keys');
         try {
           const reading = { ...options, signal, isRepeatable: true };
-          const summary = await withSource(file, reading, async (source) => {
-            if (source.isSelected && !options.quiet) console.error(`restoring ${source.name}`);
+          await withSource(file, reading, async (source) => {
+            if (source.isSelected && !isQuiet)
+              console.error(`${options.dryRun ? 'reading' : 'restoring'} ${source.name}`);
             // Verify the whole file first, so that nothing is restored from a damaged backup.
             const backup = await verifyBackup(source);
-            const restoring = { client, signal, source, backup, progress };
-            return options.prefix === undefined
-              ? restoreWhole(restoring)
-              : restoreSome(restoring, options.prefix, options.existing);
+            const report = await restore({ client, signal, source, backup, progress, warn }, options);
+            progress.end();
+            if (options.json) await session.write(`${reportJson(backup, report, options.dryRun === true)}\n`);
+            else if (options.quiet) return;
+            else if (options.dryRun) await session.write(`${report.text}\n`);
+            else console.error(report.text);
           });
-          progress.end();
-          if (!options.quiet) console.error(summary);
         } finally {
           progress.end();
         }
@@ -105,29 +130,74 @@ export function registerRestore(program: Command, session: ClientSession): void 
     });
 }
 
-function checkOptions(file: string | undefined, { prefix, existing, discard }: RestoreOptions): void {
-  const fault =
-    discard && (file !== undefined || prefix !== undefined)
-      ? '--discard cannot be combined with a file or --prefix'
-      : !discard && file === undefined
-        ? 'specify the backup file to restore'
-        : existing !== undefined && prefix === undefined
-          ? '--existing requires --prefix, because a full restore needs an empty cluster'
-          : null;
-  if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
+function checkOptions(file: string | undefined, { prefix, into, existing, discard }: RestoreOptions): void {
+  const refuse = (fault: string): never => {
+    throw new KvraftError('INVALID_ARGUMENT', fault);
+  };
+  if (discard && (file !== undefined || prefix !== undefined))
+    refuse('--discard cannot be combined with a file or --prefix');
+  if (!discard && file === undefined) refuse('specify the backup file to restore');
+  if (existing !== undefined && prefix === undefined)
+    refuse('--existing requires --prefix, because a full restore needs an empty cluster');
+  if (into !== undefined && prefix === undefined)
+    refuse('--into requires --prefix, the part of each key that it replaces');
+  if (into !== undefined && into === prefix)
+    refuse('--into is the same as --prefix: omit it to restore the keys in place');
 }
 
-/** Warns if the restored keys lose their access control, even with `--quiet`. */
+async function restore(
+  restoring: Restoring,
+  { prefix, into, existing, dryRun }: RestoreOptions,
+): Promise<RestoreReport> {
+  if (prefix === undefined) return dryRun ? previewWhole(restoring) : restoreWhole(restoring);
+  const plan = await planSome(restoring, { prefix, into }, existing);
+  return dryRun ? previewSome(restoring, plan) : restoreSome(restoring, plan);
+}
+
+/** Warns if the restored keys lose their access control. */
 async function warnOfLostProtection(
-  { client, signal, backup, progress }: Restoring,
+  { client, signal, backup, progress, warn }: Restoring,
   isWhole: boolean,
 ): Promise<void> {
   const warnings = await protectionWarnings(client, backup, isWhole, signal);
   if (isWhole) progress.end();
-  for (const warning of warnings) console.error(`kvraft: warning: ${warning}`);
+  for (const warning of warnings) warn(warning);
 }
 
-async function restoreWhole(restoring: Restoring): Promise<string> {
+/** Fails if the cluster would refuse the restore because of its keys or the user's permissions. */
+async function previewWhole({ client, signal, backup, warn }: Restoring): Promise<RestoreReport> {
+  const access = await client.access.list({ signal }).catch((error: unknown) => {
+    throw error instanceof KvraftError && error.code === 'RESTORING' ? explained(error) : error;
+  });
+  if (access.isOn && !isAdministrator(access))
+    throw new KvraftError('PERMISSION_DENIED', 'a full restore requires an administrator');
+  const { keys } = await client.status({ signal });
+  if (keys > 0) {
+    const message = `the cluster has ${counted(keys, 'key')}, but a full restore requires an empty cluster`;
+    throw explained(new KvraftError('EXISTS', message));
+  }
+  const takesUsers = access.users.length === 0 && access.roles.every(({ name }) => name === ADMIN);
+  if (!takesUsers)
+    for (const warning of await protectionWarnings(client, backup, true, signal)) warn(warning);
+  const users = takesUsers ? backup.userNames.length : 0;
+  const enablesAuthentication = takesUsers && backup.requiresLogin;
+  const { keys: restored } = backup.totals;
+  const versionsAbove = versionFloorOf(backup.head);
+  const lines = [
+    `would restore ${keysAsOf(restored, backup)}`,
+    ...(users > 0 ? [`would restore ${counted(users, 'user')}`] : []),
+    ...(enablesAuthentication ? ['would enable authentication'] : []),
+    `would raise versions above ${versionsAbove}`,
+  ];
+  return { restored, versionsAbove, text: lines.join('\n'), details: { users, enablesAuthentication } };
+}
+
+function isAdministrator({ user, users, roles }: AccessInfo): boolean {
+  const own = users.find(({ name }) => name === user)?.roles ?? [];
+  return roles.some(({ name, manage }) => own.includes(name) && manage.includes(''));
+}
+
+async function restoreWhole(restoring: Restoring): Promise<RestoreReport> {
   const { client, signal, source, backup, progress } = restoring;
   const { keys: total } = backup.totals;
   const onProgress = (keys: number): void => progress.update(keys, total);
@@ -135,7 +205,8 @@ async function restoreWhole(restoring: Restoring): Promise<string> {
     const { version, firstBlock } = await restoreAll(client, await source.open(), { signal, onProgress });
     await warnOfLostProtection(restoring, true);
     const went = firstBlock === 0 ? '' : ', resuming an interrupted restore';
-    return `restored ${counted(total, 'key')} as of ${ageOf(backup)} ago${went}; new versions are above ${version}`;
+    const text = `restored ${keysAsOf(total, backup)}${went}; new versions are above ${version}`;
+    return { restored: total, versionsAbove: version, text, details: {} };
   } catch (error) {
     throw explained(error);
   }
@@ -157,37 +228,88 @@ function explained(error: unknown): unknown {
   return new KvraftError(code, message, { outcome, retryable, cause: error });
 }
 
-async function restoreSome(
+/** What a restore with `--prefix` is going to do. */
+interface Plan {
+  readonly selection: Selection;
+  readonly existing: Existing | undefined;
+  readonly found: Comparison;
+  /** True if values differ and `--existing` is missing. Nothing is written then. */
+  readonly isUndecided: boolean;
+  /** The number of keys to write. */
+  readonly total: number;
+  readonly versionsAbove: number | null;
+}
+
+/** Checks every selected key and prints the warnings, without writing anything. */
+async function planSome(
   restoring: Restoring,
-  prefix: string,
+  selection: Selection,
   existing: Existing | undefined,
-): Promise<string> {
+): Promise<Plan> {
+  const { client, signal, source, warn } = restoring;
+  const keys = new SavedKeys(await source.open(), selection);
+  const found = await compare(client, keys, signal);
+  const { missing, same, changed } = found;
+  if (missing.count + same.count + changed.count === 0) throw nothingSelected(source, selection, keys);
+  const isUndecided = changed.count > 0 && existing === undefined;
+  const total = isUndecided ? 0 : missing.count + (existing === 'replace' ? changed.count : 0);
+  if (existing === 'keep' && missing.count > 0 && changed.count > 0) warn(mixing(found));
+  if (!isUndecided) await warnOfLostProtection(restoring, false);
+  const versionsAbove = total === 0 ? null : await neededVersionFloor(restoring);
+  return { selection, existing, found, isUndecided, total, versionsAbove };
+}
+
+function previewSome({ backup }: Restoring, { found, existing, total, versionsAbove }: Plan): RestoreReport {
+  const lines = comparisonLines(found, existing);
+  if (versionsAbove !== null)
+    lines.push(`would raise versions above ${versionsAbove}, which ends all watches and clears the history`);
+  lines.push(`would restore ${keysAsOf(total, backup)}`);
+  return { restored: total, versionsAbove, text: lines.join('\n'), details: comparisonJson(found) };
+}
+
+async function restoreSome(restoring: Restoring, plan: Plan): Promise<RestoreReport> {
   const { client, signal, source, backup, progress } = restoring;
-  const found = await compare(client, await source.open(), prefix, signal);
-  if (found.missing + found.same + found.changed === 0)
-    throw new KvraftError(
-      'NOT_FOUND',
-      `${backup.name} has no keys with the prefix ${JSON.stringify(prefix)}`,
-    );
-  if (found.changed > 0 && existing === undefined) throw undecided(found);
-  const total = found.missing + (existing === 'replace' ? found.changed : 0);
-  await warnOfLostProtection(restoring, false);
-  const raised = total === 0 ? null : await raiseVersions(client, signal, backup);
-  let written = 0;
+  const { selection, existing = 'keep', found, total, versionsAbove } = plan;
+  if (plan.isUndecided) throw undecided(found);
+  if (versionsAbove !== null) await raiseVersions(restoring, versionsAbove);
+  let restored = 0;
   const onProgress = (keys: number): void => {
-    written = keys;
+    restored = keys;
     progress.update(keys, total);
   };
   try {
-    const file = await source.open();
-    written = await restorePrefix(client, file, prefix, existing ?? 'keep', { signal, onProgress });
+    if (total > 0) {
+      const keys = new SavedKeys(await source.open(), selection);
+      restored = await restorePrefix(client, keys, existing, { signal, onProgress });
+    }
   } catch (error) {
-    throw partialRestoreError(error, written, total);
+    throw partialRestoreError(error, restored, total);
   }
-  const kept = existing === 'replace' ? found.same : found.same + found.changed;
-  const above = raised === null ? '' : `; new versions are above ${raised}`;
-  return `restored ${counted(written, 'key')} as of ${ageOf(backup)} ago, and left ${counted(kept, 'key')} unchanged${above}`;
+  const kept = found.same.count + (existing === 'keep' ? found.changed.count : 0);
+  const into = selection.into === undefined ? '' : ` into ${JSON.stringify(selection.into)}`;
+  const above = versionsAbove === null ? '' : `; new versions are above ${versionsAbove}`;
+  const text = `restored ${keysAsOf(restored, backup)}${into}, and left ${counted(kept, 'key')} unchanged${above}`;
+  return { restored, versionsAbove, text, details: comparisonJson(found) };
 }
+
+function nothingSelected(
+  { name }: BackupSource,
+  { prefix }: Selection,
+  { expired, matchingDatabase }: SavedKeys,
+): KvraftError {
+  let message = `${name} has no keys with the prefix ${JSON.stringify(prefix)}`;
+  if (expired > 0) message += `, except for ${counted(expired, 'key')} whose TTL has run out`;
+  else if (matchingDatabase !== null) {
+    const database = databasePrefix(matchingDatabase);
+    message += `; the keys of Redis database ${matchingDatabase} start with ${database}, so try --prefix ${JSON.stringify(database + prefix)}`;
+  }
+  return new KvraftError('NOT_FOUND', message);
+}
+
+const mixing = ({ missing, changed }: Comparison): string =>
+  `--existing keep mixes ${counted(missing.count, 'key')} from the backup with ${counted(changed.count, 'newer key')}, such as ` +
+  `${JSON.stringify(String(changed.examples[0]))}. If they belong together, as in a job queue, clients can overwrite or miss the ` +
+  'restored keys. To keep them apart, use --into with an unused prefix or Redis database';
 
 function partialRestoreError(error: unknown, written: number, total: number): unknown {
   if (!(error instanceof KvraftError)) return error;
@@ -198,18 +320,16 @@ function partialRestoreError(error: unknown, written: number, total: number): un
 }
 
 /**
- * Raises this cluster's version above that of the backup's cluster, so that clients never see a version or
+ * This cluster's versions must be above those of the backup's cluster, so that clients never see a version or
  * fencing token reused. Returns the new lower bound, or null if no change is needed.
  */
-async function raiseVersions(
-  client: Client,
-  signal: AbortSignal,
-  { head }: VerifiedBackup,
-): Promise<number | null> {
+async function neededVersionFloor({ client, signal, backup: { head } }: Restoring): Promise<number | null> {
   if (client.clusterId === head.clusterId) return null;
   const { version } = await client.status({ signal });
-  if (!mayRepeat(version, head.version)) return null;
-  const above = versionAfter(head.version, Date.parse(head.takenAt), Date.now());
+  return mayRepeat(version, head.version) ? versionFloorOf(head) : null;
+}
+
+async function raiseVersions({ client, signal }: Restoring, above: number): Promise<void> {
   try {
     await ask(client, signal, { type: 'raise-versions', above }, parseReply.done);
   } catch (error) {
@@ -217,13 +337,13 @@ async function raiseVersions(
     const message = `${error.message}; the backup is from another cluster, so this cluster's versions must be raised first: nothing was restored`;
     throw new KvraftError(error.code, message, { outcome: error.outcome, cause: error });
   }
-  return above;
 }
 
-function undecided({ missing, same, changed, firstChanged }: Comparison): KvraftError {
+function undecided({ missing, same, changed }: Comparison): KvraftError {
   const message =
-    `of the keys in the backup, ${missing} are missing, ${same} are unchanged and ${changed} now have a different value, such as ` +
-    `${JSON.stringify(firstChanged)}: nothing was restored; use --existing keep to keep the current values, or --existing replace to overwrite them`;
+    `of the keys in the backup, ${missing.count} are missing, ${same.count} are unchanged and ${changed.count} now have a different value, such as ` +
+    `${JSON.stringify(String(changed.examples[0]))}: nothing was restored; use --existing keep to keep the current values, ` +
+    '--existing replace to overwrite them, or --into to restore the keys under an unused prefix';
   return new KvraftError('EXISTS', message);
 }
 
@@ -232,7 +352,9 @@ async function discard(client: Client, signal: AbortSignal): Promise<void> {
   console.error('discarded the interrupted restore: the cluster is empty');
 }
 
-const ageOf = ({ head }: VerifiedBackup): string => ageText(Date.now() - Date.parse(head.takenAt));
+/** A version above all that the backup's cluster can have assigned until now. */
+const versionFloorOf = ({ version, takenAt }: BackupHead): number =>
+  versionAfter(version, Date.parse(takenAt), Date.now());
 
 /**
  * Returns warnings about access control that the restored keys lose in this cluster, based on its current
@@ -267,7 +389,7 @@ const OPEN =
 function notRestored(names: readonly string[]): string {
   const shown = `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${names.length > NAMES_SHOWN_MAX ? ', …' : ''}`;
   return (
-    `the users and roles of the backup were not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
+    `the users and roles of the backup are not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
     `${shown}. To keep them, restore into a cluster without users and roles`
   );
 }
@@ -293,8 +415,8 @@ async function restoreAll(
   { signal, onProgress }: RestoreAllOptions,
 ): Promise<RestoreResult> {
   const { core, clock } = KvClient.partsOf(client);
-  const { id, logTimeMs, takenAt } = file.head;
-  const version = versionAfter(file.head.version, Date.parse(takenAt), Date.now());
+  const { id, logTimeMs } = file.head;
+  const version = versionFloorOf(file.head);
   const restorer = new Restorer(core, clock, STEP_MS_MAX, {
     id,
     version,

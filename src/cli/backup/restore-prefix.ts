@@ -1,75 +1,57 @@
-import { redisKeyOf, type RedisKey, type Send } from '../../base/collections/commands.ts';
-import { isOvertaken, type Source } from '../../base/collections/read.ts';
+import type { Send } from '../../base/collections/commands.ts';
+import { isOvertaken } from '../../base/collections/read.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import type { BackupEntry } from '../../state/backup/backup-block.ts';
-import { namespaces } from '../../state/namespaces.ts';
-import { collectionId, decodeRecord } from '../../state/keys/records.ts';
-import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
-import { databaseOf, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { copyCollection, digestOf, redisOf } from '../client/collections.ts';
-import type { BackupFile } from './reader.ts';
-import { SavedCollections } from './saved-collections.ts';
+import type { SavedKey, SavedKeys } from './saved-keys.ts';
 
 /** The ways to handle an existing key whose value differs from the backup. */
 export const existingChoices = ['keep', 'replace'] as const;
 export type Existing = (typeof existingChoices)[number];
 
+export interface KeyGroup {
+  count: number;
+  /** The first few keys. */
+  readonly examples: Buffer[];
+}
+
 /** How the keys of a backup compare with those in the cluster. */
 export interface Comparison {
-  /** The number of keys that do not exist in the cluster. */
-  missing: number;
-  /** The number of keys that have the same value in the cluster. */
-  same: number;
-  /** The number of keys that have a different value in the cluster. */
-  changed: number;
-  /** The first key with a different value. */
-  firstChanged: string | null;
+  /** The keys that do not exist in the cluster. */
+  readonly missing: KeyGroup;
+  /** The keys that have the same value in the cluster. */
+  readonly same: KeyGroup;
+  /** The keys that have a different value in the cluster. */
+  readonly changed: KeyGroup;
+  /** The number of keys that have expired since the backup. */
+  readonly expired: number;
 }
 
-/** A key from the backup. */
-interface SavedKey {
-  readonly key: Buffer;
-  readonly value: Uint8Array;
-  readonly flags: number;
-  /** The remaining TTL when the backup was taken, or null if the key does not expire. */
-  readonly ttl: number | null;
-  /** If present, `value` is only a description. */
-  readonly collection: Source | undefined;
-}
+const EXAMPLES_MAX = 10;
 
-/** The maximum number of keys per read, and of writes in flight. */
-const KEYS_MAX = 500;
-
-/** Compares the backup's keys that have this prefix with the keys in the cluster. */
-export async function compare(
-  client: Client,
-  file: BackupFile,
-  prefix: string,
-  signal: AbortSignal,
-): Promise<Comparison> {
-  const found: Comparison = { missing: 0, same: 0, changed: 0, firstChanged: null };
-  for await (const saved of selected(file, prefix)) {
-    for (const [key, how] of await inCluster(client, saved, signal)) {
-      found[how]++;
-      if (how === 'changed') found.firstChanged ??= key.key.toString();
+/** Compares the selected keys with the keys in the cluster. */
+export async function compare(client: Client, keys: SavedKeys, signal: AbortSignal): Promise<Comparison> {
+  const empty = (): KeyGroup => ({ count: 0, examples: [] });
+  const groups = { missing: empty(), same: empty(), changed: empty() };
+  for await (const saved of keys.batches()) {
+    for (const [{ key }, how] of await inCluster(client, saved, signal)) {
+      if (groups[how].count++ < EXAMPLES_MAX) groups[how].examples.push(key);
     }
   }
-  return found;
+  return { ...groups, expired: keys.expired };
 }
 
 /** Restores missing keys, and also changed keys if `existing` is `replace`. Returns the number of keys written. */
 export async function restorePrefix(
   client: Client,
-  file: BackupFile,
-  prefix: string,
+  keys: SavedKeys,
   existing: Existing,
   { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (keys: number) => void },
 ): Promise<number> {
   let written = 0;
   const writer = KvClient.bringingBack(client);
-  for await (const saved of selected(file, prefix)) {
+  for await (const saved of keys.batches()) {
     const toWrite = (await inCluster(client, saved, signal)).filter(
       ([, how]) => how === 'missing' || (existing === 'replace' && how === 'changed'),
     );
@@ -79,45 +61,6 @@ export async function restorePrefix(
     onProgress(written);
   }
   return written;
-}
-
-/** The collections of a chunk can be read only until the next chunk is requested. */
-async function* selected(file: BackupFile, prefix: string): AsyncGenerator<SavedKey[], undefined> {
-  const begin = namespaces.record + Buffer.from(prefix).toString('latin1');
-  const needsPages = prefix.startsWith(REDIS_PREFIX) || REDIS_PREFIX.startsWith(prefix);
-  using collections = new SavedCollections(file.head);
-  for await (const { entries } of file.blocks()) {
-    let keys: SavedKey[] = [];
-    for (const entry of entries) {
-      const [key, record] = entry;
-      if (needsPages && key.startsWith(namespaces.page)) collections.addPage(entry);
-      if (!key.startsWith(namespaces.record)) continue;
-      const saved = key.startsWith(begin) ? savedKey(entry, file.head, collections) : null;
-      if (saved !== null && (saved.ttl ?? Infinity) > 0) keys.push(saved);
-      // The pages of a collection precede its record.
-      const hasPages = collectionId(record) !== 0;
-      if (keys.length === KEYS_MAX || (hasPages && keys.length > 0)) {
-        yield keys;
-        keys = [];
-      }
-      if (hasPages) collections.dropPages();
-    }
-    if (keys.length > 0) yield keys;
-  }
-  return undefined;
-}
-
-function savedKey([key, record]: BackupEntry, head: BackupHead, collections: SavedCollections): SavedKey {
-  const { value, flags, expiresAtMs, collection: type } = decodeRecord(record);
-  // The TTL of a Redis key continues to run after the backup.
-  const ageMs = databaseOf(key.slice(1)) === null ? 0 : Math.max(0, Date.now() - wallTimeOf(head));
-  const ttl = expiresAtMs === 0 ? null : expiresAtMs - head.logTimeMs - ageMs;
-  const collection = type && {
-    ...(redisKeyOf(key.slice(1)) as RedisKey),
-    type,
-    send: collections.sendTo(record),
-  };
-  return { key: Buffer.from(key.slice(1), 'latin1'), value, flags, ttl, collection };
 }
 
 async function inCluster(
@@ -154,14 +97,15 @@ async function isSame({ flags, value, collection }: SavedKey, entry: Entry, send
 /** Returns false if the key was not written because another client created it first. */
 async function write(
   client: Client,
-  { key, value, flags, ttl, collection }: SavedKey,
+  { key, value, flags, ttlMs, collection }: SavedKey,
   existing: Existing,
   signal: AbortSignal,
 ): Promise<boolean> {
   if (collection !== undefined) {
-    const to = { ...collection, write: redisOf(client, signal).write, ttlMs: () => ttl };
+    const to = { ...collection, write: redisOf(client, signal).write, ttlMs };
     return copyCollection(collection, { ...to, replaces: existing === 'replace' });
   }
+  const ttl = ttlMs();
   const options = { signal, flags, ...(ttl !== null && { ttl }) };
   try {
     await client.put(key, value, existing === 'replace' ? options : { ...options, ifAbsent: true });

@@ -39,7 +39,7 @@ const byName = new Map(rows.map((row) => [row.name.toUpperCase(), row]));
 const run = (db: Database, args: readonly string[]): Reply =>
   ((byName.get(args[0] ?? '') ?? byName.get(`${args[0]}|${args[1]}`)) as Command).run(db, args as Args);
 
-/** The pages of one collection at a time. They are in a temporary file, because a collection can be larger than memory. */
+/** The pages of one batch of collections at a time. They are in a temporary file, because a collection can be larger than memory. */
 export class SavedCollections implements Disposable {
   readonly #head: BackupHead;
   readonly #pages = new Map<StateKey, readonly [offset: number, length: number]>();
@@ -52,6 +52,11 @@ export class SavedCollections implements Disposable {
     // Read-only commands only look up pages.
     const storage: Pick<StateStorage, 'get'> = { get: (key) => this.#read(key) };
     this.#state = new RedisState(storage as StateStorage, new StateHash());
+  }
+
+  /** The size of the pages. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   addPage([key, bytes]: BackupEntry): void {

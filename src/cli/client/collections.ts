@@ -77,7 +77,7 @@ function comparable(type: Source['type'], row: Row): Row {
 interface Destination extends RedisKey {
   readonly write: Send;
   readonly replaces: boolean;
-  /** Called once all elements have been written. */
+  /** Called right before the last request. */
   readonly ttlMs: () => number | null;
 }
 
@@ -85,8 +85,8 @@ interface Destination extends RedisKey {
 export async function copyCollection(source: Source, to: Destination): Promise<boolean> {
   const writer = new CollectionWriter(to.write, to, source.type);
   for await (const { rows, hasMore } of readParts(source)) {
+    if (!hasMore) return writer.finishWith(rows, to.ttlMs, to.replaces);
     await writer.add(rows);
-    if (!hasMore) return writer.finish(to.ttlMs(), to.replaces);
   }
   return false;
 }

@@ -71,3 +71,38 @@ test('a restore that drops users or leaves keys unprotected warns, also with --q
   assert.equal(some.code, 0, some.stderr);
   assert.match(some.stderr, open);
 });
+
+test('a dry run of a full restore predicts what happens to keys and users, and changes nothing', async () => {
+  await using cluster = await started();
+  await using client = await clientOf(cluster);
+  const preview = (...args: string[]) => run(cluster, ['restore', backup, '--dry-run', ...args]);
+  const { version } = await client.status();
+  assert.match(
+    (await preview()).stdout,
+    /^would restore 1 key .*\n.* 2 users\nwould enable authentication\n/,
+  );
+  assert.match((await preview('--prefix', '')).stdout, /would raise versions/);
+  assert.deepEqual([(await client.status()).version, (await client.access.list()).users], [version, []]);
+  await client.access.setRole('own', {});
+  const { stdout, stderr } = await preview('--json');
+  assert.match(stdout, /^\{"dryRun":true,.*"restored":1,.*"users":0,"enablesAuthentication":false\}\n$/);
+  assert.match(stderr, /^\{"notice":"warning: .*lacks 2 users/m);
+  await client.put('key', 'value');
+  const refused = await preview();
+  assert.equal(refused.code, 1);
+  assert.match(refused.stderr, /has 1 key, but a full restore requires an empty cluster/);
+});
+
+test('--into needs permissions only on the destination', async () => {
+  await using cluster = await started();
+  assert.match((await run(cluster, ['restore', backup, '--json'])).stdout, /"dryRun":false,.*"restored":1,/);
+  await using admin = await clientOf(cluster, ada);
+  await admin.access.setRole('spare', { write: ['spare/'] });
+  await admin.access.setUser('shop', { roles: ['spare'] });
+  const env = { KVRAFT_TOKEN: (await admin.access.createToken('shop')).token };
+  const restoreInto = (into: string) =>
+    kvraftIn({ env }, 'restore', backup, '--prefix', '', '--into', into, '--config', cluster.configFile);
+  assert.match((await restoreInto('other/')).stderr, /not allowed to read "other\/secret"/);
+  assert.match((await restoreInto('spare/')).stderr, /restored 1 key /);
+  assert.equal((await admin.get('spare/secret'))?.string(), '1');
+});

@@ -8,7 +8,7 @@ import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
 import { decodeObject, type OpenObject } from './object-format.ts';
 import type { Replay } from './replay.ts';
-import { endOf, planFor, select, unrestorable, type Plan, type Point, type Selection } from './selection.ts';
+import { endOf, planFor, select, unrestorable, type Plan, type Point, type PointSelection } from './selection.ts';
 import {
   chainAfter,
   missingAfter,
@@ -26,7 +26,7 @@ const AHEAD_BYTES = 32 * 1024 * 1024;
 /** A shorter replay is over before its progress would be of interest. */
 const PROGRESS_ENTRIES_MIN = 10_000;
 
-export interface ReplayOptions extends Selection {
+export interface ReplayOptions extends PointSelection {
   /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
   readonly verify?: true | undefined;
   readonly quiet?: true | undefined;

@@ -20,7 +20,7 @@ export interface Point {
   readonly value: number;
 }
 
-export interface Selection {
+export interface PointSelection {
   /** Default: the newest state. */
   readonly to?: Point | undefined;
   /** A cluster id, or the start of one. */
@@ -80,7 +80,7 @@ export const planFor = (period: Period, to: Point): Plan => ({
 export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.index });
 
 /** `prefix` is that of the storage. */
-export function select(all: readonly Timeline[], { to, fromCluster = '' }: Selection, prefix: string): Plan {
+export function select(all: readonly Timeline[], { to, fromCluster = '' }: PointSelection, prefix: string): Plan {
   const timelines = all.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
   if (timelines.length === 0) {
     const which = fromCluster === '' ? '' : ` of cluster ${fromCluster}`;
