@@ -17,6 +17,8 @@ export interface Grants {
   readonly manage: readonly string[];
   /** Grants on key ranges that are not prefixes, as etcd clients can create them. */
   readonly ranges?: readonly RangeGrant[];
+  /** Allows taking backups and recording their time. */
+  readonly backup?: true;
 }
 
 /** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
@@ -218,6 +220,7 @@ export const isGrants: Check = hasFields({
   write: isPrefixes,
   manage: isPrefixes,
   ranges: isOptional(isList(isRange, limits.roleRangesMax)),
+  backup: isOptional((value) => value === true),
 });
 
 export const isPasswordHash = hasFields({

@@ -79,6 +79,8 @@ const FEATURES = {
   quotaWaivers: 4,
   /** Replicated settings can be changed, and are part of a backup. */
   replicatedSettings: 4,
+  /** A role can have the permission to take backups. */
+  backupPermission: 4,
   /** A server notifies its peers while a long entry or read stalls it. */
   stallNotices: 4,
   /** The stored size of a collection, which quotas count, is at least one byte for each element. */

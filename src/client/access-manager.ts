@@ -18,7 +18,6 @@ import type { RangeGrant } from '../api/wire/access-page.ts';
 import type {
   Access,
   AccessInfo,
-  Grants,
   NewToken,
   RangeInfo,
   RoleInfo,
@@ -79,7 +78,14 @@ export class AccessManager implements Access {
 
   async setRole(name: string, options: RoleOptions): Promise<void> {
     checkOptions(options, optionNames.role);
-    await this.#change({ action: 'set-role', role: checkedRole(name), grants: grantsOf(options) }, options);
+    const change = { action: 'set-role', role: checkedRole(name), grants: grantsOf(options) } as const;
+    // A server before release 4, which reports no settings, would refuse the change without saying why.
+    if (options.backup === true && (await pageFrom(this.#sender, '', options)).settings === undefined)
+      throw new KvraftError(
+        'UNSUPPORTED_VERSION',
+        'this server is too old for the backup permission: upgrade it to kvraft 0.4.0 or later',
+      );
+    await this.#change(change, options);
   }
 
   async removeRole(name: string, options: CallOptions = {}): Promise<void> {
@@ -120,13 +126,15 @@ function listOf<T>(list: readonly T[], what: string): readonly T[] {
   throw invalid(`${what} must be an array`);
 }
 
-function grantsOf({ read = [], write = [], manage = [] }: Grants) {
+function grantsOf({ read = [], write = [], manage = [], backup = false }: RoleOptions) {
+  if (typeof backup !== 'boolean') throw invalid('backup must be true or false');
   const prefixes = (given: readonly Bytes[], what: string): string[] =>
     listOf(given, what).map((prefix) => bytesText(prefix, 'a prefix'));
   return {
     read: prefixes(read, 'read'),
     write: prefixes(write, 'write'),
     manage: prefixes(manage, 'manage'),
+    ...(backup && { backup }),
   };
 }
 
@@ -135,12 +143,13 @@ const userOf = ({ tokens, ...user }: AccessPage['users'][number]): UserInfo => (
   tokens: tokens.map(({ id, ttlMs }) => ({ id, ttl: ttlMs === 0 ? null : ttlMs })),
 });
 
-const roleOf = ({ name, read, write, manage, ranges }: AccessPage['roles'][number]): RoleInfo => ({
+const roleOf = ({ name, read, write, manage, ranges, backup }: AccessPage['roles'][number]): RoleInfo => ({
   name,
   read: read.map(shownBytes),
   write: write.map(shownBytes),
   manage: manage.map(shownBytes),
   ...(ranges !== undefined && { ranges: ranges.map(rangeOf) }),
+  ...(backup && { backup }),
 });
 
 const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({

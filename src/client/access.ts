@@ -27,7 +27,10 @@ export interface UserOptions extends CallOptions {
   readonly ifPresent?: true;
 }
 
-export interface RoleOptions extends CallOptions, Grants {}
+export interface RoleOptions extends CallOptions, Grants {
+  /** Allows taking backups, which contain all keys. Requires cluster version 4. */
+  readonly backup?: boolean;
+}
 
 export interface TokenOptions extends CallOptions {
   /** The token's lifetime in milliseconds. By default, the token does not expire. */
@@ -58,6 +61,8 @@ export interface RoleInfo extends Required<Grants> {
   readonly name: string;
   /** Key ranges granted through the etcd API, if any. `setRole` removes them. */
   readonly ranges?: readonly RangeInfo[];
+  /** Present if the role has the backup permission. Administrators do not need it. */
+  readonly backup?: true;
 }
 
 /** A permission on the keys from `start` (inclusive) to `end` (exclusive). An `end` of `null` means no upper bound. */

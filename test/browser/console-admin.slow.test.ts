@@ -157,6 +157,19 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await seen(page, /The last backup is (less than a minute|\d+ min.*) old/);
   });
 
+  test('a role can have only the backup permission, and keeps it when it is edited', async () => {
+    await show('access?what=roles');
+    await button('New role').click();
+    await fill('Name', 'saver');
+    await dialog().getByLabel('Take backups').check();
+    await submit('Create role');
+    await button('Edit saver').click();
+    await submit('Save');
+    assert.match(await row('saver').innerText(), /Take backups/);
+    await button('Delete saver').click();
+    await submit('Delete role');
+  });
+
   test('roles, users and tokens are created before authentication is enabled', async () => {
     await show('access?what=roles');
     await seen(page, 'To enable it, first create a user with the admin role.');

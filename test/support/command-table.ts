@@ -64,11 +64,13 @@ export const invocations: readonly Invocation[] = [
   client('delete', '--prefix redis/'),
   client('restore', '- --prefix redis/', { input: '{backup}' }),
   client('restore', '{volume}/backup --prefix k'),
+  client('restore', '{volume}/backup --prefix k --into old/k --dry-run --json'),
   client('import redis', 'redis://{otherRedis} --delete-others', { since: 3 }),
   on('etcd')('import etcd', '{otherEtcd} --once'),
   on('etcd')('export', 'etcd {otherEtcd} --overwrite --prefix loaded/'),
 
   client('role set', 'reader --read k', since2),
+  client('role set', 'saver --backup', { since: 4 }),
   client('role list', '', since2),
   client('user add', 'ada --role admin', { since: 2, input: 'first\n' }),
   client('user password', 'ada', { since: 2, input: 'second\n' }),

@@ -49,6 +49,8 @@ export interface Grants {
   readonly write: readonly string[];
   readonly manage: readonly string[];
   readonly ranges: readonly KeyRange[];
+  /** True if the role allows taking backups. */
+  readonly backup?: boolean | undefined;
 }
 
 export interface Role extends Grants {

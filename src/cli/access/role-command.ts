@@ -11,6 +11,7 @@ interface SetOptions {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
   readonly manage?: readonly string[];
+  readonly backup?: boolean;
 }
 
 export function registerRole(program: Command, session: ClientSession): void {
@@ -30,6 +31,7 @@ export function registerRole(program: Command, session: ClientSession): void {
       'with an empty prefix, allow everything, including managing users; otherwise the same as --write',
       collect,
     )
+    .option('--backup', 'allow taking backups, which contain all keys')
     .addHelpText(
       'after',
       `
@@ -37,12 +39,14 @@ An empty prefix matches all keys.
 
 Examples:
   kvraft role set reader --read ''
-  kvraft role set app --read config/ --write sessions/`,
+  kvraft role set app --read config/ --write sessions/
+  kvraft role set backup --backup`,
     )
-    .action((name: string, { read = [], write = [], manage = [] }: SetOptions, command: Command) =>
-      change(session, command, (access, options) =>
-        access.setRole(name, { read, write, manage, ...options }),
-      ),
+    .action(
+      (name: string, { read = [], write = [], manage = [], backup = false }: SetOptions, command: Command) =>
+        change(session, command, (access, options) =>
+          access.setRole(name, { read, write, manage, backup, ...options }),
+        ),
     );
 
   session
@@ -61,18 +65,31 @@ Examples:
       session.run(command, async (client, signal) => {
         const { roles } = await client.access.list({ signal });
         if (json) return session.write(`${JSON.stringify({ roles: roles.map(roleJson) })}\n`);
-        const hasRanges = roles.some(({ ranges }) => ranges !== undefined);
-        const heads = ['role', 'read', 'write', 'manage', ...(hasRanges ? ['ranges'] : [])];
-        await session.write(tableOf([heads, ...roles.map((role) => rowOf(role).slice(0, heads.length))]));
+        await session.write(roleTable(roles));
       }),
     );
 }
 
-const rowOf = ({ name, read, write, manage, ranges = [] }: RoleInfo): string[] => [
-  name,
-  ...[read, write, manage].map((prefixes) => prefixes.map(prefixText).join(' ') || '-'),
-  ranges.map(rangeText).join(', ') || '-',
-];
+/** The columns for ranges and backups appear only if a role uses them. */
+function roleTable(roles: readonly RoleInfo[]): string {
+  const hasRanges = roles.some(({ ranges }) => ranges !== undefined);
+  const hasBackup = roles.some(({ backup }) => backup);
+  const heads = [
+    'role',
+    'read',
+    'write',
+    'manage',
+    ...(hasRanges ? ['ranges'] : []),
+    ...(hasBackup ? ['backup'] : []),
+  ];
+  const rows = roles.map(({ name, read, write, manage, ranges = [], backup }) => [
+    name,
+    ...[read, write, manage].map((prefixes) => prefixes.map(prefixText).join(' ') || '-'),
+    ...(hasRanges ? [ranges.map(rangeText).join(', ') || '-'] : []),
+    ...(hasBackup ? [backup || manage.includes('') ? 'yes' : '-'] : []),
+  ]);
+  return tableOf([heads, ...rows]);
+}
 
 const rangeText = ({ right, start, end }: RangeInfo): string => {
   const last = end === null ? 'the last key' : keyText(end);
@@ -83,12 +100,13 @@ const keyText = (key: Bytes): string => (key === '' ? 'the first key' : lineText
 
 const prefixText = (prefix: Bytes): string => (prefix === '' ? 'everything' : lineText(Buffer.from(prefix)));
 
-const roleJson = ({ name, read, write, manage, ranges }: RoleInfo): object => ({
+const roleJson = ({ name, read, write, manage, ranges, backup }: RoleInfo): object => ({
   name,
   read: read.map(prefixJson),
   write: write.map(prefixJson),
   manage: manage.map(prefixJson),
   ...(ranges !== undefined && { ranges: ranges.map(rangeJson) }),
+  ...(backup && { backup }),
 });
 
 const rangeJson = ({ right, start, end }: RangeInfo): object => ({

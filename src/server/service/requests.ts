@@ -80,7 +80,7 @@ export type AccessRequest =
   | ({ readonly type: 'range'; readonly range: KeyRange } & RangeOptions)
   /** A read-only Redis request. */
   | { readonly type: 'redis'; readonly request: RedisRequest }
-  /** Requires an administrator, and is always audited. */
+  /** Is always audited, and requires an administrator. For `backup` and `backup-taken`, the backup permission is enough. */
   | { readonly type: 'admin'; readonly action: string; readonly target?: string; readonly isStep?: boolean }
   /** Requires authentication, and `right` on at least one key. `key` is the requested key, which a denial names. */
   | { readonly type: 'any'; readonly right?: PermissionLevel | undefined; readonly key?: string | undefined };

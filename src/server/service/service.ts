@@ -270,7 +270,7 @@ export class Service {
     );
   }
 
-  /** Opens a backup for an administrator, who has to close it. */
+  /** Opens a backup, which the caller has to close. */
   backup(
     principal: Principal,
     isStale: boolean,
@@ -481,6 +481,11 @@ export class Service {
       case 'keep-alive':
       case 'end-session':
         return user === 0 ? command : { ...command, user };
+      case 'note-backup': {
+        // The newest time is kept forever, so one in the future would silence the alert for missing backups.
+        const takenAtMs = Math.min(command.takenAtMs, Math.floor(this.#clock.wallMs()));
+        return { ...command, takenAtMs, ...(version > 0 && { access: version }) };
+      }
       default:
         return version === 0 ? command : { ...command, access: version };
     }

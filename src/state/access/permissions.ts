@@ -3,6 +3,8 @@ import type { Grants, KeyRange, PermissionLevel } from '../../api/access-change.
 
 /** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
 export class Permissions {
+  /** True for administrators too. */
+  readonly mayBackUp: boolean;
   readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
 
   constructor(all: readonly Grants[]) {
@@ -15,6 +17,7 @@ export class Permissions {
       write: joined([...write, ...ranges.filter(({ right }) => right !== 'read')]),
       manage: joined(manage),
     };
+    this.mayBackUp = this.mayAll('manage') || all.some(({ backup }) => backup === true);
   }
 
   may(right: PermissionLevel, key: string): boolean {

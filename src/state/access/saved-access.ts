@@ -1,5 +1,6 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { limits } from '../../base/limits.ts';
+import { RELEASE, supports } from '../../base/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { isUint } from '../../api/fields.ts';
 import { namespaces } from '../namespaces.ts';
@@ -12,6 +13,7 @@ import {
   isOptional,
   isPasswordHash,
   isTokenId,
+  type Grants,
 } from '../../api/access-change.ts';
 import { SETTINGS_KEY } from './access.ts';
 
@@ -38,10 +40,10 @@ const isUser = hasFields({
 });
 
 /**
- * Checks that the bytes are a user, a role or the settings as `Access` stores them. A restored backup is
+ * Checks that the bytes are a user, a role or the settings as `Access` stores them at this release. A restored backup is
  * untrusted input.
  */
-export function isSavedAccess(key: StateKey, bytes: Uint8Array): boolean {
+export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEASE): boolean {
   let value: unknown;
   try {
     value = JSON.parse(Buffer.from(bytes).toString('utf8'));
@@ -50,5 +52,6 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array): boolean {
   }
   if (key === SETTINGS_KEY) return isSettings(value);
   if (!isAccessName(decodeUtf8(key.slice(1)))) return false;
-  return key.startsWith(namespaces.role) ? isGrants(value) : key.startsWith(namespaces.user) && isUser(value);
+  if (!key.startsWith(namespaces.role)) return key.startsWith(namespaces.user) && isUser(value);
+  return isGrants(value) && ((value as Grants).backup !== true || supports(release, 'backupPermission'));
 }

@@ -257,7 +257,7 @@ export class Restore {
         isId(collectionOfPage(key)) &&
         isWholePage(record, this.#parts.redis.pages.hasSizes)
       );
-    if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);
+    if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record, this.#parts.release());
     if (isPagedString(record) && supports(this.#parts.release(), 'pagedStrings')) return false;
     if (collectionType(record) !== undefined && !(hasRedis && isId(collectionId(record)))) return false;
     return (

@@ -50,6 +50,7 @@ before(async () => {
   const read = [...everywhere('data/'), databasePrefix(0)];
   await server.root.change(
     setRole('login', {}),
+    setRole('backup', { backup: true }),
     setRole('some', { write: everywhere('other/') }),
     setRole('read', { write: everywhere('other/'), read }),
     setRole('write', { write: everywhere('other/'), read, manage: everywhere('data/') }),
@@ -71,6 +72,8 @@ interface Attempt {
 interface Scenario {
   /** Returns the privilege level of the user who sends this request, or null to skip the request. */
   readonly rank: (entry: Entry<Disposable>) => Rank | null;
+  /** The user's role, instead of the one that is named like the rank. */
+  readonly role?: string;
   readonly area?: string;
   readonly keyBytes?: number;
   readonly valueBytes?: number;
@@ -102,7 +105,7 @@ type Planned = Pick<Attempt, 'name' | 'entry' | 'rank'>;
 
 async function prepare(
   planned: readonly Planned[],
-  { area = 'data/', keyBytes = 40, valueBytes = 20 }: Scenario,
+  { area = 'data/', keyBytes = 40, valueBytes = 20, role }: Scenario,
   keyPrefix: string,
 ): Promise<Attempt[]> {
   const drafts = planned.map((plan) => {
@@ -119,7 +122,7 @@ async function prepare(
   });
   await server.root.change(
     ...drafts.flatMap(({ user, rank, token, entry, scratch, prefix }): AccessChange[] => [
-      ...(rank === 'nothing' ? [] : [setPassword(user, PASSWORD, [rank]), token.change]),
+      ...(rank === 'nothing' ? [] : [setPassword(user, PASSWORD, [role ?? rank]), token.change]),
       ...(entry.needs === 'admin'
         ? [setRole(scratch, { read: [prefix] }), setPassword(scratch, PASSWORD, [scratch])]
         : []),
@@ -279,6 +282,23 @@ for (const protocol of protocols) {
     test('is denied with any lesser permission', async () => {
       for (const rank of ranks.slice(1, -1))
         await runRefused(protocol, { rank: ({ needs }) => (atLeast(rank, needs) ? null : rank) }, 'denied');
+    });
+
+    test('allows backups with the backup permission, and nothing else', async () => {
+      const role = 'backup';
+      await run(protocol, {
+        role,
+        rank: ({ traits }) => (traits.includes('backup') ? 'admin' : null),
+        check: succeeded,
+      });
+      await run(protocol, {
+        role,
+        rank: ({ needs }) => (needs === 'login' ? needs : null),
+        check: succeeded,
+      });
+      const rank: Scenario['rank'] = ({ needs, traits }) =>
+        atLeast('login', needs) || traits.includes('backup') ? null : 'login';
+      await runRefused(protocol, { role, rank }, 'denied');
     });
 
     for (const [name, revoke] of Object.entries(revocations)) {

@@ -34,10 +34,10 @@ test('declared users follow their files, and unchanged ones keep their logins', 
     { name: 'late', roles: [], passwordFile: join(directory, 'late') },
     { name: 'worker', roles: ['shop'] },
   ];
-  const declare = (required: boolean, prefix: string): string =>
+  const declare = (required: boolean, prefix: string, backup?: true): string =>
     write(
       'users.json',
-      JSON.stringify({ required, users, roles: [{ name: 'shop', read: [], write: [prefix] }] }),
+      JSON.stringify({ required, users, roles: [{ name: 'shop', read: [], write: [prefix], backup }] }),
     );
   const declared = new DeclaredUsers(declare(true, 'a/'), logger);
   const state = async () => {
@@ -67,6 +67,12 @@ test('declared users follow their files, and unchanged ones keep their logins', 
   write('admin', 'second secret');
   await declared.update(server);
   await assert.rejects(admin.put('key', 'value'), { code: 'UNAUTHENTICATED' });
+
+  for (const backup of [true, undefined] as const) {
+    declare(true, 'b/', backup);
+    await declared.update(server);
+    assert.equal((await owner.access.list()).roles.find(({ name }) => name === 'shop')?.backup, backup);
+  }
 
   declare(false, 'b/');
   assert.equal(declared.isRequired, false);

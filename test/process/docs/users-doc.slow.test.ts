@@ -16,7 +16,7 @@ function commands(): string[] {
 }
 
 test('the documented commands enable authentication and recover administrator access', async () => {
-  const [create = '', watch, switchOn = '', restart, recover = '', ...more] = commands();
+  const [create = '', watch, switchOn = '', backupUser = '', restart, recover = '', ...more] = commands();
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
     [
@@ -45,12 +45,15 @@ test('the documented commands enable authentication and recover administrator ac
   await assert.rejects(shell('kvraft put config/color blue', asShop), /is not allowed to write/);
   await assert.rejects(shell('kvraft get sessions/1', {}), /authentication required/);
 
+  await shell(backupUser, { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'forgotten soon' });
+  await shell('KVRAFT_TOKEN="$(cat backup.token)" kvraft backup all.kvb', {});
+
   await cluster.kill('SIGTERM', 0);
   const file = join(folder, 'admin.token');
   cluster.startWith(0, '--admin-token', file);
   await until('the token file is written', async () => existsSync(file) && readFileSync(file, 'utf8') !== '');
   await shell(recover, { ADA_PASSWORD: 'a new one' });
   const { stdout } = await shell('kvraft user list', { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'a new one' });
-  assert.match(stdout, /^ada .*\nshop /m);
+  assert.match(stdout, /^ada .*\nbackup .*\nshop /m);
   assert.doesNotMatch(stdout, /recovery/);
 });

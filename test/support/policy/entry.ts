@@ -63,6 +63,8 @@ export type Trait =
   | 'totals'
   /** Affects other requests if it is allowed. */
   | 'alone'
+  /** Needs an administrator or the backup permission. */
+  | 'backup'
   /** Needs an administrator, but only reads, or is a step of an audited request. */
   | 'unaudited';
 

@@ -240,7 +240,7 @@ const rows: Readonly<Record<MethodName, Row> & Record<`${MethodName}, ${string}`
   Defragment: ['admin', [], none],
   Hash: ['admin', [], none],
   HashKV: ['admin', ['alone'], none],
-  Snapshot: ['admin', ['alone'], none],
+  Snapshot: ['admin', ['alone', 'backup'], none],
   MoveLeader: ['admin', ['alone'], () => ({ targetID: 1 })],
   Downgrade: ['nothing', [], none, /code (5|12):/],
   AuthEnable: ['login', [], none],

@@ -251,19 +251,19 @@ const entries: Readonly<
   watch: request('read', READS, ({ prefix, version }) => ({ type: 'watch', prefix, from: version })),
   'watch, position': request('read', ['key'], ({ prefix }) => ({ type: 'watch', prefix, from: 0 })),
   turn: request('read', ['key', 'absent'], ({ key }) => ({ type: 'turn', key })),
-  backup: request('admin', ['alone'], () => ({ type: 'backup', stale: false })),
+  backup: request('admin', ['alone', 'backup'], () => ({ type: 'backup', stale: false })),
   'backup-next': entry(
     'admin',
-    ['alone'],
+    ['alone', 'backup'],
     async (rpc) => (
       await rpc.send({ type: 'backup', stale: false }),
       rpc.send({ type: 'backup-next', backup: rpc.id })
     ),
   ),
-  'backup-taken': request('admin', ['unaudited'], () => ({ type: 'backup-taken', takenAtMs: 1 })),
-  'backup-snapshot': request('admin', ['alone'], () => ({ type: 'backup-snapshot' })),
-  'backup-log': request('admin', ['alone'], () => ({ type: 'backup-log', after: null })),
-  'backup-progress': request('admin', ['unaudited'], () => ({
+  'backup-taken': request('admin', ['unaudited', 'backup'], () => ({ type: 'backup-taken', takenAtMs: 1 })),
+  'backup-snapshot': request('admin', ['alone', 'backup'], () => ({ type: 'backup-snapshot' })),
+  'backup-log': request('admin', ['alone', 'backup'], () => ({ type: 'backup-log', after: null })),
+  'backup-progress': request('admin', ['unaudited', 'backup'], () => ({
     type: 'backup-progress',
     index: 1,
     timeMs: 0,

@@ -142,7 +142,15 @@ export function accessForEtcd(saved: SavedSettings): Converted {
     ),
   );
   const manage = `etcd has no manage permission: ${counted(managers.count, 'role')} got readwrite instead, and users who manage all keys got the role root: ${managers.text}`;
-  return { access: { roles, users }, notices: managers.count === 0 ? notices : [...notices, manage] };
+  return {
+    access: { roles, users },
+    notices: [...notices, ...(managers.count === 0 ? [] : [manage]), ...backupNotices(saved)],
+  };
+}
+
+function backupNotices({ roles }: SavedSettings): string[] {
+  const { count, text } = KeyNames.of([...roles].flatMap(([name, { backup }]) => (backup ? [name] : [])));
+  return count === 0 ? [] : [`etcd has no backup permission, so ${counted(count, 'role')} lost it: ${text}`];
 }
 
 /** etcd refuses an empty key, and keeps one permission for each range. */

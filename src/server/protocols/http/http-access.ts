@@ -72,6 +72,7 @@ const changeShape = operation({
     write: optional(prefixes),
     manage: optional(prefixes),
     ranges: optional(ranges),
+    backup: optional(flag),
   }),
   'remove-role': record({ op: oneOf('remove-role'), role }),
   'create-token': record({ op: oneOf('create-token'), user, ttl: optional(duration) }),
@@ -107,7 +108,10 @@ const pageShape = record({
     }),
     Infinity,
   ),
-  roles: list(record({ name: text, read: prefixes, write: prefixes, manage: prefixes, ranges }), Infinity),
+  roles: list(
+    record({ name: text, read: prefixes, write: prefixes, manage: prefixes, ranges, backup: optional(flag) }),
+    Infinity,
+  ),
   quotas: list(
     record({ prefix: text, keys: use, bytes: use, requests: orNull(whole(0)), isCounted: flag }),
     Infinity,
@@ -177,7 +181,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
         return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin };
       }),
     })),
-    roles: page.roles.map(({ name, read, write, manage, ranges = [] }) => ({
+    roles: page.roles.map(({ name, read, write, manage, ranges = [], backup }) => ({
       name,
       read: read.map(escapeBytes),
       write: write.map(escapeBytes),
@@ -185,6 +189,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
       ranges: ranges.map(({ right, start, end }) => {
         return { right, start: escapeBytes(start), end: end === null ? null : escapeBytes(end) };
       }),
+      backup,
     })),
     quotas: page.quotas.map(({ prefix, limits, used, isCounted }) => ({
       prefix: escapeBytes(prefix),
@@ -219,8 +224,14 @@ class Changing {
       case 'remove-user':
         return this.#apply({ action: request.op, user: request.user });
       case 'set-role': {
-        const { role, read = [], write = [], manage = [], ranges = [] } = request;
-        const grants = { read, write, manage, ...(ranges.length > 0 && { ranges }) };
+        const { role, read = [], write = [], manage = [], ranges = [], backup } = request;
+        const grants = {
+          read,
+          write,
+          manage,
+          ...(ranges.length > 0 && { ranges }),
+          ...(backup === true && { backup }),
+        };
         return this.#apply({ action: request.op, role, grants });
       }
       case 'remove-role':

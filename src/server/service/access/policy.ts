@@ -217,8 +217,7 @@ const leasesOfPuts = ({ ifHeld, otherwise }: TransactionRequest): number[] =>
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
   if (request.type === 'redis') return missingForRedis(request.request, permissions);
-  if (request.type === 'admin')
-    return permissions.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
+  if (request.type === 'admin') return missingForAdmin(request.action, permissions);
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
     if (request.right === undefined || permissions.mayAny(request.right)) return null;
     return request.type === 'any' && request.key !== undefined
@@ -232,6 +231,14 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
   }
   const { start, end } = request.range;
   return permissions.mayRange(right, start, end) ? null : onRange(right, request.range);
+}
+
+function missingForAdmin(action: string, permissions: Permissions): string | null {
+  if (action === 'backup' || action === 'backup-taken')
+    return permissions.mayBackUp
+      ? null
+      : `run ${action}, which requires an administrator or the backup permission`;
+  return permissions.mayAll('manage') ? null : `run ${action}, which requires an administrator`;
 }
 
 /** Most Redis writes reveal something about the old value, so they need both permissions. */

@@ -6,7 +6,7 @@ import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
 import { access } from '../api/access.ts';
 import { actionsColumn, manages, Open, titled } from './access-page.tsx';
 import { ChangeDialog } from './change-dialog.tsx';
-import { Prefix, PrefixInput, prefixOf, typedOf, type TypedPrefix } from './inputs.tsx';
+import { Checkbox, Prefix, PrefixInput, prefixOf, typedOf, type TypedPrefix } from './inputs.tsx';
 
 const BUILT_IN = 'admin';
 
@@ -38,7 +38,7 @@ const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) =
 /** A role's permissions, with one line for each kind. */
 export function Permissions({ grants }: { readonly grants: Grants }) {
   const granted = permissions.filter(([right]) => grants[right].length > 0);
-  if (granted.length + grants.ranges.length === 0)
+  if (granted.length + grants.ranges.length === 0 && grants.backup !== true)
     return <span class="permission quiet">no permissions</span>;
   return (
     <>
@@ -55,6 +55,7 @@ export function Permissions({ grants }: { readonly grants: Grants }) {
       {grants.ranges.map((range) => (
         <Range range={range} />
       ))}
+      {grants.backup === true && <span class="permission">Take backups</span>}
     </>
   );
 }
@@ -120,6 +121,7 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
   const name = trimName(typed);
   const [lines, setLines] = useState(role === null ? [NEW_LINE] : linesOf(role));
   const [ranges, setRanges] = useState(role?.ranges ?? []);
+  const [backup, setBackup] = useState(role?.backup ?? false);
   const isTaken = role === null && access.value?.roles.some((other) => other.name === name) === true;
   const prefixes = (wanted: Permission): string[] => [
     ...new Set(
@@ -128,12 +130,17 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
         .map(({ prefix }) => prefixOf(prefix)),
     ),
   ];
+  const changeBackup = (isChecked: boolean): void => {
+    setBackup(isChecked);
+    // A role for backups needs no prefix, and an empty field would keep the form from being submitted.
+    if (isChecked) setLines(lines.filter((line) => line !== NEW_LINE));
+  };
   const grants = { read: prefixes('read'), write: prefixes('write'), manage: prefixes('manage'), ranges };
   return (
     <ChangeDialog
       title={role === null ? 'New role' : `Edit role ${name}`}
       verb={role === null ? 'Create role' : 'Save'}
-      change={isTaken ? null : { op: 'set-role', role: name, ...grants }}
+      change={isTaken ? null : { op: 'set-role', role: name, ...grants, ...(backup && { backup }) }}
       done={role === null ? 'Role created.' : 'Role saved.'}
     >
       {role === null && (
@@ -192,6 +199,9 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
           Add permission
         </Button>
       </fieldset>
+      <Checkbox isChecked={backup} onChange={changeBackup}>
+        Take backups, which contain every key
+      </Checkbox>
       <p class="quiet">
         Manage on all keys makes a user an administrator. On a prefix, it is the same as read and write.
       </p>

@@ -25,7 +25,8 @@ export function BackupsView() {
         <h2>Take a backup</h2>
         <p>
           Run this command on the machine that should store the backup.
-          {account.value?.asksForUsers === true && ' It needs the credentials of an administrator.'}
+          {account.value?.asksForUsers === true &&
+            ' It needs a user with the backup permission, or an administrator.'}
         </p>
         <Command text="kvraft backup monday.kvb" />
         <p>To take a backup every hour and delete old ones, keep this command running:</p>

@@ -46,11 +46,11 @@ export function withPermission(grants: Grants, { permType, key, range_end }: Per
 export const withoutPermission = (grants: Grants, keys: KeyRange): Grants | null =>
   rangesOf(grants).some((range) => isSame(range, keys)) ? replaced(grants, keys, []) : null;
 
-/** etcd has no permission to manage keys, so that on other prefixes has to be carried over. */
+/** Carries over the permissions that etcd lacks: managing other prefixes, and taking backups. */
 function replaced(grants: Grants, keys: KeyRange, added: readonly RangeGrant[]): Grants {
   const others = rangesOf({ ...grants, manage: [] }).filter((range) => !isSame(range, keys));
   const manage = grants.manage.filter((prefix) => !isSame(rangeOf(prefix), keys));
-  return { ...grantsOf([...others, ...added]), manage };
+  return { ...grantsOf([...others, ...added]), manage, ...(grants.backup && { backup: true }) };
 }
 
 const rangesOf = ({ read, write, manage, ranges = [] }: Grants): RangeGrant[] => [
