@@ -21,7 +21,7 @@ metadata:
   labels: { app: kvraft-backup }
 spec:
   replicas: 1
-  # Never run two pods that write to the same volume.
+  # Only one node can mount the volume.
   strategy: { type: Recreate }
   selector: { matchLabels: { app: kvraft-backup } }
   template:

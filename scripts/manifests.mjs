@@ -28,6 +28,18 @@ const manifests = {
       '  kubectl apply --filename deploy/kubernetes-backup.yaml',
     ],
   },
+  'kubernetes-continuous-backup.yaml': {
+    args: [
+      '--set',
+      'backup.enabled=true,backup.continuous.enabled=true',
+      '--show-only',
+      'templates/backup.yaml',
+    ],
+    about: [
+      'Continuous backup of the cluster in kubernetes.yaml, instead of kubernetes-backup.yaml. Set your image name, then run:',
+      '  kubectl apply --filename deploy/kubernetes-continuous-backup.yaml',
+    ],
+  },
 };
 
 for (const [name, { args, about }] of Object.entries(manifests)) {

@@ -63,7 +63,7 @@ auth:
   required: true
   # A Secret with the password of each user, under the user's name.
   secretName: ''
-  # For example, shop: { read: [config/], write: [sessions/] }
+  # For example, shop: { read: [config/], write: [sessions/] }, or offsite: { backup: true }
   roles: {}
   # For example, shop: { roles: [shop] }. A user with password: false logs in with a token or a certificate.
   users: {}
@@ -98,13 +98,22 @@ networkPolicy:
   # The NetworkPolicy peers that can use the client ports, including Prometheus. If empty, all can.
   clients: []
 
-# Scheduled backups to a separate volume, or to S3.
+# Scheduled or continuous backups to a separate volume, or to S3.
 backup:
   enabled: false
   every: 1h
   # The number of recent backups to keep, and the number of days for which the last backup is kept.
   keep: 48
   keepDays: 30
+  # Stores snapshots and the log between them, for point-in-time restores. Replaces the schedule above.
+  continuous:
+    enabled: false
+    # The interval between snapshots, and the number of days that stay restorable.
+    every: 24h
+    keepDays: 7
+  # With auth, the user that takes the backups. The chart creates it with only the backup permission, unless it is admin.
+  # auth.secretName needs its password. The default is backup for continuous backups, and otherwise admin.
+  user: ''
   # The age public keys (age1...) to which backups are encrypted.
   recipients: []
   s3:

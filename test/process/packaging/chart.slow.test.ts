@@ -58,6 +58,38 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     }
   });
 
+  test('runs continuous backups as a user that has only the backup permission', async () => {
+    const continuous = { enabled: true, every: '6h' };
+    const s3 = { url: 's3://bucket/db', endpoint: 'http://127.0.0.1:8333', secretName: 'keys' };
+    const scheduled = '--every=1h --keep=48 --keep-days=30 /backups';
+    for (const [backup, user, args] of [
+      [{ continuous }, 'backup', '--every=6h --keep-days=7 --continuous /backups'],
+      [{ continuous, s3 }, 'backup', '--every=6h --keep-days=7 --continuous s3://bucket/db'],
+      [{ user: 'saver' }, 'saver', scheduled],
+      [{ continuous: null, user: null }, 'admin', scheduled],
+    ] as const) {
+      const values = { auth, tls, backup: { enabled: true, ...backup } };
+      const pod = JSON.stringify((await render(values))('Deployment').template);
+      assert.ok(pod.includes(JSON.stringify(['backup', ...args.split(' ')])), pod);
+      assert.match(pod, new RegExp(`"KVRAFT_USER","value":"${user}".*"passwords","key":"${user}"`));
+      const text = await helm([
+        'template',
+        'db',
+        chart,
+        '--show-only=templates/users.yaml',
+        ...valueArguments(values),
+      ]);
+      const { data } = parse(text) as { data: { 'users.json': string } };
+      const { users, roles } = JSON.parse(data['users.json']) as Record<'users' | 'roles', object[]>;
+      assert.deepEqual(users.at(-1), {
+        name: user,
+        roles: [user],
+        passwordFile: `/etc/kvraft-passwords/${user}`,
+      });
+      assert.deepEqual(roles, user === 'admin' ? [] : [{ name: user, read: [], write: [], backup: true }]);
+    }
+  });
+
   test('is the source of the plain manifests', () => {
     const script = join(root, 'scripts', 'manifests.mjs');
     execFileSync(process.execPath, [script, '--check', '--helm', programFile('helm')]);
@@ -91,6 +123,9 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
         /auth\/users\/ada\/password/,
       ],
       [{ backup: { every: 'hourly' } }, /backup\/every/],
+      [{ backup: { continuous: { enabled: true } } }, /without backup\.enabled/],
+      [{ backup: { user: 'saver' } }, /without auth\.enabled/],
+      [{ auth: { ...auth, roles: { shop: {} } }, backup: { enabled: true, user: 'shop' } }, /name is taken/],
     ];
     for (const [values, reason] of mistakes) await assert.rejects(render(values), { stderr: reason });
     await assert.rejects(render({}, 'db.prod'), { stderr: /release name/ });

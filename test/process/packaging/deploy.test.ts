@@ -83,21 +83,27 @@ test('the health checks run a valid command', async () => {
   }
 });
 
-test('the scheduled backups run a valid command with valid options', async () => {
-  const [, start = ''] = /^ExecStart=\/usr\/bin\/env kvraft (.*)$/m.exec(read('kvraft-backup.service')) ?? [];
-  const deployment = parseAllDocuments(read('kubernetes-backup.yaml')).at(-1)?.toJS() as Manifest;
-  for (const [name = '', ...args] of [
-    start.split(' '),
-    deployment.spec.template.spec.containers[0]?.args ?? [],
-  ]) {
-    const program = new Command();
-    await loadCommands(program, name);
-    const command = program.commands.find((each) => each.name() === name);
-    const { operands, unknown } = command?.parseOptions(args) ?? {};
-    assert.deepEqual([operands?.length, unknown], [1, []]);
-    assert.equal(command?.opts()['every'], 3_600_000);
-  }
-});
+for (const [kind, manifest, optionsLine, everyMs] of [
+  ['scheduled', 'kubernetes-backup.yaml', /^Environment="BACKUP_OPTIONS=(.*)"$/m, 3_600_000],
+  ['continuous', 'kubernetes-continuous-backup.yaml', /^# .* BACKUP_OPTIONS=(.*)$/m, 86_400_000],
+] as const) {
+  test(`the ${kind} backups run a valid command with valid options`, async () => {
+    const unit = read('kvraft-backup.service');
+    const [, start = ''] = /^ExecStart=\/usr\/bin\/env kvraft (.*)$/m.exec(unit) ?? [];
+    const deployment = parseAllDocuments(read(manifest)).at(-1)?.toJS() as Manifest;
+    for (const [name = '', ...args] of [
+      start.replace('$BACKUP_OPTIONS', optionsLine.exec(unit)?.[1] ?? '').split(' '),
+      deployment.spec.template.spec.containers[0]?.args ?? [],
+    ]) {
+      const program = new Command();
+      await loadCommands(program, name);
+      const command = program.commands.find((each) => each.name() === name);
+      const { operands, unknown } = command?.parseOptions(args) ?? {};
+      assert.deepEqual([operands?.length, unknown], [1, []]);
+      assert.equal(command?.opts()['every'], everyMs);
+    }
+  });
+}
 
 interface Container {
   readonly hostname: string;

@@ -23,6 +23,16 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- if and .Values.tls.enabled (ne .Values.tls.mode "allow") }}true{{ end }}
 {{- end }}
 
+{{/* Not empty if backups are continuous. After helm upgrade --reuse-values, backup.continuous can be missing. */}}
+{{- define "kvraft.backupIsContinuous" -}}
+{{- if (.Values.backup.continuous).enabled }}true{{ end }}
+{{- end }}
+
+{{/* The user that takes backups. Scheduled ones default to admin, because an existing Secret has no other password for them. */}}
+{{- define "kvraft.backupUser" -}}
+{{- .Values.backup.user | default (include "kvraft.backupIsContinuous" . | empty | ternary "admin" "backup") }}
+{{- end }}
+
 {{/* The configuration from which kvraft pod derives config.json. It must not depend on the number of replicas. */}}
 {{- define "kvraft.template" -}}
 {{- $names := dict "client" "ClientPort" "http" "HttpPort" "etcd" "EtcdPort" "redis" "RedisPort" "memcached" "MemcachedPort" }}

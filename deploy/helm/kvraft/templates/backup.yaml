@@ -3,6 +3,8 @@
 {{- $usesTls := include "kvraft.clientsUseTls" . }}
 {{- $tls := .Values.tls }}
 {{- $s3 := .Values.backup.s3 | default dict }}
+{{- $isContinuous := include "kvraft.backupIsContinuous" . }}
+{{- $user := include "kvraft.backupUser" . }}
 {{- if not $s3.url }}
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -22,7 +24,7 @@ metadata:
   labels: { app: {{ $name }} }
 spec:
   replicas: 1
-  # Never run two pods that write to the same volume.
+  # Only one node can mount the volume.
   strategy: { type: Recreate }
   selector: { matchLabels: { app: {{ $name }} } }
   template:
@@ -38,10 +40,20 @@ spec:
           {{- include "kvraft.containerSettings" . | nindent 10 }}
           args:
             - backup
+            {{- if $isContinuous }}
+            {{- with .Values.backup.continuous.every }}
+            - --every={{ . }}
+            {{- end }}
+            {{- with .Values.backup.continuous.keepDays }}
+            - --keep-days={{ int . }}
+            {{- end }}
+            - --continuous
+            {{- else }}
             - --every={{ .Values.backup.every }}
             - --keep={{ int .Values.backup.keep }}
             {{- with int .Values.backup.keepDays }}
             - --keep-days={{ . }}
+            {{- end }}
             {{- end }}
             - {{ $s3.url | default "/backups" | quote }}
           {{- with $s3.secretName }}
@@ -68,16 +80,19 @@ spec:
             {{- end }}
             {{- end }}
             {{- if .Values.auth.enabled }}
-            - { name: KVRAFT_USER, value: admin }
+            - { name: KVRAFT_USER, value: {{ quote $user }} }
             - name: KVRAFT_PASSWORD
-              valueFrom: { secretKeyRef: { name: {{ .Values.auth.secretName | quote }}, key: admin } }
+              valueFrom: { secretKeyRef: { name: {{ .Values.auth.secretName | quote }}, key: {{ quote $user }} } }
             {{- end }}
           {{- with .Values.backup.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
           {{- end }}
-          {{- if or $usesTls (not $s3.url) }}
+          {{- if or $usesTls $isContinuous (not $s3.url) }}
           volumeMounts:
+            {{- if $isContinuous }}
+            - { name: tmp, mountPath: /tmp }
+            {{- end }}
             {{- if not $s3.url }}
             - { name: backups, mountPath: /backups }
             {{- end }}
@@ -85,6 +100,10 @@ spec:
             - { name: tls, mountPath: /etc/kvraft, readOnly: true }
             {{- end }}
       volumes:
+        {{- if $isContinuous }}
+        # For the temporary files of a restore that runs in this pod.
+        - { name: tmp, emptyDir: {} }
+        {{- end }}
         {{- if not $s3.url }}
         - name: backups
           persistentVolumeClaim: { claimName: {{ .Release.Name }}-backups }

@@ -21,6 +21,13 @@
 {{- fail "podLabels cannot set the label app, which selects the servers" }}
 {{- end }}
 
+{{- if and (include "kvraft.backupIsContinuous" .) (not .Values.backup.enabled) }}
+{{- fail "backup.continuous.enabled has no effect without backup.enabled" }}
+{{- end }}
+{{- if and .Values.backup.user (not .Values.auth.enabled) }}
+{{- fail "backup.user has no effect without auth.enabled" }}
+{{- end }}
+
 {{- with .Values.tls }}
 {{- if and .enabled (not .secretName) }}
 {{- fail "tls.enabled requires tls.secretName: a Secret with tls.crt, tls.key and ca.crt" }}

@@ -6,6 +6,15 @@
 {{- range $name, $user := .Values.auth.users }}
 {{- $_ := set $declared $name $user }}
 {{- end }}
+{{- $declaredRoles := deepCopy .Values.auth.roles }}
+{{- $backupUser := include "kvraft.backupUser" . }}
+{{- if and .Values.backup.enabled (ne $backupUser "admin") }}
+{{- if or (hasKey $declared $backupUser) (hasKey $declaredRoles $backupUser) }}
+{{- fail (printf "the chart creates the user and the role %s for backups, but that name is taken: set backup.user to another" $backupUser) }}
+{{- end }}
+{{- $_ := set $declared $backupUser (dict "roles" (list $backupUser)) }}
+{{- $_ := set $declaredRoles $backupUser (dict "backup" true) }}
+{{- end }}
 {{- $users := list }}
 {{- range $name, $user := $declared }}
 {{- $entry := dict "name" $name "roles" $user.roles }}
@@ -15,8 +24,12 @@
 {{- $users = append $users $entry }}
 {{- end }}
 {{- $roles := list }}
-{{- range $name, $role := .Values.auth.roles }}
-{{- $roles = append $roles (dict "name" $name "read" ($role.read | default list) "write" ($role.write | default list)) }}
+{{- range $name, $role := $declaredRoles }}
+{{- $entry := dict "name" $name "read" ($role.read | default list) "write" ($role.write | default list) }}
+{{- if $role.backup }}
+{{- $_ := set $entry "backup" true }}
+{{- end }}
+{{- $roles = append $roles $entry }}
 {{- end }}
 # The leader applies changes to this file and to the passwords without a restart.
 apiVersion: v1
