@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
+import { MARGIN } from '../api/version-margin.ts';
 import { parseReply, type RpcRestore } from '../api/rpc/rpc-replies.ts';
 import type { RestoreRequest } from '../api/rpc/rpc-requests.ts';
 import type { ClientCore } from './core.ts';
@@ -9,23 +9,7 @@ import type { CallOutcome } from './pending-call.ts';
 /** The delay before resending a block that arrived out of order. */
 const RETRY_MS = 5;
 
-/**
- * The gap between a backup's versions and those of the restored cluster, which must cover everything written
- * after the backup. It is about a trillion plus a thousand per millisecond since the backup, so that a second
- * restore of the same backup starts above the versions written after the first.
- */
-const MARGIN = 2 ** 40;
-const MARGIN_PER_MS = 1_000;
-
-/** Returns the version above which a restored cluster continues. Both times are wall-clock times. */
-export function versionAfter(version: number, takenAtMs: number, nowMs: number): number {
-  const next = version + MARGIN + MARGIN_PER_MS * Math.max(0, Math.ceil(nowMs - takenAtMs));
-  if (next <= limits.restoredVersionMax) return next;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `no version numbers are left above the backup's version ${version}: copy its keys with kvraft export and kvraft load`,
-  );
-}
+export { versionAfter } from '../api/version-margin.ts';
 
 /**
  * True if a cluster at `version` could reuse a version that another cluster issued after its backup at `backupVersion`.

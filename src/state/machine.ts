@@ -31,6 +31,7 @@ import type { QuotaView } from './keys/quotas.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from './keys/range.ts';
 import type { RecordView } from './keys/records.ts';
 import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from './keys/records.ts';
+import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
@@ -122,6 +123,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#release = Math.max(this.#release, release);
     this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
     this.#parts.storage.retainsHeads = supports(this.#release, 'unreadValues');
+  }
+
+  /** See `recoverState`. This is not a command: the caller must ensure that other replicas start from a snapshot. */
+  recover(version: number, stampMs: number): void {
+    recoverState(this.#parts, version, stampMs);
   }
 
   /** The cluster version. Commands from newer releases must not be proposed yet. */

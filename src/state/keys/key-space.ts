@@ -374,7 +374,7 @@ export class KeySpace {
   #skipTo(version: number): void {
     this.#version = version;
     this.#changes.restart(version);
-    this.beginHistory();
+    if (supports(this.#release(), 'history')) this.beginHistory();
   }
 
   /** Starts recording the history of keys. */
