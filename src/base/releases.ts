@@ -77,6 +77,8 @@ const FEATURES = {
   hiddenRecordsSkipped: 4,
   /** A storage quota refuses only the Redis requests that add data, and scripts can have the flag `allow-oom`. */
   quotaWaivers: 4,
+  /** `identity.json` can record an unfinished recovery. A finished one needs no particular release. */
+  recovery: 4,
   /** Replicated settings can be changed, and are part of a backup. */
   replicatedSettings: 4,
   /** A role can have the permission to take backups. */

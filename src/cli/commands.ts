@@ -11,7 +11,10 @@ import { commandsOf, type LoadCommands } from './load-commands.ts';
 /** All commands of the full package. */
 export const loadCommands: LoadCommands = commandsOf({
   'Keys:': { ...keyCommands, ...clientTools },
-  'Backup and migration:': backupCommands,
+  'Backup and migration:': {
+    ...backupCommands,
+    recover: async (program) => (await import('./recover/recover-command.ts')).registerRecover(program),
+  },
   'Cluster:': {
     dev: async (program) => (await import('./dev-command.ts')).registerDev(program),
     init: async (program) => (await import('./init-command.ts')).registerInit(program),

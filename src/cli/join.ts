@@ -47,12 +47,16 @@ const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
     { environment },
   );
 
+/** The configuration that this server received when it joined a cluster, or null if it never did. */
+export function joinedConfig(serverId: number, environment: Environment): ClusterConfig | null {
+  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), FILE);
+  // The name has no directory, because relative paths refer to the working directory.
+  return existsSync(file) ? parseConfig(readFileSync(file, 'utf8'), FILE, { environment }) : null;
+}
+
 /** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
 export function joinedBefore(serverId: number, environment: Environment): string | null {
-  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), FILE);
-  if (!existsSync(file)) return null;
-  const { servers } = parseConfig(readFileSync(file, 'utf8'), file, { environment });
-  const other = servers.find(({ id }) => id !== serverId);
+  const other = joinedConfig(serverId, environment)?.servers.find(({ id }) => id !== serverId);
   return other === undefined ? null : addressText({ host: other.hostname, port: other.logPort });
 }
 

@@ -1,9 +1,8 @@
 import { KvraftError } from '../base/errors.ts';
 import { ExceptionLog } from '../base/guard.ts';
-import { limits } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import { memoryUsage } from '../base/memory-usage.ts';
-import { KvStateMachine } from '../state/machine.ts';
+import type { KvStateMachine } from '../state/machine.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { Admission } from './listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from './listeners/client-connection.ts';
@@ -18,8 +17,6 @@ import type { AddressBook } from '../replication/replica/members/address-book.ts
 import { openReplica, type OpenReplica } from '../replication/replica/open-replica.ts';
 import { isRaft } from '../replication/replica/raft-engine.ts';
 import { generationOf } from '../replication/raft/types.ts';
-import type { StateStorage } from '../replication/store/store.ts';
-import { openLmdbStore } from '../replication/store/lmdb-backend.ts';
 import { lockDirectory, type DirectoryLock } from '../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../replication/wal/node-vfs.ts';
 import { monitorAddress, otherServers } from './addresses.ts';
@@ -35,6 +32,10 @@ import { AuditLog } from './audit-log.ts';
 import { closeMember, handOver, listen } from './lifecycle.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
 import { Admin } from './admin/admin.ts';
+import { statusesOf } from './admin/client.ts';
+import { dataSetup } from './data-setup.ts';
+import { successorCheck } from './recovery/superseded.ts';
+import { describeSurvivor } from './recovery/survivor.ts';
 import { checkOpenFiles, clientCapacity } from './open-files.ts';
 import { randomPrng } from '../base/random-prng.ts';
 import { KnownAddresses } from './members/known-addresses.ts';
@@ -69,7 +70,12 @@ export interface ServerSetup {
 }
 
 /** The setup with the TLS files and secret loaded. A server can be opened with it more than once. */
-export interface OpenSetup extends ServerSetup, ClusterKeys {}
+export interface OpenSetup extends ServerSetup, ClusterKeys {
+  /** Make this server the only member of a new cluster before it starts. */
+  readonly recovers?: boolean;
+  /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
+  readonly onRecover: () => void;
+}
 
 export interface RunningServer {
   status(): ServerStatus;
@@ -126,6 +132,8 @@ export async function openServer(
     const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
     if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, dataDirectory);
+    if (setup.recovers === true || Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true)
+      await recover(setup);
     server = new Server(setup, { own, dataDirectory, known, exceptions }, lock, transport);
     await server.start();
     return server;
@@ -164,6 +172,11 @@ async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   return startOver(dataDirectory, others, monitors, logger);
 }
 
+async function recover(setup: OpenSetup): Promise<void> {
+  const { recoverStopped, withStoppedMember } = await import('./recovery/stopped-member.ts');
+  await withStoppedMember(dataSetup(setup), setup.config.engine, recoverStopped);
+}
+
 function transportOptions(
   setup: OpenSetup,
   own: ServerConfig,
@@ -199,28 +212,9 @@ interface ServerParts {
   readonly exceptions: ExceptionLog;
 }
 
-function openEngine(
-  { config, serverId, logger, onFatal }: ServerSetup,
-  { dataDirectory, known }: ServerParts,
-  transport: TcpTransport,
-): OpenEngine {
-  const setup = {
-    serverId,
-    servers: config.servers.map(({ id }) => id),
-    directory: dataDirectory,
-    vfs: nodeVfs,
-    openStore: (path: string) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
-    // Never pass configured limits to the state machine: servers with different limits would diverge.
-    makeMachine: (storage: StateStorage) =>
-      new KvStateMachine(storage, { valueBytesMax: limits.valueBytesCeiling }, config.history),
-    transport,
-    clock: nodeClock,
-    prng: randomPrng(),
-    logger,
-    options: config.replica,
-    segmentBytes: config.segmentBytes,
-    onFatal,
-  };
+function openEngine(owner: ServerSetup, { known }: ServerParts, transport: TcpTransport): OpenEngine {
+  const { config } = owner;
+  const setup = { ...dataSetup(owner), transport };
   if (known !== null) return openReplica({ ...setup, addresses: known.addresses });
   const viewServers = config.monitors.map(({ id }) => monitorNode(id));
   return openPrimaryBackup({ ...setup, viewServers, timings: config.timings });
@@ -250,6 +244,8 @@ class Server implements OpenServer {
   /** Null under the primary-backup engine. */
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
+  /** Once a recovered cluster has replaced this server's cluster, `waiting` no longer changes. */
+  #isSuperseded = false;
 
   constructor(setup: OpenSetup, parts: ServerParts, lock: DirectoryLock, transport: TcpTransport) {
     const { own } = parts;
@@ -316,6 +312,9 @@ class Server implements OpenServer {
       service,
       leaseHolders: service.gate.leaseHolders,
       watches: service.watch,
+      onRecover: setup.onRecover,
+      survivor: () =>
+        describeSurvivor(this.#open, replica.node, replica.node.confStateAt(replica.node.lastIndex)),
       status: () => this.status(),
     });
     this.#listeners = new Listeners({
@@ -384,6 +383,10 @@ class Server implements OpenServer {
 
   async start(): Promise<void> {
     const { replica } = this.#open;
+    replica.onOtherCluster = successorCheck(
+      () => statusesOf(this.others),
+      (waiting) => this.#supersede(waiting),
+    );
     replica.start();
     const { config, logger } = this.#setup;
     const { tls, secret } = config;
@@ -395,6 +398,13 @@ class Server implements OpenServer {
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
     if (replica.engine.isReplaced) this.#letClientsGo();
+  }
+
+  /** Stops serving clients. A returning majority of the old cluster would otherwise accept writes that the new one never sees. */
+  #supersede(waiting: string): void {
+    this.#setup.logger.error({}, `this server is waiting ${waiting}`);
+    this.waiting = waiting;
+    this.#isSuperseded = true;
   }
 
   /** Closes the client ports after answering the requests in flight. The clients fail over to the other servers. */
@@ -418,6 +428,7 @@ class Server implements OpenServer {
       keys: machine.keyCount,
       pid: process.pid,
       clusterId: status.clusterId,
+      ...(replica.formerClusterIds.length > 0 && { formerClusterIds: replica.formerClusterIds }),
       stateHash: status.stateHash,
       voters: status.voters,
       learners: status.learners,
@@ -457,6 +468,7 @@ class Server implements OpenServer {
 
   /** While a reason is set, client requests are rejected at once, because waiting could not help them. */
   set waiting(reason: string) {
+    if (this.#isSuperseded) return;
     this.#waiting = reason;
     this.#listeners.setRemoved(reason !== '');
     const message = `this server is waiting ${reason}; try another server`;

@@ -4,7 +4,7 @@ import { openClusterKeys } from './cluster-secret.ts';
 import { checkConfigWarnings } from './config-warnings.ts';
 import { serverDirectory } from './config.ts';
 import { REMOVED, watchMembership, type MembershipState } from './members/membership-check.ts';
-import { openServer, type RunningServer, type ServerSetup } from './server.ts';
+import { openServer, type OpenServer, type RunningServer, type ServerSetup } from './server.ts';
 
 /**
  * Starts one server of a cluster in this thread. Resolves once it listens; it may not know a leader yet. A Raft server that hears no
@@ -13,23 +13,38 @@ import { openServer, type RunningServer, type ServerSetup } from './server.ts';
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const { config, logger, onFatal } = given;
   checkConfigWarnings(config, serverDirectory(config, given.serverId), logger);
-  const setup = { ...given, ...(await openClusterKeys(config, logger)) };
+  const setup = { ...given, ...(await openClusterKeys(config, logger)), onRecover };
+  /** Settles when the server has been opened again. Null while it is running. */
+  let reopening: Promise<void> | null = null;
+  let isStopping = false;
   let server = await openServer(setup);
-  if (config.engine !== 'raft') return server;
 
-  /** Reopens the server as a later incarnation, which the others admit like a rebuilt one. Generation 0 is for the founders. */
-  async function join(clusterId: string): Promise<void> {
-    logger.info({ clusterId }, 'found an existing cluster that has never had this server; joining it');
-    try {
-      await server.stop();
-      const incarnation = server.isBlank ? { clusterId, generation: 1 } : null;
-      server = await openServer({ ...setup, rebuild: false }, incarnation);
-    } catch (error) {
-      onFatal(error instanceof Error ? error : new Error(messageOf(error)));
-    }
+  /** Stops the server and opens it again. Does nothing if it is already stopping. */
+  async function reopen(open: () => Promise<OpenServer>): Promise<void> {
+    const run = async (): Promise<void> => {
+      try {
+        await server.stop();
+        server = await open();
+        reopening = null;
+      } catch (error) {
+        onFatal(error instanceof Error ? error : new Error(messageOf(error)));
+      }
+    };
+    if (!isStopping) await (reopening ??= run());
   }
 
-  let joined = Promise.resolve();
+  function onRecover(): void {
+    void reopen(() => openServer({ ...setup, rebuild: false, recovers: true }));
+  }
+
+  /** Reopens the server as a later incarnation, which the others admit like a rebuilt one. Generation 0 is for the founders. */
+  function join(clusterId: string): Promise<void> {
+    logger.info({ clusterId }, 'found an existing cluster that has never had this server; joining it');
+    return reopen(() =>
+      openServer({ ...setup, rebuild: false }, server.isBlank ? { clusterId, generation: 1 } : null),
+    );
+  }
+
   async function onState(state: MembershipState): Promise<void> {
     if (state.kind === 'removed' && server.waiting === '') {
       const message =
@@ -38,10 +53,10 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
       logger.warn({}, message);
     }
     server.waiting = state.kind === 'removed' ? REMOVED : '';
-    if (state.kind === 'new') await (joined = join(state.clusterId));
+    if (state.kind === 'new') await join(state.clusterId);
   }
 
-  const stopWatching = watchMembership(() => server, onState);
+  const stopWatching = config.engine === 'raft' ? watchMembership(() => server, onState) : null;
   return {
     status: () => server.status(),
     accept: (stream) => server.accept(stream),
@@ -49,8 +64,9 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
       return server.heldBytes;
     },
     async stop() {
-      stopWatching();
-      await joined;
+      isStopping = true;
+      stopWatching?.();
+      await reopening;
       await server.stop();
     },
   };

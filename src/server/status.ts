@@ -37,6 +37,8 @@ export interface ServerStatus {
   readonly keys: number;
   readonly pid: number;
   readonly clusterId: string;
+  /** The clusters that this one has replaced through `kvraft recover`, oldest first. Absent if there are none. */
+  readonly formerClusterIds?: readonly string[];
   /** A digest of the state at `lastApplied`. Servers with the same `lastApplied` have the same digest. */
   readonly stateHash: string;
   readonly voters: readonly number[];

@@ -4,16 +4,19 @@ import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { ClusterKeys } from '../replication/net/tcp-sockets.ts';
 import { TcpTransport } from '../replication/net/tcp-transport.ts';
-import type { IdentitySetup } from '../replication/replica/members/identity.ts';
+import { Identity } from '../replication/replica/members/identity.ts';
+import type { ReplicaSetup } from '../replication/replica/open-data-directory.ts';
+import { recoverMonitor, type FirstView } from '../replication/replica/recovery/recover-monitor.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replication/replica/view-server-ids.ts';
-import { openViewServer, type OpenViewServer } from '../replication/replica/view-server.ts';
+import { makeViewMachine, openViewServer, type OpenViewServer } from '../replication/replica/view-server.ts';
 import { openLmdbStore } from '../replication/store/lmdb-backend.ts';
 import { lockDirectory, type DirectoryLock } from '../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../replication/wal/node-vfs.ts';
 import { checkConfigWarnings } from './config-warnings.ts';
 import { monitorDirectory, type ClusterConfig } from './config.ts';
 import { monitorNode, type MonitorConfig } from './config-monitors.ts';
-import { monitorAddress } from './addresses.ts';
+import { monitorAddress, serverAddress } from './addresses.ts';
+import { survivorsOf } from './admin/client.ts';
 import { answerPeer } from './admin/dispatch.ts';
 import { adminRequests } from './admin/requests.ts';
 import { openClusterKeys } from './cluster-secret.ts';
@@ -21,7 +24,8 @@ import { peersOf } from './directory.ts';
 import { closeMember, listen } from './lifecycle.ts';
 import { randomPrng } from '../base/random-prng.ts';
 import { serverPortWarnings } from './reach.ts';
-import { prepareRebuild } from './members/rebuild.ts';
+import { moveAside, prepareRebuild } from './members/rebuild.ts';
+import { withStoppedMember } from './recovery/stopped-member.ts';
 import { programVersion } from './program-version.ts';
 import type { MonitorStatus } from './status.ts';
 
@@ -74,25 +78,14 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   });
   try {
     await listen(transport);
-    const serverId = monitorNode(own.id);
-    const servers = config.monitors.map(({ id }) => monitorNode(id));
-    if (setup.rebuild)
-      await rebuild({ ...setup, ...keys }, own, directory, { serverId, foundingServers: servers });
-    open = openViewServer({
-      serverId,
-      servers,
-      directory,
-      vfs: nodeVfs,
-      openStore: (path) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
-      transport,
-      clock: nodeClock,
-      prng: randomPrng(),
-      logger,
-      options: config.replica,
-      segmentBytes: config.segmentBytes,
-      timings: config.timings,
-      onFatal: setup.onFatal,
-    });
+    const data = monitorSetup(setup, own);
+    if (setup.rebuild) await rebuild(config, keys, data);
+    if (Identity.peek(nodeVfs, directory)?.isRecovering === true)
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        'the rebuild of this monitor was interrupted: start it with --rebuild again',
+      );
+    open = openViewServer({ ...data, transport, timings: config.timings });
     viewServer = running(own, open, transport, lock, keys);
     open.viewServer.start();
     logger.info(viewServer.status(), 'listening');
@@ -104,22 +97,50 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   }
 }
 
-/** Prepares the data directory so that this monitor copies the views from the other monitors. */
-function rebuild(
-  { config, logger, ...keys }: ViewServerSetup & ClusterKeys,
-  own: MonitorConfig,
-  directory: string,
-  identity: Omit<IdentitySetup, 'prng'>,
-): Promise<void> {
-  const others = config.monitors.filter(({ id }) => id !== own.id);
+type MonitorSetup = Omit<ReplicaSetup<OpenViewServer['machine']>, 'transport'>;
+
+const monitorSetup = ({ config, logger, onFatal }: ViewServerSetup, own: MonitorConfig): MonitorSetup => ({
+  serverId: monitorNode(own.id),
+  servers: config.monitors.map(({ id }) => monitorNode(id)),
+  directory: monitorDirectory(config, own.id),
+  vfs: nodeVfs,
+  openStore: (path) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
+  makeMachine: makeViewMachine,
+  clock: nodeClock,
+  prng: randomPrng(),
+  logger,
+  options: config.replica,
+  segmentBytes: config.segmentBytes,
+  onFatal,
+});
+
+/** Prepares the data directory so that this monitor serves a recovered server, or else copies the views from the other monitors. */
+async function rebuild(config: ClusterConfig, keys: ClusterKeys, data: MonitorSetup): Promise<void> {
+  const { serverId, servers, directory, prng, logger } = data;
+  const survivors = await survivorsOf(config.servers.map((server) => serverAddress(server, keys)));
+  const [view, second] = survivors.flatMap(({ firstView }) => firstView ?? []);
+  if (view !== undefined && second !== undefined) {
+    const message = `cannot rebuild: servers ${view.server} and ${second.server} were both recovered; stop one of them`;
+    throw new KvraftError('INVALID_ARGUMENT', message);
+  }
+  if (view !== undefined) return startAt(view, data);
+  const others = config.monitors.filter(({ id }) => monitorNode(id) !== serverId);
   if (others.length === 0) {
     const message =
-      'cannot rebuild the only monitor, because no other one has the views: restore its data directory';
+      'cannot rebuild the only monitor, because no other one has the views: restore its data directory, ' +
+      'or run kvraft recover and start the recovered server first';
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const addresses = others.map((monitor) => monitorAddress(monitor, keys));
-  const prng = randomPrng();
-  return prepareRebuild(directory, { ...identity, prng }, addresses, logger);
+  return prepareRebuild(directory, { serverId, foundingServers: servers, prng }, addresses, logger);
+}
+
+async function startAt(view: FirstView, data: MonitorSetup): Promise<void> {
+  const identity = Identity.peek(nodeVfs, data.directory);
+  // A monitor that already belongs to the new cluster may have voted, so it must keep its data.
+  if (identity?.clusterId === view.clusterId && !identity.isRecovering) return;
+  moveAside(data.directory, data.logger);
+  await withStoppedMember(data, 'raft', (monitor) => recoverMonitor(monitor, view));
 }
 
 function ownViewServer({ config, monitorId }: ViewServerSetup): MonitorConfig {

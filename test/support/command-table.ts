@@ -118,6 +118,7 @@ export const invocations: readonly Invocation[] = [
   local('init', '--config {volume}/config.json'),
   local('dev', '', { env: { KVRAFT_PATH: '{volume}/dev' }, until: /Ctrl-C/ }),
   local('cluster', '--config {clusterConfig}', { until: /Ctrl-C/ }),
+  local('recover', '--config {clusterConfig} --yes'),
   local('monitor', '--config {monitorConfig}', { until: /"listening"/ }),
   // Without a service account, it starts and waits for one. The Kubernetes tests run it to the end.
   local(

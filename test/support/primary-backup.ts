@@ -96,7 +96,8 @@ export class PrimaryBackupCluster {
   async monitorStatus(id: number): Promise<MonitorStatus | null> {
     const { Hostname, Port } = this.monitors[id] as MonitorAddress;
     try {
-      const address = { host: Hostname, port: Port, tls: this.servers.tls, timeoutMs: STATUS_MS_MAX };
+      const { tls, secret } = this.servers;
+      const address = { host: Hostname, port: Port, tls, secret, timeoutMs: STATUS_MS_MAX };
       return (await askAdmin(address, { ask: 'status' })) as MonitorStatus | null;
     } catch {
       return null;

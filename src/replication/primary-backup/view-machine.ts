@@ -1,6 +1,6 @@
 import type { StateMachine } from '../../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
-import type { Incarnation } from './types.ts';
+import type { Incarnation, View } from './types.ts';
 import { applyViewCommand, NO_VIEW_STATE, type ViewCommand, type ViewState } from './view-state.ts';
 
 const FNV_OFFSET = 0xcbf29ce484222325n;
@@ -27,9 +27,18 @@ export class ViewMachine implements StateMachine<ViewState> {
     const command = decodeViewCommand(bytes);
     if (command === null) return this.#state;
     const state = this.rule(this.#state, command);
-    if (state !== this.#state) this.#storage.put(this.#key, Buffer.from(JSON.stringify(state), 'utf8'));
-    this.#state = state;
+    if (state !== this.#state) this.#replace(state);
     return state;
+  }
+
+  /** Sets the first view of a recovered cluster. This is not a command: every monitor must start from the result. */
+  startAt(view: View): void {
+    this.#replace({ view, acknowledged: view.number, inSync: false });
+  }
+
+  #replace(state: ViewState): void {
+    this.#storage.put(this.#key, Buffer.from(JSON.stringify(state), 'utf8'));
+    this.#state = state;
   }
 
   /** Returns the state that results from a command. */

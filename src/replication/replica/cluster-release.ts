@@ -118,12 +118,12 @@ export class ClusterRelease {
   }
 
   /** Applies a release record at this log time. A duplicate record changes nothing. */
-  apply({ release, version, draft }: ReleaseRecord, stampMs: number): void {
+  apply(record: ReleaseRecord, stampMs: number): void {
+    const { release } = record;
     if (release <= this.current) return;
-    const { store, machine, logger } = this.#parts;
+    const { logger } = this.#parts;
     this.current = release;
-    store.put(KEY, Buffer.from(JSON.stringify({ release, version, draft }), 'utf8'));
-    machine.upgrade?.(release, stampMs);
+    applyRelease(this.#parts, record, stampMs);
     logger.info({ release }, `the cluster version is now ${release}; older servers can no longer join`);
   }
 
@@ -212,6 +212,17 @@ export class ClusterRelease {
       (member) => !this.#peers.has(member) || !this.#parts.transport.connected(serverOf(member)),
     );
   }
+}
+
+/** Upgrades a state to a release at this log time, unless it already has that release. */
+export function applyRelease(
+  { store, machine }: Pick<ClusterReleaseParts, 'store' | 'machine'>,
+  { release, version, draft }: ReleaseNeed,
+  stampMs: number,
+): void {
+  if (release <= releaseOf(store).release) return;
+  store.put(KEY, Buffer.from(JSON.stringify({ release, version, draft }), 'utf8'));
+  machine.upgrade?.(release, stampMs);
 }
 
 /** The release that a build must support for this state and the log entries that follow it. */

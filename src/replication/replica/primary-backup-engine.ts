@@ -5,7 +5,7 @@ import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import type { ViewNotice, Ping } from '../primary-backup/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
-import { refusalOf } from './members/membership.ts';
+import { isOtherCluster, refusalOf } from './members/membership.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { mustWaitForStore } from './unapplied.ts';
 import type { Voters } from './voters.ts';
@@ -30,6 +30,8 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   readonly #pinger: Pinger;
   /** The cluster id of a foreign view service, kept so that it is logged only once. */
   #otherClusterId = '';
+  /** The cluster id that each admitted server sent in its handshake. */
+  readonly #peerClusters = new Map<MemberId, string>();
 
   constructor(parts: PrimaryBackupParts, loop: Loop) {
     this.node = parts.node;
@@ -115,6 +117,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const refusal = refusalOf(peer, self, { incarnation: undefined, conf: NO_CONF });
     // The monitors are a separate cluster with their own cluster version.
     if (refusal !== null || this.#pinger.isViewServer(peer.member)) return refusal;
+    this.#peerClusters.set(peer.member, peer.clusterId);
     return this.#loop.release.admit(peer);
   }
 
@@ -144,13 +147,21 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 
   #onNotice(notice: ViewNotice): void {
     const { identity, logger } = this.#parts;
-    if (notice.clusterId !== '' && identity.clusterId === '') identity.joinCluster(notice.clusterId);
+    if (notice.clusterId !== '' && identity.clusterId === '') this.#joinCluster(notice.clusterId);
     if (notice.clusterId !== identity.clusterId) return this.#passOver(notice);
     this.#pinger.onNotice(notice);
     const before = this.node.view.number;
     this.node.onView(notice.view);
     if (this.node.view.number !== before)
       logger.info({ place: this.node.viewRole }, describeView(this.node.view));
+  }
+
+  /** An empty server admits the servers of any cluster, so it must disconnect some when it joins one. */
+  #joinCluster(clusterId: string): void {
+    const { identity, transport } = this.#parts;
+    identity.joinCluster(clusterId);
+    for (const [peer, theirs] of this.#peerClusters)
+      if (isOtherCluster(theirs, clusterId)) transport.dismiss(serverOf(peer));
   }
 
   /**

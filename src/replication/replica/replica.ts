@@ -15,7 +15,8 @@ import { exportLog, type EntryId, type LogPage } from './log-export.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
 import { LongWork } from './long-work.ts';
-import { membersOf } from './members/membership.ts';
+import { isOtherCluster, membersOf } from './members/membership.ts';
+import { formerClusterIds } from './recovery/former-clusters.ts';
 import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { ReplicaStatus } from './replica-status.ts';
 import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Sender } from './replicator.ts';
@@ -73,6 +74,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onClockCheck: () => void = () => undefined;
   /** Called repeatedly while an entry or a read stalls this server or a peer, as long as it makes progress. */
   onProgress: () => void = () => undefined;
+  /** Called with this server's cluster id at each handshake of a peer that belongs to another cluster. */
+  onOtherCluster: (ownClusterId: string) => void = () => undefined;
+  /** The clusters that this one has replaced through a recovery. */
+  formerClusterIds: readonly string[];
   #executedIndex = 0;
 
   constructor(parts: ReplicaParts<Result>, engineOf: (loop: Loop) => Engine) {
@@ -82,6 +87,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       this.#schedule();
     };
     this.#parts = parts;
+    this.formerClusterIds = formerClusterIds(store);
     this.leaderContact = new LeaderContact(node, options);
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => {
@@ -299,7 +305,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   admit(peer: PeerIdentity): string | null {
-    return this.engine.admit(peer, this.identity());
+    const self = this.identity();
+    if (isOtherCluster(peer.clusterId, self.clusterId)) this.onOtherCluster(self.clusterId);
+    return this.engine.admit(peer, self);
   }
 
   onConnected(peer: MemberId): void {
@@ -507,6 +515,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#snapshots.take(snapshot.index).commit();
     machine.load();
     this.#release.load();
+    this.formerClusterIds = formerClusterIds(this.#parts.store);
     this.#requests.replacedState();
     this.engine.installed(snapshot.index);
     this.#node.applied(snapshot.index);

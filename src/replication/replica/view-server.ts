@@ -9,7 +9,7 @@ import { ViewService } from '../primary-backup/view-service.ts';
 import type { ViewCommand, ViewState } from '../primary-backup/view-state.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
-import { namespaces } from '../store/store.ts';
+import { namespaces, type StateStorage } from '../store/store.ts';
 import { refusalOf } from './members/membership.ts';
 import type { PrimaryBackupTimings } from './open-primary-backup.ts';
 import { openReplica, type OpenReplica, type OpenReplicaOptions } from './open-replica.ts';
@@ -20,6 +20,8 @@ import { VIEW_SERVER_IDS_FROM } from './view-server-ids.ts';
 const COMMAND_TIMEOUT_MS = 2_000;
 
 const STATE_KEY = `${namespaces.machine}views`;
+
+export const makeViewMachine = (storage: StateStorage): ViewMachine => new ViewMachine(storage, STATE_KEY);
 
 export interface ViewServerParts {
   readonly replica: RaftReplica<ViewState>;
@@ -211,7 +213,7 @@ export function openViewServer(setup: OpenViewServerOptions): OpenViewServer {
   const open = openReplica({
     ...setup,
     transport,
-    makeMachine: (storage) => new ViewMachine(storage, STATE_KEY),
+    makeMachine: makeViewMachine,
   });
   const { clock, prng, logger, timings } = setup;
   const { replica, machine } = open;

@@ -4,6 +4,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
+import type { Survivor } from '../recovery/survivor.ts';
 import type { ServerStatus, StatusRow } from '../status.ts';
 
 const ASK_MS_MAX = 2_000;
@@ -47,6 +48,10 @@ export const statusesOf = async <Status>(members: readonly Address[]): Promise<S
 /** Whether at least one of these members can reach a quorum. */
 export const majorityServes = async (members: readonly Address[]): Promise<boolean> =>
   (await responsesOf(members, { ask: 'serving' })).includes(true);
+
+/** Describes the data of each server that responds and runs version 0.4.0 or later. */
+export const survivorsOf = async (servers: readonly Address[]): Promise<Survivor[]> =>
+  (await responsesOf(servers, { ask: 'survivor' })).filter((each) => has(each, 'firstView')) as Survivor[];
 
 export interface ServerResponse<T> {
   readonly server: number;

@@ -25,6 +25,7 @@ import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
 import { SERVER_ID_MAX } from '../config.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
+import type { Survivor } from '../recovery/survivor.ts';
 import { visibleStatus, type ServerStatus } from '../status.ts';
 import { askLeader, type Ask, type FinishResponse } from './client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
@@ -41,6 +42,9 @@ export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly processId: string;
   readonly status: () => ServerStatus;
   readonly diagnostics: Diagnostics;
+  readonly survivor: () => Survivor;
+  /** Restarts this server as the only member of a new cluster. */
+  readonly onRecover: () => void;
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
@@ -110,6 +114,9 @@ const changeAtLeader = <Request>(shape: Shape<Request>, changeOf: (request: Requ
     },
   });
 
+const passesBarrier = ({ replica, clock }: Member, msMax: number): Promise<boolean> =>
+  new Promise((resolve) => replica.readBarrier(clock.monotonicMs() + msMax, ({ ok }) => resolve(ok)));
+
 export const adminRequests = {
   /**
    * Whether a quorum is available. This uses a read barrier, because a leader does not notice at once that it
@@ -118,10 +125,7 @@ export const adminRequests = {
   serving: peer({
     needs: 'secret',
     shape: none,
-    handle: ({ replica, clock }) =>
-      new Promise<boolean>((resolve) =>
-        replica.readBarrier(clock.monotonicMs() + ELECTION_MS_MAX, ({ ok }) => resolve(ok)),
-      ),
+    handle: (member) => passesBarrier(member, ELECTION_MS_MAX),
   }),
   /** Sent to all members: the leader raises the cluster version without the usual delay. */
   'finish-upgrade': peer<object, FinishResponse>({
@@ -145,6 +149,25 @@ export const adminRequests = {
       host.replica.engine instanceof RaftEngine
         ? answerJoin(server, host, host.clock.monotonicMs() + ELECTION_MS_MAX)
         : host.status(),
+  }),
+  survivor: peer({ needs: 'secret', shape: none, handle: ({ survivor }: AdminHost) => survivor() }),
+  /** Starts a recovery unless `refusal` says why not. The request names the old cluster, so a duplicate has no effect. */
+  recover: peer<{ readonly clusterId: string }, { readonly refusal: string }, AdminHost>({
+    needs: 'secret',
+    shape: fields({ clusterId: text }),
+    audit: ({ clusterId }, { refusal }) => ({
+      action: 'recover',
+      target: clusterId,
+      allowed: refusal === '',
+    }),
+    async handle(host, { clusterId }) {
+      const own = host.survivor();
+      if (clusterId === '' || own.clusterId !== clusterId || own.lastIndex === 0)
+        return { refusal: 'the server has no data of this cluster' };
+      if (await passesBarrier(host, CONFIRM_MS_MAX)) return { refusal: 'the server reaches a quorum' };
+      host.clock.nextTurn(host.onRecover);
+      return { refusal: '' };
+    },
   }),
   process: peer({ needs: 'secret', shape: none, handle: ({ processId }: AdminHost) => processId }),
   /** Clients are included only on request, because version 0.2.0 would pass them on to users who are not allowed to see them. */

@@ -4,6 +4,7 @@ import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import type { ServerStatus } from '../status.ts';
 import { statusesOf } from '../admin/client.ts';
+import { withoutSuperseded } from '../recovery/superseded.ts';
 
 /** What a server without a leader can infer about its own membership from the status of the others. */
 export type MembershipState =
@@ -20,7 +21,10 @@ const UNCLEAR: MembershipState = { kind: 'unclear' };
 export const REMOVED = 'to be stopped: it was removed from the cluster';
 
 type OwnStatus = Pick<ServerStatus, 'id' | 'lastApplied'>;
-type OtherStatus = Pick<ServerStatus, 'clusterId' | 'leaderId' | 'voters' | 'learners' | 'members'>;
+type OtherStatus = Pick<
+  ServerStatus,
+  'clusterId' | 'formerClusterIds' | 'leaderId' | 'voters' | 'learners' | 'members'
+>;
 
 /**
  * Infers this server's membership from the `others` that responded. Only servers in contact with a leader
@@ -32,7 +36,9 @@ export function membershipOf(
   isBlank: boolean,
   others: readonly OtherStatus[],
 ): MembershipState {
-  const led = others.filter(({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null);
+  const led = withoutSuperseded(others).filter(
+    ({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null,
+  );
   const [first] = led;
   const isMember = led.some(({ voters, learners }) => voters.includes(own.id) || learners.includes(own.id));
   if (first === undefined || isMember) return UNCLEAR;

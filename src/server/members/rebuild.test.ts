@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -51,4 +51,35 @@ test('old data is moved to a new directory even if an earlier replaced-N directo
   replace();
   assert.deepEqual(readdirSync(directory).sort(), ['replaced-2', 'replaced-3']);
   assert.deepEqual(readdirSync(join(directory, 'replaced-3')), ['log']);
+});
+
+test('of two serving clusters, a rebuild joins the one that has replaced the other, or else neither', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-rebuild-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const formerClusterIds: string[] = [];
+  const statuses = [
+    { clusterId: 'old', members: [0, 1] },
+    { clusterId: 'new', members: [2], formerClusterIds },
+  ];
+  const servers = await Promise.all(
+    statuses.map((status, at) =>
+      startServer(t, {
+        serverId: at + 1,
+        clock: new ManualClock(),
+        onAdmin: (request, respond) => respond((request as { ask: string }).ask === 'serving' || status),
+      }),
+    ),
+  );
+  const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
+  const rebuild = (): Promise<void> =>
+    prepareRebuild(
+      directory,
+      identity,
+      servers.map(({ address }) => address),
+      silentLogger,
+    );
+  await assert.rejects(rebuild(), /two clusters/);
+  formerClusterIds.push('old');
+  await rebuild();
+  assert.match(readFileSync(join(directory, 'identity.json'), 'utf8'), /"clusterId": "new"/);
 });

@@ -8,6 +8,7 @@ import { generationOf, serverOf } from '../../replication/raft/types.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { majorityServes, statusesOf } from '../admin/client.ts';
+import { withoutSuperseded } from '../recovery/superseded.ts';
 import type { MonitorStatus, ServerStatus } from '../status.ts';
 
 /** The files and directories in a server's data directory. */
@@ -58,7 +59,7 @@ export async function startOver(
     statusesOf<MonitorStatus>(monitors),
   ]);
   const primary = views.find(({ role }) => role === 'leader')?.primary;
-  if (!servers.some(({ id, role }) => role === 'primary' && id === primary)) {
+  if (!withoutSuperseded(servers).some(({ id, role }) => role === 'primary' && id === primary)) {
     const message =
       'cannot rebuild: no other server is the primary, so this data may be the only copy; ' +
       'start the monitors and the other servers first (kvraft status shows what they are waiting for)';
@@ -91,28 +92,40 @@ export function moveAside(directory: string, logger: Logger): void {
   );
 }
 
-async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
-  let generation = 0;
-  let clusterId = '';
-  const [statuses, isServed] = await Promise.all([
-    statusesOf<ServerStatus | MonitorStatus>(others),
-    majorityServes(others),
+/** The status of a member that has data, and whether it reaches a quorum. Empty if there is none at this address. */
+async function askMember(
+  address: Address,
+): Promise<
+  (Pick<ServerStatus, 'clusterId' | 'formerClusterIds' | 'members'> & { readonly isServing: boolean })[]
+> {
+  const [[status], isServing] = await Promise.all([
+    statusesOf<ServerStatus | MonitorStatus>([address]),
+    majorityServes([address]),
   ]);
-  for (const status of statuses) {
-    clusterId ||= status.clusterId;
-    for (const member of status.members) {
-      if (serverOf(member) === serverId) generation = Math.max(generation, generationOf(member));
-    }
-  }
-  if (clusterId === '') {
+  return status === undefined || status.clusterId === '' ? [] : [{ ...status, isServing }];
+}
+
+async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
+  // After a recovery, some of the others may still belong to the old cluster.
+  const statuses = withoutSuperseded((await Promise.all(others.map(askMember))).flat());
+  if (statuses.length === 0) {
     const message = 'cannot rebuild: no other member with data is responding; start the others first';
     throw new KvraftError('UNREACHABLE', message);
   }
-  if (!isServed) {
+  const [clusterId, second] = new Set(
+    statuses.flatMap((status) => (status.isServing ? status.clusterId : [])),
+  );
+  if (clusterId === undefined) {
     const message =
       'cannot rebuild: the other members have no quorum, which is needed to readmit this one; ' +
-      'start them first, or see docs/members.md#recover-from-data-loss if most of them have lost their data';
+      'start them first, or see docs/recovery.md#a-majority-is-lost if most of them have lost their data';
     throw new KvraftError('UNREACHABLE', message);
   }
-  return { clusterId, generation };
+  if (second !== undefined) {
+    const message = `cannot rebuild: the other members form two clusters, ${clusterId} and ${second}; stop the wrong one first`;
+    throw new KvraftError('UNREACHABLE', message);
+  }
+  const members = statuses.flatMap((status) => (status.clusterId === clusterId ? status.members : []));
+  const generations = members.filter((member) => serverOf(member) === serverId).map(generationOf);
+  return { clusterId, generation: Math.max(0, ...generations) };
 }

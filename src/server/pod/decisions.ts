@@ -2,11 +2,13 @@
 import { KvraftError } from '../../base/errors.ts';
 import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
+import { withoutSuperseded } from '../recovery/superseded.ts';
 import type { ServerStatus } from '../status.ts';
 
 export type ClusterView = Pick<
   ServerStatus,
   | 'clusterId'
+  | 'formerClusterIds'
   | 'leaderId'
   | 'commitIndex'
   | 'voters'
@@ -39,7 +41,7 @@ export interface Recovery {
  * `INVALID_CONFIG` if the pod would replace a server that is not a pod.
  */
 export function planRecovery(volume: Volume, others: readonly ClusterView[], isPod: IsPod): Recovery {
-  const [cluster] = others
+  const [cluster] = withoutSuperseded(others)
     .filter(({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null)
     .toSorted((a, b) => b.commitIndex - a.commitIndex);
   // The data of another cluster may be the only copy, so an operator must decide.

@@ -159,6 +159,8 @@ const examples: Record<PeerRequestName, object> = {
   'change-members': { change: { kind: 'add', server: 0, place, copy: false } },
   remove: { server: 99 },
   join: { server: 99 },
+  survivor: {},
+  recover: { clusterId: 'another' },
   process: {},
   'redis-clients': { action: 'list', ids: [] },
   slow: {},

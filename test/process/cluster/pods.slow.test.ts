@@ -11,6 +11,7 @@ import { statusesOf } from '#dist/server/admin/client.js';
 import { PodConfig } from '#dist/server/pod/pod-config.js';
 import { Pod, type PodSetup } from '#dist/server/pod/pod.js';
 import type { ServerStatus } from '#dist/server/status.js';
+import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
 
@@ -236,6 +237,23 @@ describe('pods', { concurrency: 3 }, () => {
     renameSync(aside, pods.volume(1));
     pods.start(1);
     assert.equal((await pods.settled()).clusterId, clusterId);
+  });
+
+  test('with empty volumes join a survivor that is recovered while it runs', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    const { clusterId } = await pods.settled();
+    await pods.loseVolume(0, 1);
+    await pods.checked(0, 1);
+    const { code, stderr } = await kvraft(
+      'recover',
+      '2',
+      '--yes',
+      '--config',
+      join(pods.volume(2), 'config.json'),
+    );
+    assert.equal(code, 0, stderr);
+    assert.deepEqual((await pods.settled()).formerClusterIds, [clusterId]);
   });
 
   test('of a new cluster are not ready until authentication is enabled', async () => {

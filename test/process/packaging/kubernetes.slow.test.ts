@@ -192,9 +192,13 @@ describe('Kubernetes', { skip }, () => {
         const pods = serversIn(namespace).filter((pod) => !lost.includes(pod));
         return pods.length === 3 && pods.slice(0, 2).every(({ log }) => log.includes('will not bootstrap'));
       });
+      await run(serversIn(namespace)[2], 'kvraft', 'recover', '2', '--yes');
+      await settled(namespace, 3);
+      assert.match(await valueIn(0), /hello/);
+
+      // The documented procedure for the loss of all servers.
       const rescue = join(directory, 'rescue.kvb');
-      const survivor = ['--servers', `kvraft-2.kvraft-servers:${client}`];
-      await run(serversIn(namespace)[2], 'kvraft', 'backup', '--stale', ...survivor, rescue);
+      await run(serversIn(namespace)[2], 'kvraft', 'backup', rescue);
       await kubectl('scale', 'statefulset', 'kvraft', '--replicas=0');
       await kubectl('delete', 'pvc', '--selector', 'app=kvraft');
       await kubectl('scale', 'statefulset', 'kvraft', '--replicas=1');

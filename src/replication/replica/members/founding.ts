@@ -169,7 +169,7 @@ export class Founding {
         this.#logger.warn(
           { clusterId },
           `bootstrapping a new cluster without ${this.#missingServers}: if an existing cluster has data there, ` +
-            'stop this server and see docs/members.md#recover-from-data-loss',
+            'stop this server and see docs/recovery.md#a-second-cluster-has-formed',
         );
       }
       return [{ record: 'found', clusterId, servers: this.#identity.foundingServers }];

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { assert } from '../../../base/assert.ts';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
 import {
@@ -7,6 +8,7 @@ import {
   needFor,
   RELEASE,
   RELEASE_1,
+  releaseOf,
   supports,
   type ReleaseNeed,
 } from '../../../base/releases.ts';
@@ -46,6 +48,16 @@ interface IdentityFile {
   pins: Record<string, string>;
   /** The id of a cluster that this server saw while it belonged to none. It then never bootstraps another cluster. */
   heardOf?: string;
+  recovery?: Recovery;
+}
+
+/** The latest recovery of a data directory, which made it the start of a new cluster. */
+export interface Recovery {
+  readonly formerClusterId: string;
+  /** The log position at which the new cluster starts. */
+  readonly index: number;
+  readonly term: number;
+  readonly isFinished: boolean;
 }
 
 /** The identity as stored on disk. */
@@ -117,14 +129,17 @@ export class Identity {
    * identity file does not prevent the inspection.
    */
   static checkRelease(vfs: Vfs, directory: string): void {
+    requireSupported(directory, Identity.peek(vfs, directory)?.needs ?? RELEASE_1, RELEASE);
+  }
+
+  /** Reads the identity without checking or creating anything. Returns null if it is missing or damaged. */
+  static peek(vfs: Vfs, directory: string): Identity | null {
     const path = `${directory}/${FILE}`;
-    let file: IdentityFile;
     try {
-      file = parse(path, vfs.readFile(path));
+      return new Identity(vfs, directory, parse(path, vfs.readFile(path)));
     } catch {
-      return;
+      return null;
     }
-    requireSupported(directory, file.needs ?? RELEASE_1, RELEASE);
   }
 
   static exists(vfs: Vfs, directory: string): boolean {
@@ -208,13 +223,27 @@ export class Identity {
    * conflict truncates all such entries.
    */
   need(needs: ReleaseNeed): void {
-    if (needs.release === this.needs.release) return;
-    const { format: _format, needs: _needs, ...rest } = this.#file;
-    this.#save(
-      supports(needs.release, 'storedRelease')
-        ? { format: FORMAT, needs: { ...needs }, ...rest }
-        : { format: FORMAT_1, ...rest },
-    );
+    if (needs.release !== this.needs.release && !this.isRecovering) this.#save(withNeeds(this.#file, needs));
+  }
+
+  get recovery(): Recovery | null {
+    return this.#file.recovery ?? null;
+  }
+
+  get isRecovering(): boolean {
+    return this.recovery?.isFinished === false;
+  }
+
+  /** Moves the directory to a new cluster. Until `finishRecovery`, builds that could not finish the recovery refuse it. */
+  beginRecovery(clusterId: string, index: number, term: number): void {
+    const recovery = { formerClusterId: this.clusterId, index, term, isFinished: false };
+    const needs = needFor(Math.max(this.needs.release, releaseOf('recovery')));
+    this.#save(withNeeds({ ...this.#file, clusterId, pins: {}, recovery }, needs));
+  }
+
+  finishRecovery(needs: ReleaseNeed): void {
+    assert(this.recovery !== null, 'the recovery has begun');
+    this.#save(withNeeds({ ...this.#file, recovery: { ...this.recovery, isFinished: true } }, needs));
   }
 
   markLogCreated(engine: EngineName): void {
@@ -254,6 +283,14 @@ export class Identity {
     this.#file = next;
   }
 }
+
+const withNeeds = (
+  { format: _format, needs: _needs, ...rest }: IdentityFile,
+  needs: ReleaseNeed,
+): IdentityFile =>
+  supports(needs.release, 'storedRelease')
+    ? { format: FORMAT, needs: { ...needs }, ...rest }
+    : { format: FORMAT_1, ...rest };
 
 const inOrder = (servers: readonly number[]): number[] => servers.toSorted((a, b) => a - b);
 

@@ -79,6 +79,13 @@ export class Membership {
     return true;
   }
 
+  /** Replaces the cluster with a new one that has never had other members than those of `conf`. */
+  restart(clusterId: string, conf: ConfState): void {
+    this.#state = { clusterId, servers: conf.voters.map(serverOf), incarnations: {} };
+    this.#save();
+    this.#storage.put(KEY_CONF, encodeConf(conf));
+  }
+
   saveConf(conf: ConfState): void {
     const members = membersOf(conf);
     const left = membersOf(this.loadConf() ?? conf).filter((member) => !members.includes(member));
@@ -148,6 +155,10 @@ export const isLaterIncarnation = (later: MemberId, member: MemberId): boolean =
 export const isLatest = (member: MemberId, conf: ConfState): boolean =>
   !membersOf(conf).some((other) => isLaterIncarnation(other, member));
 
+/** Whether two cluster ids differ. An empty id, of a server that has not joined a cluster yet, matches any. */
+export const isOtherCluster = (one: string, other: string): boolean =>
+  one !== '' && other !== '' && one !== other;
+
 /**
  * Returns the reason to reject a peer's handshake, or null. `known.incarnation` is the peer's directory id as
  * bound in the log or, failing that, as pinned by this server.
@@ -158,7 +169,7 @@ export function refusalOf(
   known: { incarnation: string | undefined; conf: ConfState },
 ): string | null {
   const server = serverOf(peer.member);
-  if (peer.clusterId !== '' && self.clusterId !== '' && peer.clusterId !== self.clusterId) {
+  if (isOtherCluster(peer.clusterId, self.clusterId)) {
     return (
       `server ${server} belongs to cluster ${peer.clusterId}, but server ${serverOf(self.member)} belongs to ${self.clusterId}: ` +
       'check the addresses and data directories of both, and whether one of the clusters was bootstrapped by mistake'

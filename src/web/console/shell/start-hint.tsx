@@ -21,7 +21,7 @@ export function StartHint({ ids }: { readonly ids: readonly number[] }) {
         directory is lost,{' '}
         {isLeaderless.value ? (
           <>
-            follow <code>docs/members.md#recover-from-data-loss</code>.
+            follow <code>docs/recovery.md#a-majority-is-lost</code>.
           </>
         ) : (
           <>

@@ -7,7 +7,11 @@ import { SimDisk } from '#dist/verification/sim/disk.js';
 import { SimProcess } from '#dist/verification/sim/process.js';
 import { Scheduler } from '#dist/verification/sim/scheduler.js';
 import { openSimStore } from '#dist/verification/sim/store/backend.js';
-import { openReplica, type OpenReplica } from '#dist/replication/replica/open-replica.js';
+import {
+  openReplica,
+  type OpenReplica,
+  type OpenReplicaOptions,
+} from '#dist/replication/replica/open-replica.js';
 import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
 
 /** A simulated server 0 that cannot reach any peer. Each `start` runs a new process on the same disk. */
@@ -20,12 +24,13 @@ export function lonelyServer(logger = silentLogger) {
   const prng = createPrng(1);
   const disk = new SimDisk({ prng, schedule: (delayMs, callback) => scheduler.schedule(delayMs, callback) });
   let process: SimProcess | null = null;
-  const start = (...servers: readonly number[]): OpenReplica<KvStateMachine> => {
+  /** Ends the current process, and returns the setup for the next one. */
+  const newProcess = (servers: readonly number[]): OpenReplicaOptions<KvStateMachine> => {
     process?.crash();
     process = new SimProcess(scheduler, { rate: 1, wallOffsetMs: 0 }, (callback) => callback());
     const { clock } = process;
     const vfs = disk.mount();
-    const open = openReplica({
+    return {
       serverId: 0,
       servers,
       directory: 'data',
@@ -46,10 +51,22 @@ export function lonelyServer(logger = silentLogger) {
       options: defaultReplicaOptions,
       segmentBytes: 65_536,
       onFatal: (error) => assert.fail(error),
-    });
+    };
+  };
+  const start = (...servers: readonly number[]): OpenReplica<KvStateMachine> => {
+    const open = openReplica(newProcess(servers));
     open.replica.start();
     return open;
   };
   const clockOf = (): SimProcess['clock'] => (process ?? assert.fail('not started')).clock;
-  return { start, sent, sentWhileBlocked, clockOf, run: (ms = 10_000) => scheduler.runFor(ms) };
+  return {
+    start,
+    newProcess,
+    disk,
+    scheduler,
+    sent,
+    sentWhileBlocked,
+    clockOf,
+    run: (ms = 10_000) => scheduler.runFor(ms),
+  };
 }

@@ -1,0 +1,80 @@
+/** Decides from the responses of the other members whether a server should be recovered. */
+import { serverOf, type MemberId } from '../../replication/raft/types.ts';
+import { successorOf } from '../../server/recovery/superseded.ts';
+import type { Survivor } from '../../server/recovery/survivor.ts';
+import type { MonitorStatus, ServerStatus } from '../../server/status.ts';
+
+/** A server that responds. */
+export interface Peer extends Pick<ServerStatus, 'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex'> {
+  /** Whether it has passed a read barrier. */
+  readonly isServing: boolean;
+  /** Null if it runs a version before 0.4.0. */
+  readonly survivor: Survivor | null;
+}
+
+export interface Survey {
+  readonly own: Survivor;
+  /** Includes the server itself if it is running. */
+  readonly peers: readonly Peer[];
+  readonly monitors: readonly Pick<
+    MonitorStatus,
+    'clusterId' | 'role' | 'primary' | 'backup' | 'inSync' | 'waiting'
+  >[];
+  /** The ids of the other servers that do not respond. */
+  readonly silent: readonly number[];
+}
+
+/** Whether the server depends on no other server, as after a recovery. */
+export const isAlone = ({ member, conf, firstView }: Survivor): boolean =>
+  firstView !== null ||
+  (conf.voters.length > 0 && [...conf.voters, ...conf.votersOutgoing].every((voter) => voter === member));
+
+/** Returns why the server must not be recovered, or null. */
+export function objectionTo(survey: Survey): string | null {
+  const { own } = survey;
+  const id = serverOf(own.member);
+  const successor = successorOf(own.clusterId, survey.peers);
+  if (successor !== undefined)
+    return `the cluster was already recovered, and server ${successor.id} belongs to the new one: start server ${id} with --rebuild to join it`;
+  const peers = survey.peers.filter(({ clusterId }) => clusterId === own.clusterId);
+  const serving = peers.find(({ isServing }) => isServing);
+  if (serving !== undefined) return `the cluster needs no recovery: server ${serving.id} reaches a quorum`;
+  const isRunning = peers.some((peer) => peer.id === id);
+  if (hasMajority(own, peers) || canStartView(survey, isRunning)) {
+    const advice = isRunning ? 'check that they can reach each other' : `start server ${id}`;
+    return `enough members have survived to continue without losing a write: ${advice}`;
+  }
+  const [newest] = peers
+    .filter((peer) => peer.id !== id && compareLogs(logOf(peer, own), own) > 0)
+    .toSorted((a, b) => compareLogs(logOf(b, own), logOf(a, own)));
+  if (newest === undefined) return null;
+  return `server ${newest.id} has a newer log than server ${id}: recover server ${newest.id} instead, or stop it to give up its newer writes`;
+}
+
+function hasMajority({ member, conf }: Survivor, peers: readonly Peer[]): boolean {
+  const survives = (voter: MemberId): boolean =>
+    voter === member ||
+    peers.some(({ id, survivor }) =>
+      survivor === null ? id === serverOf(voter) : survivor.member === voter,
+    );
+  const isMajority = (voters: readonly MemberId[]): boolean =>
+    2 * voters.filter(survives).length > voters.length;
+  return isMajority(conf.voters) && (conf.votersOutgoing.length === 0 || isMajority(conf.votersOutgoing));
+}
+
+/** Whether the view service has a primary, or would appoint this server if it were running. */
+function canStartView({ own: { member, clusterId }, monitors }: Survey, isRunning: boolean): boolean {
+  const service = monitors.find((monitor) => monitor.clusterId === clusterId && monitor.role === 'leader');
+  if (service === undefined) return false;
+  const hasAllWrites = service.primary === member || (service.backup === member && service.inSync);
+  return service.waiting === '' || (hasAllWrites && !isRunning);
+}
+
+type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;
+
+/** An older version reports only its commit index. */
+const logOf = ({ survivor, commitIndex }: Peer, { lastTerm }: LogEnd): LogEnd =>
+  survivor ?? { lastTerm, lastIndex: commitIndex };
+
+/** Orders logs as an election does (Raft paper §5.4.1). */
+const compareLogs = (a: LogEnd, b: LogEnd): number => a.lastTerm - b.lastTerm || a.lastIndex - b.lastIndex;

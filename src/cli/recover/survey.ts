@@ -1,0 +1,60 @@
+/** Asks the members of a cluster what has survived. */
+import { KvraftError } from '../../base/errors.ts';
+import { outgoingTls } from '../../base/tls/tls-mode.ts';
+import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { serverOf } from '../../replication/raft/types.ts';
+import { monitorAddress, serverAddress } from '../../server/addresses.ts';
+import { askAt, majorityServes, statusesOf, statusRow, survivorsOf } from '../../server/admin/client.ts';
+import type { ClusterConfig } from '../../server/config.ts';
+import type { Survivor } from '../../server/recovery/survivor.ts';
+import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status.ts';
+import { refusalIn, SERVER_TLS } from '../refusals.ts';
+import type { Peer, Survey } from './checks.ts';
+
+export interface Cluster {
+  readonly config: ClusterConfig;
+  readonly keys: ClusterKeys;
+}
+
+/** Returns null if the server is down. Throws if it refuses the connection, because it may be part of a quorum. */
+export async function statusAt(id: number, address: Address): Promise<ServerStatus | null> {
+  const row = await statusRow(id, askAt(address));
+  if (row.up) return row;
+  const usesTls = outgoingTls(address.tls ?? null) !== null;
+  const refusal = await refusalIn(row.reason ?? '', { addresses: [address], usesTls, tlsAdvice: SERVER_TLS });
+  if (refusal === null) return null;
+  throw new KvraftError('INVALID_CONFIG', `server ${id} is running, but refused the connection: ${refusal}`);
+}
+
+async function askPeer(id: number, address: Address): Promise<Peer[]> {
+  const status = await statusAt(id, address);
+  if (status === null) return [];
+  const [isServing, [survivor = null]] = await Promise.all([
+    majorityServes([address]),
+    survivorsOf([address]),
+  ]);
+  return [{ ...status, isServing, survivor }];
+}
+
+/** Asks at all configured addresses, and at those that the survivor has `recorded`. */
+export async function takeSurvey(
+  { config, keys }: Cluster,
+  own: Survivor,
+  recorded: readonly KnownAddress[],
+): Promise<Survey> {
+  const replicated = recorded.flatMap(({ id, at, to }) =>
+    [at, to].flatMap((each) => (each == null ? [] : { id, hostname: each.host, logPort: each.logPort })),
+  );
+  const all = [...config.servers, ...replicated];
+  const servers = new Map(all.map((server) => [`${server.hostname}:${server.logPort}`, server]));
+  const [responses, monitors] = await Promise.all([
+    Promise.all([...servers.values()].map((server) => askPeer(server.id, serverAddress(server, keys)))),
+    statusesOf<MonitorStatus>(config.monitors.map((monitor) => monitorAddress(monitor, keys))),
+  ]);
+  const peers = responses.flat();
+  const ids = new Set([...all.map(({ id }) => id), ...own.conf.voters.map(serverOf)]);
+  const silent = [...ids].filter(
+    (id) => id !== serverOf(own.member) && !peers.some((peer) => peer.id === id),
+  );
+  return { own, peers, monitors, silent };
+}

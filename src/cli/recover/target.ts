@@ -1,0 +1,133 @@
+/** Gives access to the server to recover: through its peer port if it is running, and otherwise through its data directory. */
+import { statSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KvraftError } from '../../base/errors.ts';
+import { silentLogger } from '../../base/logger.ts';
+import type { Address } from '../../replication/net/tcp-sockets.ts';
+import { recordOf } from '../../replication/replica/envelope.ts';
+import { AddressBook } from '../../replication/replica/members/address-book.ts';
+import { Identity } from '../../replication/replica/members/identity.ts';
+import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { serverAddress } from '../../server/addresses.ts';
+import { askAt, statusRow, survivorsOf } from '../../server/admin/client.ts';
+import { serverDirectory } from '../../server/config.ts';
+import { dataSetup } from '../../server/data-setup.ts';
+import { lastEndpoints } from '../../server/members/known-addresses.ts';
+import {
+  describeStopped,
+  recoverStopped,
+  withStoppedMember,
+  type StoppedServer,
+} from '../../server/recovery/stopped-member.ts';
+import type { Survivor } from '../../server/recovery/survivor.ts';
+import type { KnownAddress, ServerStatus } from '../../server/status.ts';
+import { reportError } from '../errors.ts';
+import { statusAt, type Cluster } from './survey.ts';
+
+/** How long a running server may take to apply its log and start again. */
+const RECOVERY_MS_MAX = 120_000;
+const ASK_EVERY_MS = 200;
+
+export type Recovered = Pick<ServerStatus, 'clusterId' | 'keys' | 'version'>;
+
+export interface Target {
+  readonly isRunning: boolean;
+  /** Whether a recovery has begun and must be finished. */
+  readonly isInterrupted: boolean;
+  readonly survivor: Survivor;
+  /** The addresses of the members, as far as the server has recorded them. */
+  readonly addresses: readonly KnownAddress[];
+  recover(): Promise<Recovered>;
+}
+
+export async function withTarget(
+  { config, keys }: Cluster,
+  serverId: number,
+  use: (target: Target) => Promise<void>,
+): Promise<void> {
+  const configured = config.servers.find(({ id }) => id === serverId);
+  if (configured === undefined)
+    throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}`);
+  const directory = serverDirectory(config, serverId);
+  const last = lastEndpoints(nodeVfs, directory);
+  const address = serverAddress(last === null ? configured : { ...last, hostname: last.host }, keys);
+  const status = await statusAt(serverId, address);
+  if (status?.id === serverId) return use(await runningTarget(address, status));
+  if (!Identity.exists(nodeVfs, directory)) {
+    const message =
+      `server ${serverId} does not respond, and ${directory} is empty, missing or not readable: ` +
+      "run this command on a surviving server's machine, with that server's KVRAFT_PATH if it has one";
+    throw new KvraftError('INVALID_ARGUMENT', message);
+  }
+  becomeOwnerOf(`${directory}/identity.json`);
+  const lock = await lockDirectory(directory);
+  const onFatal = (error: Error): never => process.exit(reportError(error, false));
+  try {
+    const setup = dataSetup({ config, serverId, logger: silentLogger, onFatal });
+    await withStoppedMember(setup, config.engine, (server) => use(stoppedTarget(server)));
+  } finally {
+    lock.release();
+  }
+}
+
+/** Makes root continue as the server's user, who could not open files that root creates. */
+function becomeOwnerOf(file: string): void {
+  const { uid, gid } = statSync(file);
+  if (process.getuid?.() !== 0 || uid === 0) return;
+  process.setgid?.(gid);
+  process.setuid?.(uid);
+}
+
+function stoppedTarget(server: StoppedServer): Target {
+  const { identity, machine } = server;
+  return {
+    isRunning: false,
+    isInterrupted: identity.isRecovering,
+    survivor: describeStopped(server),
+    addresses: addressesIn(server),
+    async recover() {
+      await recoverStopped(server);
+      return { clusterId: identity.clusterId, keys: machine.keyCount, version: machine.version };
+    },
+  };
+}
+
+/** The addresses in the state, and in the log entries that follow it. */
+function addressesIn({ store, initial }: StoppedServer): KnownAddress[] {
+  const logged = initial.entries.flatMap((entry) => {
+    const record = entry.index > initial.appliedIndex ? recordOf(entry) : null;
+    return record?.record === 'servers' ? Object.entries(record.entries) : [];
+  });
+  return [...new AddressBook(store).entries, ...logged].flatMap(([id, entry]) =>
+    entry === null ? [] : { id: Number(id), ...entry },
+  );
+}
+
+async function runningTarget(address: Address, status: ServerStatus): Promise<Target> {
+  const [survivor] = await survivorsOf([address]);
+  if (survivor === undefined) {
+    const message = `server ${status.id} cannot recover while it runs, which needs kvraft 0.4.0: stop it, and repeat this command on its machine`;
+    throw new KvraftError('INVALID_ARGUMENT', message);
+  }
+  const recover = (): Promise<Recovered> => recoverRunning(status.id, address, survivor.clusterId);
+  return { isRunning: true, isInterrupted: false, survivor, addresses: status.places ?? [], recover };
+}
+
+async function recoverRunning(id: number, address: Address, clusterId: string): Promise<Recovered> {
+  const ask = askAt(address);
+  const response = await ask({ ask: 'recover', clusterId }).catch((error: unknown) => {
+    // The server may close its port before the response is sent.
+    if (error instanceof KvraftError && error.outcome === 'unknown') return null;
+    throw error;
+  });
+  const { refusal = '' } = Object(response) as { readonly refusal?: string };
+  if (refusal !== '') throw new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${refusal}`);
+  for (const endMs = performance.now() + RECOVERY_MS_MAX; performance.now() < endMs;) {
+    const row = await statusRow(id, ask);
+    if (row.up && row.formerClusterIds?.includes(clusterId) === true) return row;
+    await sleep(ASK_EVERY_MS);
+  }
+  const message = `server ${id} has not finished the recovery: see its log, and repeat this command`;
+  throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });
+}
