@@ -1,0 +1,155 @@
+/**
+ * Runs the commands of docs/recovery.md with users and TLS on. Each section with shell blocks needs an entry in
+ * `scenarios`, which causes the accident and calls `runBlock` once for each block.
+ */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { blocksOf, readDocument } from '../../support/printed-session.ts';
+import { executableOf, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
+import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
+
+interface Stage {
+  readonly cluster: SecureCluster;
+  /** Runs the section's next block, and returns its output. `examples` maps example values in it to the real ones. */
+  readonly runBlock: (examples?: Readonly<Record<string, string>>) => Promise<string>;
+}
+
+/** The cluster starts with the key `users/ada`. Afterwards it must be whole, have that key, and require authentication. */
+interface Scenario {
+  /** Selects the primary-backup engine. */
+  readonly monitors?: number;
+  readonly play: (stage: Stage) => Promise<void>;
+}
+
+const scenarios: Readonly<Record<string, Scenario>> = {
+  'Keys were deleted by mistake': {
+    async play({ cluster, runBlock }) {
+      await run(cluster, 'kvraft backup monday.kvb');
+      await using db = await cluster.connect(0);
+      const before = await db.get('users/ada');
+      await db.delete('users/ada');
+      await db.put('users/new', 'newer');
+      await runBlock({ 4711: String(before?.version) });
+      assert.equal((await db.get('users/ada'))?.string(), 'Ada');
+      await db.delete('users/ada');
+      await runBlock();
+      assert.equal((await db.get('users/new'))?.string(), 'newer');
+    },
+  },
+  'A server is lost': {
+    async play({ cluster, runBlock }) {
+      await cluster.servers.kill('SIGKILL', 2);
+      cluster.wipe('server-2');
+      await cluster.servers.leader();
+      await runBlock();
+    },
+  },
+  'A monitor is lost': {
+    monitors: 3,
+    async play({ cluster, runBlock }) {
+      await cluster.views?.killMonitors(2);
+      cluster.wipe('monitor-2');
+      await cluster.views?.inSync();
+      await runBlock();
+      await until('the monitor has the views', async () => (await cluster.views?.monitorStatus(2))?.inSync);
+    },
+  },
+  'A majority is lost': {
+    async play({ cluster, runBlock }) {
+      await cluster.servers.kill('SIGKILL', 1, 2);
+      cluster.wipe('server-1');
+      assert.match(await runBlock(), /are lost[^]*Type "recover"[^]*Recovered server 0/);
+      await runBlock();
+    },
+  },
+  'The primary and the backup are lost': {
+    monitors: 3,
+    async play({ cluster, runBlock }) {
+      const { servers, views } = cluster;
+      await servers.kill('SIGKILL', 0, 1);
+      cluster.wipe('server-0');
+      await until('the view service waits', async () => Boolean((await views?.service())?.waiting));
+      await runBlock();
+      await views?.killMonitors(0, 1, 2);
+      await runBlock();
+      await until('server 2 is the primary', async () => (await servers.status(2))?.role === 'primary');
+      await runBlock();
+    },
+  },
+  'All servers are lost': {
+    async play({ cluster, runBlock }) {
+      await run(cluster, 'kvraft backup monday.kvb');
+      await cluster.servers.kill('SIGKILL', 0, 1, 2);
+      cluster.wipe('server-0', 'server-1', 'server-2');
+      await runBlock();
+      await cluster.servers.leader();
+      await runBlock();
+    },
+  },
+};
+
+/** The commands of these sections need a service manager. packaging/kubernetes.slow.test.ts recovers a pod. */
+const NOT_RUN = ['With systemd', 'In Kubernetes'];
+
+const sections = new Map(
+  readDocument('recovery.md')
+    .split(/^## /m)
+    .map((text) => [text.slice(0, text.indexOf('\n')), blocksOf(text, 'sh')] as const)
+    .filter(([, blocks]) => blocks.length > 0),
+);
+
+/** Starts a server or a monitor, or runs any other command to its end in a terminal. */
+async function run({ servers, views }: SecureCluster, line: string): Promise<string> {
+  const [, name, id, ...options] = line.split(' ');
+  if (name === 'server') servers.startWith(Number(id), ...options);
+  if (name === 'monitor') views?.startMonitor(Number(id), ...options);
+  if (name === 'server' || name === 'monitor') return '';
+  const { folder: cwd } = servers;
+  const env = { ...process.env, ...asAdmin, HOME: cwd, PATH: `${cwd}/bin:${process.env['PATH']}` };
+  const running = promisify(execFile)('script', ['-qec', line, '/dev/null'], { cwd, env, timeout: 120_000 });
+  if (name === 'recover') running.child.stdin?.write('recover\n');
+  return (await running).stdout;
+}
+
+function installCommand(directory: string): void {
+  mkdirSync(directory);
+  const script = `#!/bin/sh\nexec "${process.execPath}" "${executableOf(root)}" "$@"\n`;
+  writeFileSync(join(directory, 'kvraft'), script, { mode: 0o755 });
+}
+
+test('every section with commands has a scenario', () => {
+  assert.deepEqual([...sections.keys()].sort(), [...Object.keys(scenarios), ...NOT_RUN].sort());
+  assert.doesNotMatch(readDocument('recovery.md'), /^ +```/m, 'an indented block would not be run');
+});
+
+for (const [heading, { monitors, play }] of Object.entries(scenarios)) {
+  test(heading, { skip: process.platform !== 'linux' && 'needs script from util-linux' }, async () => {
+    await using cluster = await SecureCluster.create(monitors);
+    installCommand(join(cluster.servers.folder, 'bin'));
+    await cluster.start();
+    await run(cluster, 'kvraft put users/ada Ada');
+    await cluster.whole();
+
+    const blocks = [...(sections.get(heading) ?? [])];
+    const runBlock: Stage['runBlock'] = async (examples = {}) => {
+      let block = blocks.shift() ?? assert.fail('the section has no further block');
+      for (const [example, value] of Object.entries(examples)) block = block.replaceAll(example, value);
+      let output = '';
+      for (const line of block.trim().split('\n')) output += await run(cluster, line);
+      return output;
+    };
+    await play({ cluster, runBlock });
+    assert.deepEqual(blocks, [], 'all blocks have run');
+
+    await cluster.whole();
+    await using db = await cluster.connect(1);
+    assert.equal((await db.get('users/ada'))?.string(), 'Ada');
+    await db.put('users/grace', 'Grace');
+    assert.equal((await db.access.list()).isOn, true);
+  });
+}
