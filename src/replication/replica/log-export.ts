@@ -1,5 +1,5 @@
 /**
- * Exports a replica's state and its committed log, and replays that log outside a cluster. Continuous backups store both.
+ * Exports a replica's state and its committed log, for continuous backups.
  *
  * A page of the log is a sequence of consecutive entries. Numbers are little-endian:
  *
@@ -12,16 +12,11 @@
 import { bufferOf } from '../../base/buffer-of.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
-import { decodeConfEntry } from '../raft/confchange/encoding.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Entry } from '../raft/types.ts';
 import { LAST_KEY } from '../store/keys.ts';
 import { SnapshotEncoder } from '../store/snapshot-format.ts';
-import type { HeldState, Position, Store } from '../store/store.ts';
-import { decodeEntry, type Proposal } from './envelope.ts';
-import { membersOf } from './members/membership.ts';
-import { SlicedCommands } from './sliced-commands.ts';
+import type { HeldState, Position } from '../store/store.ts';
 
 const HEADER_BYTES = 21;
 const PAGE_BYTES = 2 * 1024 * 1024;
@@ -112,40 +107,5 @@ export class StateExport {
 
   close(): void {
     this.#held.close();
-  }
-}
-
-/** Gives a state machine the same commands as `Replica` does for the same entries. Ignores the records of the engine. */
-export class LogReplay {
-  readonly #store: Store;
-  readonly #machine: Pick<StateMachine, 'apply' | 'upgrade'>;
-  readonly #sliced: SlicedCommands;
-
-  constructor(store: Store, machine: Pick<StateMachine, 'apply' | 'upgrade'>) {
-    this.#store = store;
-    this.#machine = machine;
-    this.#sliced = new SlicedCommands(store);
-  }
-
-  apply(entry: Entry): void {
-    const content = entry.type === 'normal' ? decodeEntry(entry.data) : null;
-    if (content === null) {
-      const conf = decodeConfEntry(entry.data)?.conf;
-      if (conf !== undefined) this.#sliced.retain(membersOf(conf));
-    } else if (content.kind === 'proposals') this.#applyProposals(content.proposals, entry);
-    else if (content.kind === 'slice') {
-      const proposal = this.#sliced.take(content.slice);
-      if (proposal !== null) this.#applyProposals([proposal], entry);
-    } else if (content.kind === 'record' && content.record.record === 'release')
-      this.#machine.upgrade?.(content.record.release, entry.stampMs);
-    this.#store.setLogDurable(entry.index);
-    this.#store.advance(entry);
-  }
-
-  #applyProposals(proposals: readonly Proposal[], { stampMs, index }: Entry): void {
-    for (const [at, { origin, boot, command }] of proposals.entries()) {
-      if (at === 0) this.#sliced.hear(origin, boot);
-      this.#machine.apply(command, stampMs, at === 0, index);
-    }
   }
 }

@@ -9,7 +9,8 @@ import {
   type OpenPart,
   type ReplicaSetup,
 } from '../../replication/replica/open-data-directory.ts';
-import { confOf, lastPosition, type StoppedMember } from '../../replication/replica/recovery/new-cluster.ts';
+import { confOf } from '../../replication/replica/log-replay.ts';
+import { lastPosition, type StoppedMember } from '../../replication/replica/recovery/new-cluster.ts';
 import { recoverServer } from '../../replication/replica/recovery/recover-server.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { describeSurvivor, type Survivor } from './survivor.ts';

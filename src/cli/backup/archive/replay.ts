@@ -12,7 +12,8 @@ import { randomPrng } from '../../../base/random-prng.ts';
 import { describeRelease, isOtherDraft, RELEASE, type ReleaseDraft } from '../../../base/releases.ts';
 import type { Entry } from '../../../replication/raft/types.ts';
 import { releaseNeededBy } from '../../../replication/replica/envelope.ts';
-import { decodePage, LogReplay } from '../../../replication/replica/log-export.ts';
+import { decodePage } from '../../../replication/replica/log-export.ts';
+import { LogReplay } from '../../../replication/replica/log-replay.ts';
 import { isOutOfSpace } from '../../../replication/store/backend.ts';
 import { openLmdbStore } from '../../../replication/store/lmdb-backend.ts';
 import type { HeldState, Store } from '../../../replication/store/store.ts';
@@ -192,6 +193,7 @@ export class Replay implements AsyncDisposable {
   #applyEntry(entry: Entry): void {
     const needs = releaseNeededBy([entry]);
     if (needs !== null) this.#checkRelease(needs);
+    this.#store.setLogDurable(entry.index);
     this.#log?.apply(entry);
   }
 

@@ -14,17 +14,14 @@ import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { StateMachine } from '../../../base/state-machine.ts';
 import type { InitialLog } from '../../raft/config.ts';
-import { decodeConfEntry } from '../../raft/confchange/encoding.ts';
-import { NO_MEMBER, type ConfState, type Entry } from '../../raft/types.ts';
+import { NO_MEMBER, type Entry } from '../../raft/types.ts';
 import type { Position } from '../../store/store.ts';
 import type { Done } from '../../wal/vfs.ts';
-import { applyRelease, releaseNeeded } from '../cluster-release.ts';
-import { decodeEntry, type Proposal } from '../envelope.ts';
-import { AddressBook } from '../members/address-book.ts';
-import { membersOf } from '../members/membership.ts';
+import { releaseNeeded } from '../cluster-release.ts';
+import { LogReplay } from '../log-replay.ts';
 import type { OpenDataDirectory } from '../open-data-directory.ts';
 import type { ReplicaOptions } from '../options.ts';
-import { SlicedCommands } from '../sliced-commands.ts';
+import type { SlicedCommands } from '../sliced-commands.ts';
 
 const SPACE_CHECK_MS = 1_000;
 
@@ -44,10 +41,6 @@ export const lastPosition = ({ initial }: Pick<StoppedMember, 'initial'>): Posit
     term: initial.baseTerm,
     stampMs: initial.appliedStampMs,
   };
-
-/** The configuration that an entry sets, or null if it is a normal entry. */
-export const confOf = ({ type, data }: Entry): ConfState | null =>
-  type === 'conf-change' ? (decodeConfEntry(data)?.conf ?? null) : null;
 
 /** Runs steps 2 to 5. `changeState` makes the changes of step 3. Rejects with `NO_SPACE` if the disk is full. */
 export async function finishRecovery(
@@ -81,39 +74,17 @@ export async function finishRecovery(
  */
 async function applyBefore(index: number, member: StoppedMember): Promise<SlicedCommands> {
   const { store, machine, initial, options } = member;
-  const sliced = new SlicedCommands(store);
-  const addressBook = new AddressBook(store);
+  const replay = new LogReplay(store, machine);
   store.beforeFreeze = (bytesMax) => {
-    sliced.save();
+    replay.sliced.save();
     return machine.save(bytesMax);
   };
   for (const entry of initial.entries) {
     if (entry.index <= store.position.index || entry.index >= index) continue;
-    apply(entry, member, sliced, addressBook);
-    store.advance(entry);
+    replay.apply(entry);
     if (store.dirtyBytes > options.dirtyBytesMax) await written(member, (done) => store.whenDurable(done));
   }
-  return sliced;
-}
-
-/** Applies an entry as a replica does, except to the membership, which the new cluster replaces. */
-function apply(entry: Entry, member: StoppedMember, sliced: SlicedCommands, addressBook: AddressBook): void {
-  const conf = confOf(entry);
-  if (conf !== null) {
-    sliced.retain(membersOf(conf));
-    return addressBook.retain(conf, () => false);
-  }
-  const run = ({ origin, boot, command }: Proposal, at: number): void => {
-    if (at === 0) sliced.hear(origin, boot);
-    member.machine.apply(command, entry.stampMs, at === 0, entry.index);
-  };
-  const content = decodeEntry(entry.data);
-  if (content.kind === 'proposals') content.proposals.forEach(run);
-  const completed = content.kind === 'slice' ? sliced.take(content.slice) : null;
-  if (completed !== null) run(completed, 0);
-  const record = content.kind === 'record' ? content.record : null;
-  if (record?.record === 'release') applyRelease(member, record, entry.stampMs);
-  if (record?.record === 'servers') addressBook.apply(record);
+  return replay.sliced;
 }
 
 /** Waits for a write. The log and the store would retry forever on a full disk, so this rejects instead. */
