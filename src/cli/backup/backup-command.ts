@@ -27,7 +27,7 @@ import {
 import { list, listDeletions, verify, type InspectOptions } from './inspect.ts';
 import { ask, promised } from './promised.ts';
 import { keepBackingUp } from './schedule.ts';
-import { atSomeServer, followersOf, reconnecting, STEP_MS_MAX } from './servers.ts';
+import { atSomeServer, preferredServers, reconnecting, STEP_MS_MAX } from './servers.ts';
 import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
 import type { Chunks } from './storage/storage.ts';
 import { storageTarget, targetOf, type BackupTarget } from './target.ts';
@@ -216,7 +216,7 @@ async function take(target: BackupTarget, run: Run, progress: Progress): Promise
   const onProgress = (keys: number, total: number): void => progress.update(keys, total);
   const by = (server: Client): Promise<TakenBackup> =>
     takeBackup(server, target, { stale, signal, onProgress });
-  const servers = stale ? [] : await followersOf(client, signal);
+  const servers = stale ? [] : await preferredServers(client, signal);
   const taken = await atSomeServer(servers, by, { client, command, signal, target });
   if (!stale) await recordBackup(client, command, signal, taken);
   return taken;

@@ -70,10 +70,11 @@ interface Surroundings {
   readonly target: Pick<BackupTarget, 'canRestart'>;
 }
 
-/** Returns the followers. They are preferred for backups because the leader is the busiest server. */
-export async function followersOf(client: Client, signal: AbortSignal): Promise<ClusterServer[]> {
-  const { servers } = await client.status({ signal });
-  return servers.filter(({ isLeader }) => !isLeader);
+/** Returns the servers to try before the connected one. Followers come first, because the leader is the busiest server. */
+export async function preferredServers(client: Client, signal: AbortSignal): Promise<ClusterServer[]> {
+  const { servers, serverId } = await client.status({ signal });
+  const otherLeader = servers.filter(({ id, isLeader }) => isLeader && id !== serverId);
+  return [...servers.filter(({ isLeader }) => !isLeader), ...otherLeader];
 }
 
 /**

@@ -206,7 +206,8 @@ test(
       [/PUT.*log/, 'deny'],
       [/PUT.*log/, 'reset'],
     );
-    startBackup(cluster, location, '--recipient', await identityToRecipient(identity));
+    const backup = startBackup(cluster, location, '--recipient', await identityToRecipient(identity));
+    t.after(() => t.diagnostic(backup.stderr));
     const queue = queueAt(t, ports[0]!);
     const addedAtMs: number[] = [];
     const load = (async () => {

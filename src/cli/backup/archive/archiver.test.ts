@@ -154,11 +154,11 @@ test('an idle cluster gets no snapshots and few segments, but a write without a 
   const [timeline] = await timelinesIn(world.storage);
   assert.deepEqual(
     [timeline!.snapshots.length, timeline!.segments.length, world.reportedMs],
-    [1, 24, world.timeMs],
+    [1, 25, world.timeMs],
   );
   world.write(0);
   await step();
-  assert.equal(world.objects.size, 26);
+  assert.equal(world.objects.size, 27);
 });
 
 test('small segments are merged', async () => {

@@ -8,7 +8,7 @@ import { KvClient } from '../../../client/kv-client.ts';
 import type { EntryId } from '../../../replication/replica/log-export.ts';
 import type { ArchiveProgress } from '../../../state/commands.ts';
 import { ask, promised } from '../promised.ts';
-import { atSomeServer, followersOf, STEP_MS_MAX } from '../servers.ts';
+import { atSomeServer, preferredServers, STEP_MS_MAX } from '../servers.ts';
 import type { Chunks } from '../storage/storage.ts';
 
 const REQUEST_MS_MAX = 15_000;
@@ -68,7 +68,7 @@ export class ClusterFeed implements Feed {
         reader.close();
       }
     };
-    return atSomeServer(await followersOf(client, signal), readAt, this.#context);
+    return atSomeServer(await preferredServers(client, signal), readAt, this.#context);
   }
 
   report(progress: ArchiveProgress): Promise<void> {

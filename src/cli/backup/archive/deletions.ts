@@ -89,6 +89,8 @@ export class DeletionFinder {
     this.#open = null;
     if (open === null) return;
     const deleted = [...open.existed].filter(([key]) => !exists(machine, key));
+    // A small database is flushed key by key.
+    open.isRange ||= deleted.length > 0 && commandOf(open.op).startsWith('FLUSH');
     const prefix = open.isRange ? rangePrefix(open.op) : deleted[0]?.[0];
     if (prefix === undefined) return;
     const series = this.#seriesOf(machine, open, prefix);
