@@ -64,7 +64,7 @@ const BELOW_REDIS = /^state\/(txn|keys|history|pages|values)\//;
 const openToProtocols = {
   state: [
     ...['commands', 'change-event', 'keys/records', 'keys/range', 'keys/expiry', 'keys/key-sizes'],
-    ...['history/changes', 'txn/select-keys', 'access/access', 'access/permissions'],
+    ...['history/key-changes', 'txn/select-keys', 'access/access', 'access/permissions'],
     ...['backup/format', 'backup/writer'],
     ...['redis/table', 'redis/command', 'redis/arguments', 'redis/glob', 'redis/pubsub'],
   ],

@@ -63,6 +63,8 @@ const FEATURES = {
   continuousBackups: 4,
   /** The changes of Redis keys have their own share of the history, which is compacted separately. */
   historyShares: 4,
+  /** The history keeps the pages of deleted Redis collections, and notes each edit of the others. */
+  collectionHistory: 4,
   /** The work budget of a Redis request grows with its data. Charges and random seeds do not depend on caches. */
   growingWorkBudget: 4,
   /** The branches of collections store sizes, so a trim can detach subtrees. Large requests spill pages and build results in bulk. */

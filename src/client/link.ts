@@ -356,10 +356,16 @@ const retryable = ({ code, message, outcome, cause }: KvraftError): KvraftError 
 const UNKNOWN_TO_SERVER =
   /(there is no request of type|unknown request type) \d+$|(an operation that is none|invalid operation)$/;
 
+const needsMoments = (request: RpcRequest): boolean =>
+  request.type === 'redis'
+    ? request.request?.at !== undefined
+    : 'past' in request && 'timeMs' in (request.past ?? {});
+
 /** A server reports what was added after its release as a malformed request. Release 1 announces no features. */
 const isTooNew = (request: RpcRequest, { code, message }: KvraftError, { features }: RpcWelcome): boolean =>
   code === 'INVALID_ARGUMENT' &&
   (UNKNOWN_TO_SERVER.test(message) ||
+    ((features & feature.moments) === 0 && needsMoments(request)) ||
     (features === 0 &&
       (('past' in request && request.past !== undefined) ||
         ('previous' in request && request.previous !== undefined))));

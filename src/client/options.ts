@@ -72,8 +72,8 @@ export interface ReadOptions extends CallOptions {
   readonly at?: Moment;
 }
 
-/** A point in the past: a store version, or a number of milliseconds ago by the cluster's clock. */
-export type Moment = number | { readonly ago: number };
+/** A point in the past: a store version, or a time or a number of milliseconds ago by the cluster's clock. */
+export type Moment = number | Date | { readonly ago: number };
 
 export interface HistoryOptions extends CallOptions {
   /** The maximum number of changes. Default: 100. */

@@ -13,9 +13,11 @@ export function isStale(consistency: ReadOptions['consistency']): boolean {
 export function pastOf(at: unknown): { readonly past?: Past } {
   if (at === undefined) return {};
   if (typeof at !== 'object') return { past: { version: versionNumber(at, 'at') } };
+  // oxlint-disable-next-line no-restricted-globals -- this reads no clock
+  if (at instanceof Date && at.getTime() >= 0) return { past: { timeMs: at.getTime() } };
   const ago = at === null ? undefined : (at as { readonly ago?: unknown }).ago;
   if (typeof ago !== 'number' || !Number.isSafeInteger(Math.round(ago)) || ago < 0)
-    throw invalid('at must be a version, or { ago } in milliseconds');
+    throw invalid('at must be a version, a date from 1970 on, or { ago } in milliseconds');
   return { past: { agoMs: Math.round(ago) } };
 }
 

@@ -4,7 +4,7 @@ import { checkSaved, Client, expire, open, run, setClock } from '#test/support/s
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { RELEASE } from '../base/releases.ts';
 import { encodeBlock } from './backup/backup-block.ts';
-import { encodeRecord, recordKey } from './keys/records.ts';
+import { encodeRecord, recordKey, timeBase } from './keys/records.ts';
 
 const HOUR_MS = 3_600_000;
 const value = Buffer.from('x');
@@ -42,6 +42,42 @@ test('downtime counts against the TTLs of Redis keys only, and earlier versions 
     redis.settle();
     assert.equal(machine.keyCount, 1);
   }
+});
+
+test('times and ages name the right version across downtime and steps of the clock', () => {
+  const { client, opened } = new Redis();
+  const { machine } = opened;
+  client.do(1_000, put('a', 0));
+  client.do(2_000, put('redis/0/a', 0));
+  setClock(machine, EPOCH_MS + HOUR_MS, 2_000, true);
+  client.do(2_000, put('redis/0/a', 0));
+  setClock(machine, EPOCH_MS + 2 * HOUR_MS, 3_000);
+  client.do(4_000, put('a', 0));
+  checkSaved(opened);
+  const times = [
+    -1,
+    999,
+    1_000,
+    1_999,
+    2_000,
+    HOUR_MS + 1_999,
+    HOUR_MS + 2_000,
+    HOUR_MS + 4_000,
+    2 * HOUR_MS + 4_000,
+  ];
+  assert.deepEqual(
+    times.map((ms) => machine.versionAt(EPOCH_MS + ms, timeBase.wall)),
+    [null, null, 1, 1, 2, 2, 3, 3, 4],
+  );
+  assert.deepEqual(
+    times.map((ms) => machine.versionAt(ms, timeBase.elapsed)),
+    [null, null, 1, 1, 2, 2, 3, 4, 4],
+  );
+  assert.deepEqual([1, 2, 3, 4].map(machine.madeAtMs), [1_000 - HOUR_MS, 2_000 - HOUR_MS, 2_000, 4_000]);
+  assert.deepEqual(
+    machine.changesOf('a', Infinity, 9).map(({ stampMs }) => stampMs),
+    [4_000, 1_000 - HOUR_MS],
+  );
 });
 
 test('time that may have passed before the last reading is not downtime', () => {

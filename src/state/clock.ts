@@ -2,7 +2,7 @@ import type { ClockReading } from '../base/state-machine.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import type { History } from './history/history.ts';
 import type { Moment } from './history/moment.ts';
-import { NO_OFFSETS, type TimeOffsets } from './keys/records.ts';
+import { NO_OFFSETS, timeBase, type TimeBase, type TimeOffsets } from './keys/records.ts';
 import { MetadataEntry, readMetadata } from './metadata.ts';
 import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
@@ -26,6 +26,9 @@ const offsetsOf = (saved: Saved | null): TimeOffsets =>
 
 export const savedOffsets = (state: Pick<StateStorage, 'get'>): TimeOffsets =>
   offsetsOf(readMetadata<Saved>(state, NAME));
+
+const offsetsIn = (historyValue: Uint8Array): TimeOffsets =>
+  savedOffsets({ get: () => (historyValue.length === 0 ? undefined : historyValue) });
 
 /**
  * The cluster's wall clock and its total downtime, both as offsets from log time. Only clock commands change them. From release 4;
@@ -63,9 +66,30 @@ export class ClusterClock {
   at(moment: Moment): TimeOffsets {
     const isCurrent = moment.version > (this.#metadata.value?.changedAt ?? -1);
     const before = isCurrent ? null : this.#history.find(STORAGE_KEY, moment);
-    return before === null
-      ? this.offsets
-      : savedOffsets({ get: () => (before.length === 0 ? undefined : before) });
+    return before === null ? this.offsets : offsetsIn(before);
+  }
+
+  /** The time for which log time has stood still since the change with this version, which must be in the history. */
+  downtimeSinceMs(version: number): number {
+    const { downtimeMs = 0, changedAt = 0 } = this.#metadata.value ?? {};
+    if (downtimeMs === 0 || version > changedAt) return 0;
+    return downtimeMs - this.at(this.#history.after(version))[timeBase.elapsed];
+  }
+
+  /**
+   * Returns the store's version when a clock last showed a time, or null if that is before the history or before the clock was first
+   * set. A time that the clock has skipped, as during downtime, gives the last version before the move.
+   */
+  versionAt(timeMs: number, base: TimeBase): number | null {
+    const history = this.#history;
+    let [offsets, last] = [this.offsets, history.version];
+    for (const { value, moment } of history.entriesOf(STORAGE_KEY, history.present)) {
+      if (timeMs - offsets[base] >= moment.stampMs) break;
+      [offsets, last] = [offsetsIn(value), moment.version];
+    }
+    if (base === timeBase.wall && offsets === NO_OFFSETS) return null;
+    const version = history.versionAt(Math.max(0, timeMs - offsets[base]));
+    return version === null || last < history.oldestVersion('main') ? null : Math.min(version, last);
   }
 
   /** The offsets after the smallest move from `fromMs`, the epoch so far, into the range of a reading. */

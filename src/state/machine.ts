@@ -13,9 +13,11 @@ import {
   type ManagingCommand,
 } from './commands.ts';
 import type { HistoryLimits } from './history/history.ts';
-import { changesOfKey, type ChangesQuery, type KeyChange } from './history/changes.ts';
+import type { ChangesQuery } from './history/changes.ts';
+import { changesOfKey, type KeyChange } from './history/key-changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
+import { noteUpgrade } from './redis/past-collections.ts';
 import { Revisions } from './history/revisions.ts';
 import { type HistoryScope, scopeOf, scopeOfKey } from './history/shares.ts';
 import type { FileSpace } from './file-space.ts';
@@ -29,7 +31,7 @@ import { createParts, type Parts } from './parts.ts';
 import type { KeyPin } from './keys/pinned-keys.ts';
 import type { QuotaView } from './keys/quotas.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from './keys/range.ts';
-import type { RecordView } from './keys/records.ts';
+import type { RecordView, TimeBase } from './keys/records.ts';
 import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from './keys/records.ts';
 import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from './redis/executor.ts';
@@ -120,6 +122,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     // From release 3, a history that was never compacted includes the empty store.
     if (gains('emptyStoreInHistory') && this.#parts.history.compactedTo === 1)
       this.#parts.history.compactedTo = 0;
+    if (gains('collectionHistory') && this.#parts.redis.pages.lastId > 0)
+      noteUpgrade(this.#parts.history, stampMs);
     this.#release = Math.max(this.#release, release);
     this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
     this.#parts.storage.retainsHeads = supports(this.#release, 'unreadValues');
@@ -208,13 +212,21 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.history.isOn ? this.#parts.history.oldestVersion(scope) : this.version + 1;
   }
 
-  /** Returns the store's version at a log time, or null if that time is older than the history. */
-  versionAt(logTimeMs: number): number | null {
-    return this.#parts.history.isOn ? this.#parts.history.versionAt(logTimeMs) : null;
+  /** Returns the store's version at a time, or null if that time is older than the history. */
+  versionAt(timeMs: number, base: TimeBase = timeBase.log): number | null {
+    return this.#parts.history.isOn ? this.#parts.clock.versionAt(timeMs, base) : null;
   }
 
-  /** Returns the log time of the change with this version, or null if it is older than the history. */
-  readonly madeAtMs = (version: number): number | null => this.#parts.history.madeAtMs(version);
+  /** Returns the log time of the change with this version, less the downtime since, or null if it is older than the history. */
+  readonly madeAtMs = (version: number): number | null => {
+    const stampMs = this.#parts.history.madeAtMs(version);
+    return stampMs === null ? null : stampMs - this.#parts.clock.downtimeSinceMs(version);
+  };
+
+  /** The total time for which log time has stood still. */
+  get downtimeMs(): number {
+    return this.#parts.clock.offsets[timeBase.elapsed];
+  }
 
   /** Pins the keys as of the last applied entry, for reads that span event-loop iterations. See `PinnedKeys`. */
   pin(): KeyPin {

@@ -6,6 +6,7 @@ import { ClusterClock } from './clock.ts';
 import { FileSpace } from './file-space.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { PagedValues } from './history/paged-values.ts';
+import { noteEdit, PastCollections } from './redis/past-collections.ts';
 import { KeySpace } from './keys/key-space.ts';
 import { KnownChanges } from './known-changes.ts';
 import { Leases } from './leases/leases.ts';
@@ -51,7 +52,10 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   });
   const settings = new Settings(storage, hash, host.release);
   const records = new PagedValues(storage, history);
-  redis.pages.beforeStringPage = records.keepPage;
+  redis.pages.history = {
+    keep: (key) => history.append('page', key, storage.lazyGet(key)),
+    noteEdit: (id) => noteEdit(history, id),
+  };
   const base = {
     ...host,
     storage,
@@ -92,6 +96,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     access,
     settings,
     state: redis,
+    pastAt: (version) => new PastCollections(past, version),
     release: host.release,
   });
   const raiseIds = (above: number): void => {

@@ -36,6 +36,8 @@ export interface RedisRequest {
   readonly commands: readonly (readonly string[])[];
   /** Present for a MULTI block, which runs only if these keys are unchanged. */
   readonly watched?: readonly WatchedKey[] | undefined;
+  /** The earlier version at which a read of named keys runs. It is not encoded, because no command in the log reads the history. */
+  readonly at?: number | undefined;
   /** Filled in by the service. */
   readonly origin?: RequestOrigin | undefined;
 }

@@ -33,6 +33,8 @@ export const feature = {
   backupTime: 64,
   /** The requests of a continuous backup are supported. */
   continuousBackups: 128,
+  /** Reads can name a clock time or the start of a deletion, and Redis reads an earlier version. */
+  moments: 256,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */

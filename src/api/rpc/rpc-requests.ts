@@ -41,8 +41,14 @@ export interface BatchRequest {
   readonly bringsBack?: boolean;
 }
 
-/** An earlier state, identified by its version or by its age in log time. */
-export type Past = { readonly version: number } | { readonly agoMs: number };
+/**
+ * An earlier state, identified by its version, its age, or a Unix time on the cluster's clock. With `beforeDeletion`, a version
+ * that splits a transaction next to a deletion means the state before that transaction.
+ */
+export type Past =
+  | { readonly version: number; readonly beforeDeletion?: true }
+  | { readonly agoMs: number }
+  | { readonly timeMs: number };
 
 /** Keys are bytes, one per character. */
 export interface GetRequest {
@@ -219,7 +225,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   get: {
     code: 5,
-    encode: ({ stale, keys, past }) => [stale, keys.map(encodeKey), ...pastFields(past)],
+    encode: ({ stale, keys, past }, features) => [stale, keys.map(encodeKey), ...pastFields(past, features)],
     decode(fields) {
       const stale = fields.bool();
       const list = fields.list();
@@ -236,7 +242,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
       reverse,
       entriesMax,
       ...((keysOnly && (features & feature.keysOnly) !== 0) || past !== undefined ? [keysOnly] : []),
-      ...pastFields(past),
+      ...pastFields(past, features),
     ],
     decode: (fields) => ({
       type: 'range',
@@ -379,8 +385,15 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   'restore-drop': { code: 24, encode: () => [], decode: () => ({ type: 'restore-drop' }) },
   redis: {
     code: 27,
-    encode: ({ request }) => [request === null ? new Uint8Array() : redis.encodeRequest(request)],
-    decode: (fields) => ({ type: 'redis', request: redis.decodeRequest(fields.bytes()) }),
+    encode: ({ request }) => [
+      request === null ? new Uint8Array() : redis.encodeRequest(request),
+      ...(request?.at === undefined ? [] : [request.at]),
+    ],
+    decode(fields) {
+      const request = redis.decodeRequest(fields.bytes());
+      const past = fields.hasMore && { at: fields.uint() };
+      return { type: 'redis', request: request && { ...request, ...past } };
+    },
   },
   history: {
     code: 25,
@@ -395,15 +408,19 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
 };
 
 /** Always sent, so that an older server rejects the request instead of returning the current state. */
-function pastFields(past: Past | undefined): unknown[] {
+function pastFields(past: Past | undefined, features: number): unknown[] {
   if (past === undefined) return [];
-  return 'version' in past ? [past.version, false] : [past.agoMs, true];
+  if (!('version' in past)) return 'agoMs' in past ? [past.agoMs, true] : [past.timeMs, true, true];
+  return [past.version, false, ...(past.beforeDeletion && (features & feature.moments) !== 0 ? [true] : [])];
 }
 
 function pastOf(fields: Fields): { readonly past?: Past } {
   if (!fields.hasMore) return {};
   const number = fields.uint();
-  return { past: fields.bool() ? { agoMs: number } : { version: number } };
+  const isTime = fields.bool();
+  const isVariant = fields.hasMore && fields.bool();
+  if (isTime) return { past: isVariant ? { timeMs: number } : { agoMs: number } };
+  return { past: { version: number, ...(isVariant && { beforeDeletion: true }) } };
 }
 
 function opOf(encoded: unknown): Op {

@@ -24,6 +24,11 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
         `an argument of ${bytes} bytes exceeds the limit of ${valueBytesMax}`,
         args[1],
       );
+    if (request.at !== undefined && (found?.access !== 'read' || found.keys.first === 0))
+      return new KvraftError(
+        'INVALID_ARGUMENT',
+        'only commands that read named keys can run at an earlier version',
+      );
     if (found !== null) continue;
     const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
     const message = `${name} is not a data command: connection and server commands require a RedisPort`;

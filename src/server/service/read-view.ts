@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { KeyRange } from '../../api/access-change.ts';
-import type { KeyChange } from '../../state/history/changes.ts';
+import type { KeyChange } from '../../state/history/key-changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
 import { timeBase, type RecordView } from '../../state/keys/records.ts';
@@ -16,12 +16,14 @@ import {
   type RequestOrigin,
   type WatchedKey,
 } from '../../api/redis/request.ts';
+import type { Past } from '../../api/rpc/rpc-requests.ts';
 import type { AccessPage } from '../../api/wire/access-page.ts';
 import { accessPage } from './access/access-pages.ts';
 import type { Gate } from './access/gate.ts';
 import type { Policy } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { readableRange } from './access/readable-range.ts';
+import { versionOf } from './past-versions.ts';
 import type { RangeCounts } from './range-counts.ts';
 import { AUTHENTICATED, type AccessOptions, type AccessRequest, type RangeOptions } from './requests.ts';
 
@@ -182,9 +184,9 @@ export class ReadView {
     return this.#source.machine.endsAtMs(record);
   }
 
-  /** The version of the store at a log time; null if that is no longer in the history. */
-  versionAt(logTimeMs: number): number | null {
-    return this.#source.machine.versionAt(logTimeMs);
+  /** The version of the store at an earlier moment. Throws `COMPACTED` for a time that is no longer in the history. */
+  versionAt(past: Past): number {
+    return versionOf(past, this.#source.machine, this.stampMs);
   }
 
   #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {

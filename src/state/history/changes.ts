@@ -1,18 +1,16 @@
 import type { StateKey } from '../../replication/store/store.ts';
-import { ANY_KEY, NO_KEY, type Change, type ChangeEvent } from '../change-event.ts';
-import { decodeRecord, decodeWithHistory, pagedBytes, recordKey, type RecordView } from '../keys/records.ts';
+import { ANY_KEY, NO_KEY, type Change } from '../change-event.ts';
+import { decodeRecord, decodeWithHistory, pagedBytes, type RecordView } from '../keys/records.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { changeTypeOf, entryType, isAnnounced, takesVersion } from './entry-log.ts';
 import type { History } from './history.ts';
 import { cursorAt } from './merged-scan.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
-import { type HistoryScope, scopeOfKey } from './shares.ts';
+import type { HistoryScope } from './shares.ts';
 import { namespaces } from '../namespaces.ts';
 
 /** The maximum bytes of entries that one call of `changedKeys` reads. */
 const KEY_SCAN_BYTES_MAX = 8 * 1024 * 1024;
-/** The limit on the bytes of values in one call of `changesOfKey`: twice the page size of the protocols. */
-const KEY_CHANGES_BYTES_MAX = 2 * 1024 * 1024;
 
 export interface ChangesQuery {
   readonly from: number;
@@ -79,17 +77,14 @@ const rangeIn = (value: Uint8Array): KeyRange | null =>
  * Collects changes. The record that a change wrote is the previous record of
  * the key's next change, which saves most lookups.
  */
-function findChanges(
-  { history, storage }: HistoryParts,
-  { from, limit, bytesMax }: ChangesQuery,
-): readonly FoundChange[] {
+function findChanges(parts: HistoryParts, { from, limit, bytesMax }: ChangesQuery): readonly FoundChange[] {
+  const { history, storage } = parts;
   const found: FoundChange[] = [];
   const last = new Map<StateKey, FoundChange>();
   const cursor = cursorAt(from - 1);
   let bytes = 0;
   for (const entry of history.scan(cursor)) {
     const { type, key: storageKey } = entry;
-    if (type === entryType.page) continue;
     const before = storageKey.startsWith(namespaces.record)
       ? storage.readable(storageKey, entry.value)
       : entry.value;
@@ -101,6 +96,12 @@ function findChanges(
     const change = { version, transaction, type, storageKey, before, left: undefined };
     found.push(change);
     if (type === entryType.put) last.set(storageKey, change);
+    if (type === entryType.flush) {
+      // The scan can miss the purges of these records.
+      const keys = new OldKeys(parts, history.after(version));
+      for (const put of last.values()) put.left = keys.stored(put.storageKey);
+      last.clear();
+    }
     bytes += storageKey.length + before.byteLength + (storageKey === '' ? 0 : pagedBytes(before));
     if (found.length >= limit || bytes >= bytesMax) break;
   }
@@ -124,43 +125,5 @@ export function changedKeys(history: History, from: number, limit: number): stri
   return keys;
 }
 
-/** A change of one key. */
-export interface KeyChange extends ChangeEvent {
-  readonly previous: RecordView | null;
-  /** The log time of the change. */
-  readonly stampMs: number;
-}
-
-/**
- * The last changes of a key below version `before`, newest first, without flushes. Returns at most `limit`. It also stops once it has
- * two or more changes with more bytes than a reply can hold, so that the caller can tell that its reply is incomplete.
- */
-export function changesOfKey(parts: HistoryParts, key: string, before: number, limit: number): KeyChange[] {
-  const { history } = parts;
-  const { present } = history;
-  const oldestVersion = history.oldestVersion(scopeOfKey(key));
-  if (before <= oldestVersion || limit <= 0) return [];
-  const end = before > present.version ? present : history.after(before - 1);
-  const storageKey = recordKey(key);
-  const changes: KeyChange[] = [];
-  let bytes = 0;
-  // The record that an entry wrote is the one that the key's next entry replaced.
-  let left = new OldKeys(parts, end).stored(storageKey);
-  for (const { type, value: stored, moment } of history.entriesOf(storageKey, end)) {
-    const value = parts.storage.readable(storageKey, stored);
-    const { version, stampMs } = moment;
-    if (version < oldestVersion) break;
-    if (takesVersion(type)) {
-      const record = type === entryType.put ? viewOf(left) : null;
-      const previous = viewOf(value);
-      changes.push({ version, key, type: changeTypeOf(type), record, previous, stampMs });
-      bytes += (record?.value.length ?? 0) + (previous?.value.length ?? 0);
-      if (changes.length >= limit || (changes.length > 1 && bytes > KEY_CHANGES_BYTES_MAX)) break;
-    }
-    left = value;
-  }
-  return changes;
-}
-
-const viewOf = (record: Uint8Array | undefined, keysOnly = false): RecordView | null =>
+export const viewOf = (record: Uint8Array | undefined, keysOnly = false): RecordView | null =>
   record === undefined || record.length === 0 ? null : decodeWithHistory(record, keysOnly);

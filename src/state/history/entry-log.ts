@@ -24,11 +24,11 @@ export const entryType = {
   announcement: 7,
   announcedDelete: 8,
   announcedExpire: 9,
-  /** The range tombstones or the cluster's clock changed. */
+  /** The range tombstones, the cluster's clock or its version changed. */
   note: 10,
   /** Like a mark, and passes the versions that the other log of the history has. From release 4. */
   jump: 11,
-  /** A page of a string was replaced or removed. From release 4. */
+  /** A page of a string was replaced, or any page was removed with its key. See also `redis/past-collections.ts`. From release 4. */
   page: 12,
 } as const;
 

@@ -186,7 +186,7 @@ export class HistoryLog {
    */
   after(version: number): Moment {
     if (version > this.#now.version) return { ...this.#now };
-    const before = this.#segmentBefore('version', version).momentBefore('version', version);
+    const before = this.indexedBefore(version);
     const isNearer = this.#found.version <= version && this.#found.moment.position > before.position;
     const moment = { ...(isNearer ? this.#found.moment : before) };
     const entries = this.scan(moment);
@@ -200,6 +200,11 @@ export class HistoryLog {
     }
     this.#found = { version, moment: { ...moment } };
     return moment;
+  }
+
+  /** Returns the last indexed moment before the change with this version. */
+  indexedBefore(version: number): Moment {
+    return this.#segmentBefore('version', version).momentBefore('version', version);
   }
 
   /** Returns the latest version that this log knows at log time `stampMs`, or null if that time is older than the log. */

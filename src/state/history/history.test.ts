@@ -125,7 +125,20 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
       page = machine.changesOf(key, listed.at(-1)?.version ?? 0, 3);
     }
     const shown = ({ version, type, record, previous }: Change): unknown => [version, type, record, previous];
-    assert.deepEqual(listed.toReversed().map(shown), events.filter((event) => event.key === key).map(shown));
+    const isFlush = ({ version }: Change): boolean => events[version - oldestVersion]?.type === 'flush';
+    assert.deepEqual(
+      listed
+        .filter((change) => !isFlush(change))
+        .toReversed()
+        .map(shown),
+      events.filter((event) => event.key === key).map(shown),
+    );
+    const flushes: Change[] = events.filter(isFlush);
+    for (const { version } of flushes) {
+      const before = moments[version - 1];
+      const previous = listed.find((change) => change.version === version)?.previous;
+      if (previous && before) assert.deepEqual(textual(previous), before.keys.get(key));
+    }
   }
   const reported = ({ version, key, type, record }: Change): unknown => [
     ...[version, key, type, record && textual(record)],

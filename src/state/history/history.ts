@@ -311,6 +311,12 @@ export class History {
     return mergeLogs(this.redis.isOn ? [this.main, this.redis] : [this.main], cursor, this.version);
   }
 
+  /** Returns the entry of the change with this version, or `GAP` if that is a compacted change of a Redis key. */
+  changeAt(version: number): HistoryEntry {
+    for (const entry of this.scan(cursorAt(version - 1))) if (takesVersion(entry.type)) return entry;
+    return GAP;
+  }
+
   /** Writes the buffered entries and the history's metadata to the storage. */
   save(): void {
     this.main.save();
@@ -360,6 +366,8 @@ export class History {
   get #sizeCut(): number | null {
     if (this.main.bytes + this.redis.bytes <= this.#limits.bytesMax - this.#sizes.segmentBytes) return null;
     const version = this.#larger.nextCut;
-    return version !== null && version <= this.version ? version : null;
+    // The pages of a deleted collection take no versions, so the last change alone can exceed the limit.
+    const last = this.#larger === this.redis ? this.#cutMax : this.version;
+    return version !== null && version <= last ? version : null;
   }
 }

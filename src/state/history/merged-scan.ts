@@ -11,14 +11,19 @@ export const cursorAt = (version: number): ScanCursor => ({ version, transaction
 /** Stands for the compacted changes of Redis keys up to the cursor's version. It reads as an announcement of no keys. */
 export const GAP: HistoryEntry = { type: entryType.announcement, key: '', value: new Uint8Array(0) };
 
+/** After this many pages without a change, a scan uses the index to pass the rest. A deleted collection can leave any number. */
+const SCANNED_PAGES_MAX = 16;
+
 /** Reads one entry ahead in a log, and skips its marks. */
 class Reader {
   /** The moment after `entry`. */
   readonly moment: MutableMoment;
   entry: HistoryEntry | undefined;
-  readonly #entries: Iterator<HistoryEntry, undefined>;
+  readonly #log: HistoryLog;
+  #entries: Iterator<HistoryEntry, undefined>;
 
   constructor(log: HistoryLog, version: number) {
+    this.#log = log;
     this.moment = { ...(version < log.firstChange ? log.first : log.after(version)) };
     this.#entries = log.scan(this.moment);
   }
@@ -30,13 +35,23 @@ class Reader {
       : this.moment.version + (takesVersion(this.entry.type) ? 0 : 0.5);
   }
 
+  /** Passes most of the entries before the next change without reading them. */
+  skip(): void {
+    const moment = this.#log.indexedBefore(this.moment.version + 1);
+    if (moment.position > this.moment.position)
+      this.#entries = this.#log.scan(Object.assign(this.moment, moment));
+  }
+
   advance(): void {
     do this.entry = this.#entries.next().value;
     while (this.entry?.type === entryType.mark || this.entry?.type === entryType.jump);
   }
 }
 
-/** Yields the entries of the main log and the log of Redis keys, in order, from the cursor up to the version `last`. */
+/**
+ * Yields the entries of the main log and the log of Redis keys, in order, from the cursor up to the version `last`. It leaves out
+ * pages, and can leave out the purges among them.
+ */
 export function* mergeLogs(
   logs: readonly HistoryLog[],
   cursor: ScanCursor,
@@ -46,6 +61,7 @@ export function* mergeLogs(
   const [main, redis = main] = readers as [Reader, Reader?];
   cursor.transaction = main.moment.transaction;
   for (const reader of readers) reader.advance();
+  let pages = 0;
   for (;;) {
     const reader = redis.order < main.order ? redis : main;
     const { entry, moment } = reader;
@@ -60,8 +76,10 @@ export function* mergeLogs(
       cursor.version = moment.version;
       cursor.transaction = moment.transaction;
       cursor.stampMs = moment.stampMs;
+      pages = 0;
     }
-    yield entry;
+    if (entry.type !== entryType.page) yield entry;
+    else if (++pages === SCANNED_PAGES_MAX) reader.skip();
     reader.advance();
   }
 }

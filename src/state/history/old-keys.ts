@@ -16,7 +16,7 @@ export interface HistoryParts {
   readonly storage: PagedValues;
   readonly history: History;
   readonly leases: Pick<Leases, 'endsAtMs'>;
-  readonly clock: Pick<ClusterClock, 'at'>;
+  readonly clock: Pick<ClusterClock, 'at' | 'downtimeSinceMs'>;
   readonly tombstones: Pick<RangeTombstones, 'at'>;
 }
 
@@ -65,6 +65,12 @@ export class OldKeys {
     return record !== undefined && this.#isVisible(record, key) ? record : undefined;
   }
 
+  /** Like `visible`, but also returns a record whose TTL or lease had ended. */
+  unflushed(key: string): Uint8Array | undefined {
+    const record = this.stored(recordKey(key));
+    return record === undefined || this.#isFlushed(record, key) ? undefined : record;
+  }
+
   /** Returns the record that was stored under a storage key, even if it was expired or flushed. */
   stored(storageKey: StateKey): Uint8Array | undefined {
     const { storage, history } = this.#parts;
@@ -86,7 +92,7 @@ export class OldKeys {
    */
   hiddenNext(after: OldKeys, query: RangeQuery): RangePage {
     const isHidden = (record: Uint8Array, key: string): boolean =>
-      !this.#isDeleted(record, key) && after.#isDeleted(record, key);
+      !this.isDeleted(record, key) && after.isDeleted(record, key);
     return takePage(this.#scan(query), query, isHidden);
   }
 
@@ -107,18 +113,23 @@ export class OldKeys {
 
   #isVisible(record: Uint8Array, key: string): boolean {
     this.#offsets ??= this.#parts.clock.at(this.#moment);
-    return !isExpiredAt(record, this.#moment.goneThroughMs, this.#offsets) && !this.#isDeleted(record, key);
+    return !isExpiredAt(record, this.#moment.goneThroughMs, this.#offsets) && !this.isDeleted(record, key);
   }
 
   /** True if a flush, a range tombstone or the end of its lease had hidden the record. */
-  #isDeleted(record: Uint8Array, key: string): boolean {
-    const { flushedThrough, goneThroughMs } = this.#moment;
-    this.#tombstones ??= this.#parts.tombstones.at(this.#moment);
-    if (recordVersion(record) < flushedThrough || isHiddenBy(this.#tombstones, key, record)) return true;
+  isDeleted(record: Uint8Array, key: string): boolean {
+    if (this.#isFlushed(record, key)) return true;
+    const { goneThroughMs } = this.#moment;
     const id = recordLease(record);
     if (id === 0) return false;
     if (id !== this.#lease.id) this.#lease = { id, isAlive: this.#leaseEndMs(id) > goneThroughMs };
     return !this.#lease.isAlive;
+  }
+
+  /** True if a flush or a range tombstone had hidden the record. */
+  #isFlushed(record: Uint8Array, key: string): boolean {
+    this.#tombstones ??= this.#parts.tombstones.at(this.#moment);
+    return recordVersion(record) < this.#moment.flushedThrough || isHiddenBy(this.#tombstones, key, record);
   }
 
   #leaseEndMs(lease: number): number {

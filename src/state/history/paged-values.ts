@@ -39,9 +39,6 @@ export class PagedValues implements LazyValues {
     return withPages(copy, () => this.#valueOf(key, copy));
   }
 
-  /** Call this before a page of a string is replaced or removed. */
-  readonly keepPage = (key: StateKey): void => this.#history.append('page', key, this.#storage.lazyGet(key));
-
   #valueOf(key: StateKey, record: Uint8Array): Uint8Array {
     const storage = this.#storage;
     const history = this.#history;

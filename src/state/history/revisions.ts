@@ -1,5 +1,6 @@
 import { supports } from '../../base/releases.ts';
 import { historyOf } from '../keys/records.ts';
+import { entryType, removesKey } from './entry-log.ts';
 import type { History } from './history.ts';
 import { OldKeys, type HistoryParts } from './old-keys.ts';
 import { type HistoryScope, scopeOfKey } from './shares.ts';
@@ -52,6 +53,19 @@ export class Revisions {
     const { first, last } = this.#history.transactionOf(version);
     if (last === version) return version;
     return first === null || first <= oldest ? 'compacted' : first - 1;
+  }
+
+  /** If a version splits a transaction next to a deletion, as in a FLUSHALL or a RENAME, returns the version before that transaction. */
+  beforeDeletion(version: number): number {
+    const history = this.#history;
+    if (version < Math.max(1, this.oldest) || version >= this.#store.version) return version;
+    const { first, last } = history.transactionOf(version);
+    if (first === null || first === 1 || last === version) return version;
+    const deletes = (change: number): boolean => {
+      const { type } = history.changeAt(change);
+      return removesKey(type) || type === entryType.announcement;
+    };
+    return deletes(version) || deletes(version + 1) ? first - 1 : version;
   }
 
   /** The first change that a watch from this version gets: the start of the transaction that contains it. */

@@ -16,7 +16,7 @@ const DATABASE_RANGES = DATABASE_PREFIXES.map(prefixRange);
 const isRedisRecord = (key: StateKey): boolean =>
   key.startsWith(REDIS_RECORDS) && databaseOf(key.slice(1)) !== null;
 
-/** True for the keys of the `redis` log. The only pages in the history are those of Redis strings. */
+/** True for the keys of the `redis` log. */
 export const isInRedisShare = (key: StateKey): boolean =>
   isRedisRecord(key) || key.startsWith(namespaces.page);
 

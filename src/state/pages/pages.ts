@@ -2,8 +2,8 @@
  * The stored pages of large collections. A page's key is the collection's id and the page number, so renaming a collection touches no
  * page. Its value is a CRC-32 and a node (`node.ts`); the state hash covers the key and the checksum.
  *
- * When a record goes, for whatever reason and through whatever protocol, its id is discarded: the pages of a small collection are
- * removed at once, and those of a large one by later expire commands. They also remove the subtrees that a trim has detached.
+ * When a record goes, for whatever reason and through whatever protocol, its id is discarded: the pages of a small collection
+ * move to the history at once, and those of a large one in later expire commands. These also remove the subtrees that a trim has detached.
  *
  *     discarded collection     id          → the key of the first page that may remain
  *     detached subtree         id, page    → the height of that branch, in one byte
@@ -94,6 +94,14 @@ export interface PageOptions {
   readonly workingSetBytes: number;
 }
 
+/** What the history needs to know about pages. */
+export interface PageHistory {
+  /** Called before a page is replaced or removed. */
+  keep(key: StateKey): void;
+  /** Called after a transaction has changed pages of a collection that are not kept. */
+  noteEdit(id: number): void;
+}
+
 const LATEST: PageOptions = { release: () => RELEASE, workingSetBytes: defaultKvOptions.workingSetBytes };
 
 /** What is left of one batch of removals. */
@@ -111,8 +119,7 @@ export class PageStore {
   lastId = 0;
   /** The number of discarded collections and detached subtrees that still have pages. */
   discardedCount = 0;
-  /** Called before a page of a string is replaced or removed. */
-  beforeStringPage: (key: StateKey) => void = () => undefined;
+  history: PageHistory | null = null;
   /** The committed nodes that `flush` has yet to store, by collection and page. Null removes the page. */
   readonly #unwritten = new Map<number, Map<number, Node | null>>();
 
@@ -149,6 +156,11 @@ export class PageStore {
     else pages.set(page, node);
   }
 
+  /** Call this once for each transaction that changes pages of an existing collection, after it has committed. */
+  noteEdit(id: number): void {
+    this.#collectionHistory?.noteEdit(id);
+  }
+
   /** Stores or removes a page of an uncommitted request at once, and keeps it out of memory if possible. */
   spill(id: number, page: number, node: Node | null): void {
     this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes), true);
@@ -171,7 +183,7 @@ export class PageStore {
   }
 
   replace(key: StateKey, bytes: Uint8Array | null, isCold = false): void {
-    if (numberOfPage(key) >= FIRST_STRING_PAGE) this.beforeStringPage(key);
+    if (numberOfPage(key) >= FIRST_STRING_PAGE) this.history?.keep(key);
     const storage = this.#storage;
     // The checksum is enough, which spares reading a value file.
     const old = storage.lazyGet ? storage.lazyGet(key, true) : storage.get(key, true);
@@ -206,6 +218,10 @@ export class PageStore {
     }
   }
 
+  get #collectionHistory(): PageHistory | null {
+    return supports(this.#release(), 'collectionHistory') ? this.history : null;
+  }
+
   #hasDetached(id: number): boolean {
     return this.discardedCount > 0 && [...this.#storage.range({ ...detachedOf(id), limit: 1 })].length > 0;
   }
@@ -222,7 +238,10 @@ export class PageStore {
       budget.bytes -= bytes.length;
       keys.push(key);
     }
-    for (const key of keys) this.replace(key, null);
+    for (const key of keys) {
+      if (numberOfPage(key) < FIRST_STRING_PAGE) this.#collectionHistory?.keep(key);
+      this.replace(key, null);
+    }
     if (next !== undefined || this.discardedCount > 0) this.#list(discardedKey(id), next);
     return next === undefined;
   }

@@ -14,7 +14,7 @@ import { textOf } from '../../base/byte-strings.ts';
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
 import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
-import type { PageStore } from '../pages/pages.ts';
+import { CRC_BYTES, pageKey, type PageStore } from '../pages/pages.ts';
 import {
   copyNode,
   decodeNode,
@@ -32,6 +32,9 @@ const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set:
 /** A read-only request cannot spill the pages in which it sorts, so they can take only this share of `redisChangesBytesMax`. */
 const READ_ONLY_SHARE = 3 / 8;
 
+/** Reads a page of an earlier version that is no longer stored. */
+export type RemovedPages = (key: string) => Uint8Array;
+
 export class Collection implements Pages, PageHolder {
   readonly type: CollectionType;
   readonly work: Work;
@@ -46,6 +49,7 @@ export class Collection implements Pages, PageHolder {
   /** Pages with higher numbers have been created by the current request. */
   #lastCommittedPage = 0;
   readonly #store: PageStore;
+  readonly #removed: RemovedPages | undefined;
   /** Null until there is a page. Most collections never have one. */
   #nodes: Map<number, Node> | null = null;
   /** A page that is listed here but not in `#nodes` has been freed. */
@@ -58,9 +62,16 @@ export class Collection implements Pages, PageHolder {
   #detached: (readonly [page: number, height: number])[] | null = null;
 
   /** Without a record, the collection is empty. */
-  constructor(type: CollectionType, store: PageStore, work: Work, record?: Uint8Array) {
+  constructor(
+    type: CollectionType,
+    store: PageStore,
+    work: Work,
+    record?: Uint8Array,
+    removed?: RemovedPages,
+  ) {
     this.type = type;
     this.#store = store;
+    this.#removed = removed;
     this.work = work;
     const reader =
       record && new Reader(bufferOf(rawValue(record)).toString('latin1', COLLECTION.headerBytes));
@@ -184,7 +195,8 @@ export class Collection implements Pages, PageHolder {
   }
 
   #read(page: number): Uint8Array {
-    const bytes = this.#store.read(this.id, page);
+    const bytes =
+      this.#store.read(this.id, page) ?? this.#removed?.(pageKey(this.id, page)).subarray(CRC_BYTES);
     if (bytes === undefined) throw new Malformed();
     return bytes;
   }
@@ -214,6 +226,7 @@ export class Collection implements Pages, PageHolder {
 
   /** Call this after `encode`, once the record is committed. */
   writePages(): void {
+    if (this.#changed !== null && this.#lastCommittedPage > 0) this.#store.noteEdit(this.id);
     this.#lastCommittedPage = this.#lastPage;
     if (this.#changed === null) return;
     for (const page of this.id === 0 ? [] : this.#changed) {

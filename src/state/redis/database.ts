@@ -19,7 +19,7 @@ import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from 
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
-import { Collection } from './collection.ts';
+import { Collection, type RemovedPages } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
@@ -86,6 +86,8 @@ export interface Context {
   record(key: string): Uint8Array | undefined;
   /** The keys in a range that have not expired, in order. See `KeySpace.visibleIn`. */
   scan(range: KeyRange, onHidden: OnHidden): Iterable<readonly [key: string, record: Uint8Array]>;
+  /** Present if `record` returns the records of an earlier version. */
+  readonly removedPage?: RemovedPages | undefined;
   /** True for a read that only this server runs. */
   readonly isLocal?: boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
@@ -522,7 +524,8 @@ export class Database {
     this.work.charge(costOfBytes(record.length));
     const { pages } = this.context.state;
     if (type !== 'string')
-      slot.value = slot.cached?.reopen() ?? new Collection(type, pages, this.work, record);
+      slot.value =
+        slot.cached?.reopen() ?? new Collection(type, pages, this.work, record, this.context.removedPage);
     else
       slot.value = isPagedString(record)
         ? new PagedString(pages, this.work, record)

@@ -1,6 +1,7 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import { bytesOf } from '../../base/byte-strings.ts';
-import { supports } from '../../base/releases.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { releaseOf, supports } from '../../base/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
@@ -58,6 +59,8 @@ const PULSED_KEYS_MIN = 64;
 
 const STOPPED = /* @__PURE__ */ new Aborted('ERR the request was stopped');
 
+type PastKeys = Pick<Context, 'record' | 'removedPage'>;
+
 interface ExecutorParts {
   readonly txn: Txn;
   readonly keys: KeySpace;
@@ -67,6 +70,7 @@ interface ExecutorParts {
   readonly access: AccessView;
   readonly settings: Settings;
   readonly storage: StateStorage;
+  readonly pastAt: (version: number) => PastKeys;
   /** Returns the cluster version. */
   readonly release: () => number;
 }
@@ -206,6 +210,7 @@ export class RedisExecutor {
     stopsIfLong = false,
   ): RedisAnswer {
     const { state, clock, txn } = this.#parts;
+    const past = request.at === undefined ? null : this.#pastAt(request.at);
     let isLong = false;
     const work = this.#newWork(() => {
       isLong = true;
@@ -224,7 +229,8 @@ export class RedisExecutor {
       permissions,
       user: origin.user,
       seed: stampMs + 65_599 * ++this.#reads,
-      record: this.#visible,
+      record: past?.record ?? this.#visible,
+      removedPage: past?.removedPage,
       scan: this.#scanVisible,
       isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
@@ -251,6 +257,12 @@ export class RedisExecutor {
     const type = record && collectionType(record);
     if (record === undefined || type === undefined) return null;
     return { type, length: collectionField(record, COLLECTION.length), version: recordVersion(record) };
+  }
+
+  #pastAt(version: number): PastKeys {
+    if (supports(this.#parts.release(), 'collectionHistory')) return this.#parts.pastAt(version);
+    const message = `the history of Redis collections requires cluster version ${releaseOf('collectionHistory')}`;
+    throw new KvraftError('UNSUPPORTED_VERSION', message);
   }
 
   #newWork(pulse = this.#pulse): Work {

@@ -7,13 +7,19 @@ import type { WorldOptions } from './world-options.ts';
 export class PastLog {
   readonly #scheduler: Scheduler;
   readonly #clockDrift: number;
+  readonly #downtimeMs: () => number;
   /** The compactions that clients learned of: the last compacted version, and when it was first reported. */
   readonly #gone: { readonly through: number; readonly sinceMs: number }[] = [];
   readonly #seen = new Map<string, SeenRange>();
   /** The call time of each write, by version. */
   readonly #made = new Map<number, number>();
 
-  constructor(scheduler: Scheduler, { clockDrift }: Pick<WorldOptions, 'clockDrift'>) {
+  constructor(
+    scheduler: Scheduler,
+    { clockDrift }: Pick<WorldOptions, 'clockDrift'>,
+    downtimeMs: () => number,
+  ) {
+    this.#downtimeMs = downtimeMs;
     this.#scheduler = scheduler;
     this.#clockDrift = clockDrift;
   }
@@ -55,8 +61,8 @@ export class PastLog {
    * Checks that the version returned for a read as of `agoMs` ago includes no write that was called after that time.
    */
   readAgo(version: number, agoMs: number): void {
-    // Log time may stall, but it never runs ahead by more than the clock drift.
-    const latestMs = this.nowMs - agoMs + 5 + Math.ceil(agoMs * this.#clockDrift * 1.2);
+    // Log time may stall, but it never runs ahead by more than the clock drift. Wrong wall clocks can add false downtime.
+    const latestMs = this.nowMs - agoMs + 5 + Math.ceil(agoMs * this.#clockDrift * 1.2) + this.#downtimeMs();
     for (const [made, calledMs] of this.#made)
       if (made <= version && calledMs > latestMs)
         throw new SimFailure(

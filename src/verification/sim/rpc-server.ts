@@ -33,6 +33,8 @@ export class SimRpcServer implements PipeServer {
   readonly server: ClientServer;
   readonly #requestTimeoutMs: number;
   readonly #ports = new WeakMap<SimProcess, RpcService>();
+  /** The state machine of the last process that served clients, and the most downtime that an earlier one counted. */
+  #served: { readonly machine: KvStateMachine; readonly earlierMs: number } | null = null;
 
   constructor(server: ClientServer, requestTimeoutMs: number) {
     this.server = server;
@@ -45,6 +47,11 @@ export class SimRpcServer implements PipeServer {
 
   get process(): SimProcess | null {
     return this.server.open === null ? null : this.server.process;
+  }
+
+  /** The most downtime that a reply of this server can have been based on. */
+  get downtimeMs(): number {
+    return this.#served === null ? 0 : Math.max(this.#served.machine.downtimeMs, this.#served.earlierMs);
   }
 
   onEnd(callback: () => void): () => void {
@@ -78,6 +85,7 @@ export class SimRpcServer implements PipeServer {
       valueBytesMax: limits.valueBytesCeiling,
       requestTimeoutMs: this.#requestTimeoutMs,
     });
+    this.#served = { machine: open.machine, earlierMs: this.downtimeMs };
     this.#ports.set(process, port);
     return port;
   }

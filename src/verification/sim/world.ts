@@ -136,7 +136,9 @@ export class World<
     const { cluster, scheduler } = this;
     const transcript = this.#transcript;
     const servers = cluster.servers.map((server) => new SimRpcServer(server, world.requestTimeoutMs));
-    const past = new PastLog(scheduler, world);
+    const past = new PastLog(scheduler, world, () =>
+      Math.max(...servers.map(({ downtimeMs }) => downtimeMs)),
+    );
     const say = (text: string): void => transcript.add(text);
     const redis = { network: cluster.network, servers: cluster.servers, scheduler, world, say };
     const Redis = world.redisWorkload === 'generated' ? GeneratedRedisClients : RedisClients;

@@ -28,6 +28,9 @@ export const rpcRedis: Protocol<RpcConnection> = {
   keyPrefix,
   entries: {
     redis: entry('read', READS, (to, f) => to.send({ type: 'redis', request: block(get(f)) })),
+    'redis, earlier version': entry('read', READS, (to, f) =>
+      to.send({ type: 'redis', request: { ...block(get(f)), at: f.version } }),
+    ),
     'batch, redis': entry('write', STORES, (to, f) => to.batch([{ op: 'redis', request: block(set(f)) }])),
   },
 };

@@ -1,5 +1,5 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KeyChange } from '../../../state/history/changes.ts';
+import type { KeyChange } from '../../../state/history/key-changes.ts';
 import type { RecordView } from '../../../state/keys/records.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { valuesField } from './http-fields.ts';

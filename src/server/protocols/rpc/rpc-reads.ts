@@ -8,7 +8,7 @@ import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-se
 import { blockFault, isReadOnly } from '../redis-block.ts';
 import { RedisReads } from '../redis-reads.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { fittingReply, pastRecordOf, recordOf, versionOf } from './rpc-records.ts';
+import { fittingReply, pastRecordOf, recordOf } from './rpc-records.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply, type RpcRangePage } from '../../../api/rpc/rpc-replies.ts';
@@ -195,7 +195,7 @@ export class RpcReads {
   }
 
   #versionOf({ past }: Pick<GetRequest, 'past'>, view: ReadView): number | null {
-    return past === undefined ? null : versionOf(past, view, this.#service);
+    return past === undefined ? null : view.versionAt(past);
   }
 
   #rangeReply(id: number, { isPartial = false, ...page }: RpcRangePage): Buffer {

@@ -1,21 +1,9 @@
-import { KvraftError } from '../../../base/errors.ts';
 import type { RecordView } from '../../../state/keys/records.ts';
 import type { RpcExecutionHost } from './rpc-call.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import type { RpcRecord } from '../../../api/rpc/rpc-replies.ts';
-import type { Past } from '../../../api/rpc/rpc-requests.ts';
-import type { KvService, ReadView, Scan } from '../../service/kv-service.ts';
-
-/** Resolves `past` to a version. Throws `COMPACTED` if the time is before the start of the history. */
-export function versionOf(past: Past, view: ReadView, { store }: KvService): number {
-  if ('version' in past) return past.version;
-  const version = view.versionAt(Math.max(0, view.stampMs - past.agoMs));
-  if (version !== null) return version;
-  const oldestVersion = store.oldestVersionIn('main');
-  const message = `the history does not reach back that far: it begins at version ${oldestVersion}`;
-  throw new KvraftError('COMPACTED', message, { version: oldestVersion });
-}
+import type { Scan } from '../../service/kv-service.ts';
 
 type Client = Pick<RpcExecutionHost, 'canRead'>;
 

@@ -7,6 +7,7 @@ import { RELEASE } from '#dist/base/releases.js';
 import { checkSaved, Client, expire, open, setClock, type Opened } from '../kv.ts';
 import { namespaces, prefixRange } from '#dist/state/namespaces.js';
 import type { Op } from '#dist/api/ops.js';
+import type { HistoryLimits } from '#dist/state/history/history.js';
 import type { KvOptions } from '#dist/state/options.js';
 import type { OpResult } from '#dist/api/replies.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
@@ -23,8 +24,8 @@ export class Redis {
   nowMs = 1;
   user = '';
 
-  constructor(options: Partial<KvOptions> = {}, release = RELEASE) {
-    this.opened = open(options);
+  constructor(options: Partial<KvOptions> = {}, release = RELEASE, limits?: HistoryLimits) {
+    this.opened = open(options, undefined, limits);
     this.opened.machine.upgrade(release, 0);
     setClock(this.opened.machine, EPOCH_MS, 0);
     this.client = new Client(this.opened.machine);
