@@ -50,7 +50,7 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await row('London').waitFor();
   assert.deepEqual(await redis.hmget('hash', 'name', 'city'), ['Zoë\\n', 'London']);
   await page.getByText('History', { exact: true }).click();
-  await seen(page, 'The history does not keep its elements.');
+  await seen(page, 'To read its elements, use kvraft get --at.');
   assert.equal(await button('Restore').count(), 0);
 
   await show('list');

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
+import { CLOCK_TIME_RULE, parseClockTime } from '../../base/input/clock-time.ts';
 import { limits } from '../../base/limits.ts';
 import type { Fence, Moment } from '../../client/index.ts';
 import { durationOption, parseDuration } from '../options.ts';
@@ -66,16 +67,19 @@ export const fenceOption = (): Option =>
 export const staleOption = (): Option =>
   new Option('--stale', "read the connected server's local data, which may be out of date");
 
-/** Parses a version, or a duration that means that long ago. */
+/** Parses a version, a clock time, or a duration that means that long ago. */
 function parseMoment(text: string): Moment {
   if (/^\d+$/.test(text)) return parseVersion(text);
-  return { ago: parseDuration(text) };
+  if (!/[:/]|\d-|^(?:to|yester)day|[ap]m$/i.test(text)) return { ago: parseDuration(text) };
+  const timeMs = parseClockTime(text, Date.now());
+  if (timeMs === null) throw new InvalidArgumentError(CLOCK_TIME_RULE);
+  return new Date(timeMs);
 }
 
 export const atOption = (name = '--at'): Option =>
   new Option(
     `${name} <version or time>`,
-    'use the state at this version, or this long ago, such as 30s, 10m or 1h',
+    'use the state at this version, at a clock time such as 14:05, or this long ago, such as 10m',
   ).argParser(parseMoment);
 
 export const consistency = (stale: true | undefined): { consistency?: 'stale' } =>

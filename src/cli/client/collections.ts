@@ -12,7 +12,7 @@ import {
 import { readParts, type Row, type Source } from '../../base/collections/read.ts';
 import { CollectionWriter } from '../../base/collections/write.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { Client } from '../../client/index.ts';
+import type { Client, Fence } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Sender } from '../../client/sender.ts';
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
@@ -24,16 +24,22 @@ export interface RedisAccess {
   readonly write: Send;
 }
 
-export function redisOf(client: Client, signal: AbortSignal): RedisAccess {
+interface RedisTerms {
+  /** The earlier version that reads see. */
+  readonly at?: number;
+  readonly fence?: Fence;
+}
+
+export function redisOf(client: Client, signal: AbortSignal, { at, fence }: RedisTerms = {}): RedisAccess {
   const sender = new Sender(KvClient.partsOf(client));
   const requestOf = (database: number, commands: Commands) =>
-    ({ database, resp: 2, commands, watched: [] }) as const;
+    ({ database, resp: 2, commands, watched: [], at }) as const;
   const writeWith =
     (sender: Sender): Send =>
     async (database, commands) => {
       const { value } = await sender.write(
         { op: 'redis', request: requestOf(database, commands) },
-        { signal },
+        { signal, ...(fence && { fence }) },
       );
       return answersOf(value as Uint8Array);
     };

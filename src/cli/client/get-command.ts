@@ -1,12 +1,13 @@
 import type { Command } from 'commander';
-import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { redisKeyOf, type CollectionType, type RedisKey } from '../../base/collections/commands.ts';
-import { readPages } from '../../base/collections/read.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
+import type { CollectionType } from '../../base/collections/commands.ts';
+import { readPages, type Source } from '../../base/collections/read.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry, Moment } from '../../client/index.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
-import { redisOf, wrongType } from './collections.ts';
+import { wrongType } from './collections.ts';
 import { entryJson, notFound } from './output.ts';
+import { lossOf, RESTORE_HINT, sourceOf, versionAt } from './past.ts';
 import { lineText } from '../terminal.ts';
 import type { ClientSession } from './session.ts';
 
@@ -29,14 +30,20 @@ export function registerGet(program: Command, session: ClientSession): void {
     .addOption(jsonOption())
     .action((key: string, { at, stale, json }: GetOptions, command: Command) =>
       session.run(command, async (client, signal) => {
-        const moment = at === undefined ? {} : { at };
-        const entry = await client.get(key, { signal, ...consistency(stale), ...moment }).catch(rethrow);
+        const get = (at: Moment | undefined): Promise<Entry | null> =>
+          client.get(key, { signal, ...consistency(stale), ...(at !== undefined && { at }) }).catch(rethrow);
+        let entry = await get(at);
+        let version: number | undefined;
+        if (at !== undefined && entry?.collection !== undefined) {
+          // The elements take several requests, which must all see the same version.
+          version = await versionAt(client, key, at, signal);
+          entry = await get(version);
+        }
         if (entry === null) return notFound(session, key, json);
         if (json) return session.write(`${JSON.stringify(entryJson(entry))}\n`);
         if (entry.collection !== undefined) {
-          if (at !== undefined)
-            throw wrongType(key, entry.collection, 'the history does not keep its elements');
-          return printElements(session, client, entry, entry.collection, signal);
+          if (version === undefined) return printCurrent(session, client, entry, entry.collection, signal);
+          return printPast(session, key, sourceOf(client, entry.keyBytes, entry.collection, signal, version));
         }
         await session.write(entry.value);
         if (session.endsLines) await session.write('\n');
@@ -44,15 +51,8 @@ export function registerGet(program: Command, session: ClientSession): void {
     );
 }
 
-/** Prints one element per line, with tabs between its fields. */
-async function printElements(
-  session: ClientSession,
-  client: Client,
-  { key, keyBytes, version }: Entry,
-  type: CollectionType,
-  signal: AbortSignal,
-): Promise<void> {
-  const source = { ...(redisKeyOf(textOf(keyBytes)) as RedisKey), type, send: redisOf(client, signal).send };
+/** Prints one element per line, with tabs between its fields. Returns the number of requests. */
+async function printElements(session: ClientSession, source: Source): Promise<number> {
   let pages = 0;
   for await (const rows of readPages(source)) {
     pages++;
@@ -60,6 +60,23 @@ async function printElements(
       rows.map((row) => `${row.map((item) => lineText(bytesOf(item))).join('\t')}\n`).join(''),
     );
   }
+  return pages;
+}
+
+async function printPast(session: ClientSession, key: string, source: Source): Promise<void> {
+  const loss = await lossOf(source);
+  if (loss !== null) throw wrongType(key, source.type, `${loss}; ${RESTORE_HINT}`);
+  await printElements(session, source);
+}
+
+async function printCurrent(
+  session: ClientSession,
+  client: Client,
+  { key, keyBytes, version }: Entry,
+  type: CollectionType,
+  signal: AbortSignal,
+): Promise<void> {
+  const pages = await printElements(session, sourceOf(client, keyBytes, type, signal));
   if (pages > 1 && (await client.get(keyBytes, { signal }))?.version !== version)
     console.error(
       `kvraft: ${JSON.stringify(key)} changed while it was being read: elements may be missing or repeated`,

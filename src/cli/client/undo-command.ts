@@ -2,19 +2,21 @@ import { Option, type Command } from 'commander';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment } from '../../client/index.ts';
-import { reportError } from '../errors.ts';
+import { printNotice, reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { lineText } from '../terminal.ts';
 import { atOption, jsonOption, parseLastingTtl } from './arguments.ts';
 import { jsonBytes, writeVersion } from './output.ts';
+import { RESTORE_HINT, versionAt, versionBeforeDeletion } from './past.ts';
 import type { ClientSession } from './session.ts';
 import {
+  nameOf,
   reversalOf,
   revert,
   undoPrefix,
   type PastValue,
-  type PrefixUndo,
   type Reversal,
+  type Undone,
   type UndoRules,
 } from './undo.ts';
 
@@ -26,6 +28,7 @@ interface UndoOptions extends UndoRules {
 }
 
 type Run = UndoOptions & { readonly signal: AbortSignal };
+type PrefixRun = Run & { readonly prefix: string; readonly to: Moment };
 
 export function registerUndo(program: Command, session: ClientSession): void {
   session
@@ -59,18 +62,26 @@ export function registerUndo(program: Command, session: ClientSession): void {
 const lineOf = ({ action, key }: Reversal, { json }: Run): string =>
   `${json ? JSON.stringify({ action, ...jsonBytes('key', key) }) : `${action}\t${lineText(key)}`}\n`;
 
-/** Returns null if the key did not exist, and undefined if the history has no change to revert. */
-async function pastValueOf(
+const UNAVAILABLE_HINT = `choose a later version from kvraft history, or ${RESTORE_HINT}`;
+
+const lossText = (key: Uint8Array, reason: string): string =>
+  `cannot revert the Redis collection ${nameOf(key)}: ${reason}`;
+
+/** The version to revert a key to, and its value then. Returns null if the history has no change to revert. */
+async function targetOf(
   client: Client,
   key: string,
   { to, signal }: Run,
-): Promise<PastValue | null | undefined> {
+): Promise<{ readonly at: number; readonly before: PastValue | null } | null> {
   if (to !== undefined) {
-    const value = await client.get(key, { signal, at: to });
-    return value && { value, ttlMs: value.pastTtl ?? null };
+    const at = typeof to === 'number' ? to : await versionAt(client, key, to, signal);
+    const value = await client.get(key, { signal, at });
+    return { at, before: value && { value, ttlMs: value.pastTtl ?? null } };
   }
   const [change] = await client.history(key, { signal, limit: 1 });
-  return change?.previous && { value: change.previous, ttlMs: change.previousTtl ?? null };
+  if (change === undefined) return null;
+  const { version, previous, previousTtl = null } = change;
+  return { at: version - 1, before: previous && { value: previous, ttlMs: previousTtl } };
 }
 
 async function runOnKey(
@@ -87,9 +98,12 @@ async function runOnKey(
   };
   const name = JSON.stringify(key);
   const now = await client.get(key, { signal });
-  const before = await pastValueOf(client, key, run);
-  if (before === undefined) return refuse('COMPACTED', `the history contains no change to ${name}`);
-  const reversal = reversalOf(Buffer.from(key), before, now, run);
+  const target = await targetOf(client, key, run);
+  if (target === null) return refuse('COMPACTED', `the history contains no change to ${name}`);
+  const undo = { ...run, at: target.at };
+  const reversal = await reversalOf(client, { key: Buffer.from(key), before: target.before, now }, undo);
+  if (reversal.action === 'unavailable')
+    return refuse('WRONG_TYPE', `${lossText(reversal.key, reversal.reason)}; ${UNAVAILABLE_HINT}`);
   if (run.dryRun) return session.write(lineOf(reversal, run));
   if (reversal.action === 'keep')
     return refuse('EXISTS', `${name} exists, so --keep-newer has left it as it is`);
@@ -98,17 +112,36 @@ async function runOnKey(
       'NOT_FOUND',
       `the earlier value of ${name} has expired; to bring it back, add --expired-ttl`,
     );
-  const written = await revert(client, reversal, signal);
-  if (written === null) return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
-  return writeVersion(session, written, json);
+  const written = await revert(client, reversal, undo);
+  if (reversal.action === 'delete') return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
+  // Redis commands report no version.
+  const entry = written ?? (await client.get(key, { signal }));
+  if (entry === null)
+    return refuse('NOT_FOUND', `${name} was brought back, but has already expired or been deleted again`);
+  return writeVersion(session, { version: entry.version }, json);
 }
 
-async function runOnPrefix(session: ClientSession, client: Client, run: Run & PrefixUndo): Promise<void> {
-  const { prefix, dryRun, json, signal } = run;
-  const { counts, version } = await undoPrefix(client, run, (reversal) =>
-    dryRun ? session.write(lineOf(reversal, run)) : revert(client, reversal, signal),
-  );
-  const { restore: restored, delete: deleted, keep: kept, expired } = counts;
+async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRun): Promise<void> {
+  const { prefix, to, dryRun, signal } = run;
+  const undo = { ...run, at: await versionBeforeDeletion(client, prefix, to, signal) };
+  if (typeof to === 'number' && undo.at !== to)
+    printNotice(
+      `version ${to} is in the middle of a request that deleted keys; using version ${undo.at}, before it`,
+      run,
+    );
+  const undone = await undoPrefix(client, undo, (reversal) => {
+    if (reversal.action === 'unavailable') printNotice(lossText(reversal.key, reversal.reason), run);
+    return dryRun ? session.write(lineOf(reversal, run)) : revert(client, reversal, undo);
+  });
+  await printSummary(session, undone, run);
+  const count = undone.counts.unavailable;
+  if (count > 0)
+    throw new KvraftError('WRONG_TYPE', `${count} of the keys cannot be reverted: ${UNAVAILABLE_HINT}`);
+}
+
+function printSummary(session: ClientSession, { counts, version }: Undone, run: PrefixRun): Promise<void> {
+  const { prefix, dryRun, json } = run;
+  const { restore: restored, delete: deleted, keep: kept, expired, unavailable } = counts;
   if (expired > 0)
     console.error(
       `skipped ${expired} of the keys, whose earlier values have expired; --expired-ttl includes them`,
@@ -121,11 +154,12 @@ async function runOnPrefix(session: ClientSession, client: Client, run: Run & Pr
     console.error(
       `no key with this prefix has changed; for Redis keys in database 0, use the prefix ${lineText(Buffer.from(databasePrefix(0) + prefix))}`,
     );
-  if (json) return session.write(`${JSON.stringify({ restored, deleted, kept, expired, version })}\n`);
+  if (json)
+    return session.write(`${JSON.stringify({ restored, deleted, kept, expired, unavailable, version })}\n`);
   const summary = `${deleted} deleted${kept > 0 ? `, ${kept} kept` : ''}`;
   return session.write(
     dryRun
       ? `${restored} would be brought back, ${summary}; nothing was changed\n`
-      : `OK ${restored} brought back, ${summary}; before that was version ${version}\n`,
+      : `${unavailable > 0 ? '' : 'OK '}${restored} brought back, ${summary}; before that was version ${version}\n`,
   );
 }

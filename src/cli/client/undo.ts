@@ -1,10 +1,12 @@
 /** Reverts keys to their state in the history, with ordinary conditional writes. */
-import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import type { Send } from '../../base/collections/commands.ts';
+import type { Source } from '../../base/collections/read.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { isHidden } from '../../base/own-keys.ts';
-import type { Client, Entry, KeyEntry, Moment, Range, StoredValue } from '../../client/index.ts';
+import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { wrongType } from './collections.ts';
+import { copyCollection, redisOf } from './collections.ts';
+import { lossOf, sourceOf } from './past.ts';
 
 /** The maximum number of writes in flight. */
 const WRITES_MAX = 100;
@@ -20,9 +22,16 @@ export interface UndoRules {
   readonly expiredTtl?: number;
 }
 
+export interface Undo extends UndoRules {
+  /** The version to revert to. */
+  readonly at: number;
+  readonly signal: AbortSignal;
+}
+
 /** What to do with one key. */
 export type Reversal = { readonly key: Uint8Array; readonly now: KeyEntry | null } & (
   | { readonly action: 'restore'; readonly before: StoredValue; readonly ttlMs: number }
+  | { readonly action: 'unavailable'; readonly reason: string }
   | { readonly action: 'delete' | 'keep' | 'expired' }
 );
 
@@ -33,48 +42,45 @@ export interface PastValue {
   readonly ttlMs: number | null;
 }
 
-/** Throws `WRONG_TYPE` if the key cannot be reverted. */
-export function reversalOf(
-  key: Uint8Array,
-  before: PastValue | null,
-  now: KeyEntry | null,
-  rules: UndoRules,
-): Reversal {
-  if (now !== null && rules.keepNewer) return { key, now, action: 'keep' };
+export interface Change {
+  readonly key: Uint8Array;
+  readonly before: PastValue | null;
+  readonly now: KeyEntry | null;
+}
+
+export async function reversalOf(
+  client: Client,
+  { key, before, now }: Change,
+  undo: Undo,
+): Promise<Reversal> {
+  if (now !== null && undo.keepNewer) return { key, now, action: 'keep' };
   const leftMs = before?.ttlMs ?? Infinity;
-  const ttlMs = leftMs > PASSED_TTL_MS ? Math.ceil(leftMs) : rules.expiredTtl;
+  const ttlMs = leftMs > PASSED_TTL_MS ? Math.ceil(leftMs) : undo.expiredTtl;
   if (ttlMs === undefined) return { key, now, action: 'expired' };
-  checkRevertible(Buffer.from(key).toString(), before?.value ?? null, now);
+  // A cluster that keeps no elements could not bring back a collection that the undo removes.
+  const type = before?.value.collection ?? now?.collection;
+  const reason = type === undefined ? null : await lossOf(sourceOf(client, key, type, undo.signal, undo.at));
+  if (reason !== null) return { key, now, action: 'unavailable', reason };
   return before === null
     ? { key, now, action: 'delete' }
     : { key, now, action: 'restore', before: before.value, ttlMs };
 }
 
-/** The history has no elements, so an undo can neither bring a collection back nor be undone after removing one. */
-function checkRevertible(key: string, before: StoredValue | null, now: KeyEntry | null): void {
-  if (before?.collection !== undefined) {
-    const message = `${JSON.stringify(key)} was a Redis ${before.collection}, and the history does not keep its elements: nothing was changed; use kvraft restore --prefix`;
-    throw new KvraftError('WRONG_TYPE', message);
-  }
-  if (now?.collection !== undefined)
-    throw wrongType(
-      key,
-      now.collection,
-      'its elements could not be brought back, so nothing was changed; delete it first',
-    );
-}
-
-/** Fails if the key has changed since it was read. Resolves with the new version if a value was written. */
+/** Fails if the key has changed since it was read. Resolves with the new version if a value other than a collection was written. */
 export async function revert(
   client: Client,
   reversal: Reversal,
-  signal: AbortSignal,
+  { at, signal }: Undo,
 ): Promise<{ readonly version: number } | null> {
   const { key, now } = reversal;
   if (reversal.action === 'delete' && now !== null)
     await client.delete(key, { signal, ifVersion: now.version });
   if (reversal.action !== 'restore') return null;
   const { before, ttlMs } = reversal;
+  if (before.collection !== undefined) {
+    await revertCollection(client, sourceOf(client, key, before.collection, signal, at), reversal, signal);
+    return null;
+  }
   const condition = now === null ? ({ ifAbsent: true } as const) : { ifVersion: now.version };
   const expiry = ttlMs === Infinity ? {} : { ttl: ttlMs };
   return KvClient.bringingBack(client).put(key, before.value, {
@@ -85,10 +91,32 @@ export async function revert(
   });
 }
 
-export interface PrefixUndo extends UndoRules {
+async function revertCollection(
+  client: Client,
+  source: Source,
+  { key, now, ttlMs }: Extract<Reversal, { action: 'restore' }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const endMs = performance.now() + ttlMs;
+  const plain = redisOf(client, signal);
+  // A fence holds while its key has this version, whether or not the key is a lock.
+  const fenced = now === null ? plain : redisOf(client, signal, { fence: { lock: key, token: now.version } });
+  const write: Send = (database, commands) =>
+    (commands.some(([name]) => name === 'RENAME') ? fenced : plain).write(database, commands);
+  const leftMs = (): number | null => (ttlMs === Infinity ? null : endMs - performance.now());
+  try {
+    if (await copyCollection(source, { ...source, write, replaces: now !== null, ttlMs: leftMs })) return;
+  } catch (error) {
+    if (!(error instanceof KvraftError && error.code === 'FENCED')) throw error;
+  }
+  const message = `another client changed ${nameOf(key)} during the undo`;
+  throw new KvraftError(now === null ? 'EXISTS' : 'VERSION_MISMATCH', message);
+}
+
+export const nameOf = (key: Uint8Array): string => JSON.stringify(Buffer.from(key).toString());
+
+export interface PrefixUndo extends Undo {
   readonly prefix: string;
-  readonly to: Moment;
-  readonly signal: AbortSignal;
 }
 
 export interface Undone {
@@ -106,43 +134,35 @@ export async function undoPrefix(
   undo: PrefixUndo,
   perform: (reversal: Reversal) => Promise<unknown>,
 ): Promise<Undone> {
-  const { prefix, signal } = undo;
-  // A duration would name a later version with each request. Only a duration can name the empty store, version 0.
-  const at = (await client.range({ prefix, at: undo.to, limit: 1, signal }).version) || undo.to;
-  if (prefix.startsWith(REDIS_PREFIX) || REDIS_PREFIX.startsWith(prefix)) {
-    const range = { prefix: prefix.length > REDIS_PREFIX.length ? prefix : REDIS_PREFIX, signal };
-    for await (const { key, before, now } of changes(client.range({ ...range, at }), client.range(range)))
-      reversalOf(key.keyBytes, before, now, undo);
-  }
+  const { prefix, at, signal } = undo;
   const present = client.range({ prefix, signal });
   const version = await present.version;
-  const counts = { restore: 0, delete: 0, keep: 0, expired: 0 };
+  const counts = { restore: 0, delete: 0, keep: 0, expired: 0, unavailable: 0 };
   const conflicts: string[] = [];
-  const handle = async ({ key, before, now }: Change): Promise<void> => {
+  const handle = async (change: Change): Promise<void> => {
     try {
-      const reversal = reversalOf(key.keyBytes, before, now, undo);
+      const reversal = await reversalOf(client, change, undo);
       await perform(reversal);
       counts[reversal.action]++;
     } catch (error) {
       if (!isConflict(error)) throw error;
-      conflicts.push(JSON.stringify(key.key));
+      conflicts.push(nameOf(change.key));
     }
   };
   const batch: Change[] = [];
-  const flush = (): Promise<unknown> => Promise.all(batch.splice(0).map(handle));
+  const flush = async (): Promise<void> => {
+    // A failure waits for the other keys, so that no collection is left half copied.
+    for (const result of await Promise.allSettled(batch.splice(0).map(handle)))
+      if (result.status === 'rejected') throw result.reason;
+  };
   for await (const change of changes(client.range({ prefix, at, signal }), present))
-    if (!isHidden(change.key.key, prefix) && batch.push(change) === WRITES_MAX) await flush();
+    if (!isHidden(Buffer.from(change.key).toString(), prefix) && batch.push(change) === WRITES_MAX)
+      await flush();
   await flush();
   if (conflicts.length === 0) return { counts, version };
   const names = `${conflicts.slice(0, NAMED_MAX).join(', ')}${conflicts.length > NAMED_MAX ? ', …' : ''}`;
   const message = `another client changed ${conflicts.length} of the keys during the undo, so these were not reverted: ${names}`;
   throw new KvraftError('VERSION_MISMATCH', message);
-}
-
-interface Change {
-  readonly key: KeyEntry;
-  readonly before: PastValue | null;
-  readonly now: KeyEntry | null;
 }
 
 /** Yields the keys that differ between two ranges. */
@@ -158,11 +178,11 @@ async function* changes(past: Range, present: Range): AsyncGenerator<Change, voi
         return value.pastTtl === undefined ? null : value.pastTtl - (performance.now() - openedMs);
       },
     };
-    yield { key: (value ?? now) as Entry, before, now };
+    yield { key: ((value ?? now) as Entry).keyBytes, before, now };
   }
 }
 
-/** The types have been checked before the first write, so a wrong one is a concurrent change too. */
+/** `WRONG_TYPE` means that a collection was edited while it was being copied. */
 const isConflict = (error: unknown): boolean =>
   error instanceof KvraftError &&
   ['VERSION_MISMATCH', 'EXISTS', 'NOT_FOUND', 'WRONG_TYPE'].includes(error.code);

@@ -184,7 +184,14 @@ test('undo lists what it would change, and can leave newer keys alone', async ()
   );
   assert.equal((await run('undo', 'dry/new', '--keep-newer')).code, 1);
   const { stdout } = await run('undo', ...args, '--keep-newer', '--json');
-  assert.deepEqual(JSON.parse(stdout), { restored: 1, deleted: 0, kept: 2, expired: 0, version });
+  assert.deepEqual(JSON.parse(stdout), {
+    restored: 1,
+    deleted: 0,
+    kept: 2,
+    expired: 0,
+    unavailable: 0,
+    version,
+  });
   assert.equal((await run('range', 'dry/')).stdout, 'dry/changed\t2\ndry/lost\\n\t1\ndry/new\t1\n');
   assert.match(
     (await run('undo', '--prefix', 'bull:', '--to', String(version))).stderr,

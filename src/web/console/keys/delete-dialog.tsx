@@ -63,7 +63,7 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
         <p>
           {count === 0
             ? 'There are no keys to delete.'
-            : `${counted(count, 'key')} will be deleted. You can restore them with kvraft undo --prefix while they are in the history (one hour by default). Redis collections cannot be restored.`}
+            : `${counted(count, 'key')} will be deleted. You can restore them with kvraft undo --prefix while they are in the history (one hour by default).`}
         </p>
       )}
       {count !== null && count > UNCONFIRMED_MAX && (

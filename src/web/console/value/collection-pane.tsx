@@ -191,7 +191,7 @@ export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
         {action === 'Remove' ? (
           <>
             <p class="element mono">{shownText(row[0] ?? '')}</p>
-            <p class="quiet">The history does not keep elements, so this cannot be undone.</p>
+            <p class="quiet">In a large collection, this cannot be undone.</p>
           </>
         ) : (
           labels.map((label, at) => {

@@ -105,7 +105,7 @@ function RevisionRow({
         )}
       </div>
       {collection !== undefined && !isNow && (
-        <p class="quiet">A Redis {collection}. The history does not keep its elements.</p>
+        <p class="quiet">A Redis {collection}. To read its elements, use kvraft get --at.</p>
       )}
       {bytes !== null && collection === undefined && !isNow && (
         <pre class="value-text">

@@ -225,7 +225,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
           <p class="quiet">
             {isValue
               ? 'You can restore the key while it is in the history.'
-              : 'The history does not keep elements, so this cannot be undone.'}
+              : 'You can restore the key with kvraft undo while it is in the history.'}
           </p>
         </Dialog>
       )}
