@@ -68,9 +68,10 @@ export const staleOption = (): Option =>
   new Option('--stale', "read the connected server's local data, which may be out of date");
 
 /** Parses a version, a clock time, or a duration that means that long ago. */
-function parseMoment(text: string): Moment {
+export function parseMoment(text: string): Moment {
   if (/^\d+$/.test(text)) return parseVersion(text);
-  if (!/[:/]|\d-|^(?:to|yester)day|[ap]m$/i.test(text)) return { ago: parseDuration(text) };
+  if (!/[:/]|\d-|^(?:to|yester)day|[ap]m$/i.test(text))
+    return { ago: parseDuration(text.replace(/\s+ago$/i, '')) };
   const timeMs = parseClockTime(text, Date.now());
   if (timeMs === null) throw new InvalidArgumentError(CLOCK_TIME_RULE);
   return new Date(timeMs);

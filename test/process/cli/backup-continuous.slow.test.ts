@@ -206,8 +206,7 @@ test(
       [/PUT.*log/, 'deny'],
       [/PUT.*log/, 'reset'],
     );
-    const backup = startBackup(cluster, location, '--recipient', await identityToRecipient(identity));
-    t.after(() => t.diagnostic(backup.stderr));
+    startBackup(cluster, location, '--recipient', await identityToRecipient(identity));
     const queue = queueAt(t, ports[0]!);
     const addedAtMs: number[] = [];
     const load = (async () => {

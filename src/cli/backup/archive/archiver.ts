@@ -83,8 +83,11 @@ export class Archiver {
           if (this.#warnedMs.delete(failure)) inform('the log is being backed up again');
           if (!isCaughtUp) continue;
         } catch (error) {
+          // A storage that can be listed but refuses a write may only be full.
           const isRefused =
-            hasCode(error, 'PERMISSION_DENIED') || (error instanceof StorageError && !error.retryable);
+            error instanceof StorageError
+              ? !error.retryable && this.#current === null
+              : hasCode(error, 'PERMISSION_DENIED');
           if (isFirst && isRefused) throw error;
           this.#warn(failure, error);
         }

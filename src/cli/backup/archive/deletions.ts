@@ -153,8 +153,9 @@ function userOf({ access }: KvStateMachine, { op, batch }: Transaction): string 
 /** Clients send a script with EVAL once and then with EVALSHA, which is the same command here. */
 function commandOf(op: Op): string {
   if (op.op !== 'redis') return op.op;
-  const name = op.request?.watched === undefined ? (op.request?.commands[0]?.[0] ?? '') : 'multi';
-  return name.toUpperCase().replace('EVALSHA', 'EVAL');
+  const names =
+    op.request?.commands.map(([name = '']) => name.toUpperCase().replace('EVALSHA', 'EVAL')) ?? [];
+  return names.find((name) => names.length === 1 || name.startsWith('FLUSH')) ?? 'MULTI';
 }
 
 /** The SHA-1 of the script that an operation runs, or empty. */

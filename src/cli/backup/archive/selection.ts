@@ -1,9 +1,7 @@
 /** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
-import { InvalidArgumentError, Option } from 'commander';
+import { Option } from 'commander';
 import { KvraftError } from '../../../base/errors.ts';
-import { CLOCK_TIME_RULE, parseClockTime } from '../../../base/input/clock-time.ts';
-import { parseDuration } from '../../../base/input/parse-duration.ts';
-import { parseVersion } from '../../client/arguments.ts';
+import { parseMoment } from '../../client/arguments.ts';
 import {
   missingAfter,
   periodsOf,
@@ -35,13 +33,12 @@ export interface Plan {
 }
 
 function parsePoint(text: string): Point {
-  if (/^\d+$/.test(text)) return { by: 'version', value: parseVersion(text) };
-  const agoMs = parseDuration(text.replace(/\s+ago$/i, ''));
-  const value = agoMs === null ? parseClockTime(text, Date.now()) : Math.max(0, Date.now() - agoMs);
-  if (value !== null) return { by: 'timeMs', value };
-  throw new InvalidArgumentError(
-    `expected a version, a duration such as 10m, or a clock time; ${CLOCK_TIME_RULE}`,
-  );
+  const moment = parseMoment(text);
+  if (typeof moment === 'number') return { by: 'version', value: moment };
+  return {
+    by: 'timeMs',
+    value: moment instanceof Date ? moment.getTime() : Math.max(0, Date.now() - moment.ago),
+  };
 }
 
 export const pointOption = (name: string, description: string): Option =>
@@ -80,7 +77,11 @@ export const planFor = (period: Period, to: Point): Plan => ({
 export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.index });
 
 /** `prefix` is that of the storage. */
-export function select(all: readonly Timeline[], { to, fromCluster = '' }: PointSelection, prefix: string): Plan {
+export function select(
+  all: readonly Timeline[],
+  { to, fromCluster = '' }: PointSelection,
+  prefix: string,
+): Plan {
   const timelines = all.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
   if (timelines.length === 0) {
     const which = fromCluster === '' ? '' : ` of cluster ${fromCluster}`;
