@@ -8,6 +8,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { commandIn } from '../../support/command.ts';
+import { restorable } from '../../support/continuous-backup.ts';
 import { blocksOf, readDocument } from '../../support/printed-session.ts';
 import { executableOf, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
@@ -39,6 +41,25 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       await db.delete('users/ada');
       await runBlock();
       assert.equal((await db.get('users/new'))?.string(), 'newer');
+    },
+  },
+  'A database was flushed': {
+    async play({ cluster, runBlock }) {
+      const stored = await backUpContinuously(cluster);
+      const jobs = () => run(cluster, 'kvraft redis LRANGE bull:mail:wait 0 -1');
+      await run(cluster, 'kvraft redis RPUSH bull:mail:wait old');
+      const examples = { ...IN_DIRECTORY, 4711: String((await cluster.servers.converged()).version) };
+      await run(cluster, 'kvraft redis FLUSHALL');
+      await runBlock(examples);
+      assert.match(await jobs(), /old/);
+      await run(cluster, 'kvraft redis FLUSHALL');
+      await stored();
+      assert.match(await runBlock(examples), new RegExp(` ${examples[4711]} +ada +FLUSHALL`));
+      assert.match(await jobs(), /old/);
+      await run(cluster, 'kvraft redis LSET bull:mail:wait 0 new');
+      await runBlock(examples);
+      assert.match(await jobs(), /new/);
+      assert.match(await run(cluster, 'kvraft get redis/9/bull:mail:wait'), /old/);
     },
   },
   'A server is lost': {
@@ -83,15 +104,33 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   },
   'All servers are lost': {
     async play({ cluster, runBlock }) {
-      await run(cluster, 'kvraft backup monday.kvb');
+      const stored = await backUpContinuously(cluster);
       await cluster.servers.kill('SIGKILL', 0, 1, 2);
       cluster.wipe('server-0', 'server-1', 'server-2');
       await runBlock();
       await cluster.servers.leader();
-      await runBlock();
+      await runBlock(IN_DIRECTORY);
+      await stored();
     },
   },
 };
+
+const IN_DIRECTORY = { 's3://bucket/kvraft/': 'archive' };
+
+/** Starts a backup as a user with only the backup permission. Returns a function that waits until it has caught up. */
+async function backUpContinuously(cluster: SecureCluster): Promise<() => Promise<unknown>> {
+  const { servers } = cluster;
+  const env = { KVRAFT_USER: 'backup', KVRAFT_PASSWORD: 'the password for backups' };
+  await run(cluster, 'kvraft role set backup --backup');
+  await using db = await cluster.connect(0);
+  await db.access.setUser(env.KVRAFT_USER, { roles: ['backup'], password: env.KVRAFT_PASSWORD });
+  const location = join(servers.folder, 'archive');
+  mkdirSync(location);
+  servers.adopt(commandIn({ cwd: servers.folder, env }, 'backup', '--continuous', location));
+  const stored = async () => restorable(location, (await servers.converged()).version);
+  await stored();
+  return stored;
+}
 
 /** The commands of these sections need a service manager. packaging/kubernetes.slow.test.ts recovers a pod. */
 const NOT_RUN = ['With systemd', 'In Kubernetes'];
