@@ -141,7 +141,6 @@ groups:
           description: >-
             Check the log of the job that runs `kvraft backup` for the reason, then run the command manually.
 
-      # Remove this rule if you have stopped using `kvraft backup --continuous`.
       - alert: KvraftBackupLagging
         expr: min(kvraft_backup_lag_seconds{job="kvraft"} > 0) > 120
         for: 1m
@@ -150,6 +149,7 @@ groups:
           summary: The continuous backup is {{ $value | humanizeDuration }} behind
           description: >-
             Newer writes cannot be restored. Check that `kvraft backup --continuous` is running, and read its log.
+            If it has been retired, run `kvraft backup --discontinue`.
 
       - alert: KvraftQuotaNearlyUsed
         expr: >-

@@ -136,7 +136,7 @@ function formatBackupLag(rows: readonly StatusRow[]): string[] {
   const lagMs = (leader?.up ? leader.backupLagMs : null) ?? 0;
   if (lagMs <= BACKUP_LAG_MS_MAX) return [];
   return [
-    `warning: the continuous backup is ${ageText(lagMs)} behind: check the log of kvraft backup --continuous`,
+    `warning: the continuous backup is ${ageText(lagMs)} behind: check the log of kvraft backup --continuous, or run kvraft backup --discontinue if it has been retired`,
   ];
 }
 

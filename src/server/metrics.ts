@@ -183,7 +183,7 @@ function addBackup(to: PrometheusText, { machine, replica }: MeasuredParts): voi
   );
   to.gauge(
     'kvraft_backup_lag_seconds',
-    'Time since the last moment that the continuous backup can restore, or 0 if there has been none.',
+    'Time since the continuous backup last had all writes, or 0 if there is none.',
     (backupLagMs(machine, replica.logTimeMs) ?? 0) / MS_PER_S,
   );
 }

@@ -100,14 +100,14 @@ export interface ServerStatus {
   readonly tls?: TlsStatus;
 }
 
-/** The time since the last moment that the continuous backup has confirmed as restorable, or null if there has been none. */
+/** The time since the last moment that the continuous backup has confirmed as restorable, or else since its start. Null without one. */
 export const backupLagMs = (
   { archived, epochMs }: Pick<KvStateMachine, 'archived' | 'epochMs'>,
   logTimeMs: number,
 ): number | null =>
-  archived === null || archived.timeMs === 0
+  archived === null
     ? null
-    : Math.max(0, logTimeMs + (epochMs ?? 0) - archived.timeMs);
+    : Math.max(0, logTimeMs + (epochMs ?? 0) - (archived.timeMs || archived.startedMs));
 
 /** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
 export type StatusRow<Status = ServerStatus> =

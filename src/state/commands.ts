@@ -47,7 +47,7 @@ type RestoreStep =
   | { readonly command: 'restore-drop' };
 
 export interface ArchiveProgress {
-  /** The last log entry that is stored. */
+  /** The last log entry that is stored, or 0 if the backup has been discontinued. */
   readonly index: number;
   /** The wall-clock time up to which every write can be restored, or 0 if there is no complete snapshot yet. */
   readonly timeMs: number;

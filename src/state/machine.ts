@@ -3,12 +3,12 @@ import { supports, type Feature } from '../base/releases.ts';
 import type { AccessView } from './access/access.ts';
 import type { ClockReading, Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
+import type { Archived } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
 import {
   decodeCommand,
   encodeCommand,
   describeCommand,
-  type ArchiveProgress,
   type Command,
   type ManagingCommand,
 } from './commands.ts';
@@ -165,7 +165,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   /** The progress of the continuous backup, or null if there has been none. */
-  get archived(): ArchiveProgress | null {
+  get archived(): Archived | null {
     return this.#parts.restore.archived;
   }
 

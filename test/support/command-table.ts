@@ -61,6 +61,7 @@ export const invocations: readonly Invocation[] = [
   client('load', '-', { input: '{"key":"loaded/1","value":"v"}\n' }),
   client('backup', '{volume}/backup', since2),
   client('backup', '--continuous {volume}', { since: 4, until: /stored the snapshot/ }),
+  client('backup', '--discontinue', { since: 4 }),
   client('delete', 'k'),
   client('delete', '--prefix redis/'),
   client('restore', '- --prefix redis/', { input: '{backup}' }),

@@ -38,6 +38,7 @@ const LOOKAHEAD_BYTES_MAX = 16 * 1024 * 1024;
 
 interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly continuous?: true;
+  readonly discontinue?: true;
   readonly deletions?: true;
   readonly list?: true;
   readonly verify?: true;
@@ -59,7 +60,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
     )
     .summary('back up the cluster')
     .description('write a consistent backup of the whole cluster, once, on a schedule or continuously')
-    .argument('<file>', 'file, directory or s3://bucket/path, or - for standard output')
+    .argument('[file]', 'file, directory or s3://bucket/path, or - for standard output')
     .addOption(
       new Option('--continuous', 'keep running and store every write, for kvraft restore --to').conflicts([
         'list',
@@ -83,6 +84,12 @@ export function registerBackup(program: Command, session: ClientSession): void {
         '--list',
         'list the backups and restorable periods in a directory or under s3://bucket/path',
       ).conflicts(['verify', 'every']),
+    )
+    .addOption(
+      new Option(
+        '--discontinue',
+        'stop reporting the lag of a continuous backup that has been retired',
+      ).conflicts(['continuous', 'list', 'verify', 'deletions', 'every']),
     )
     .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')
     .addOption(
@@ -109,7 +116,10 @@ export function registerBackup(program: Command, session: ClientSession): void {
       '\nUse kvraft restore to restore a backup, or kvraft export to write a text file\nthat other programs can read.' +
         '\n\nS3 is configured with the usual variables, such as AWS_ACCESS_KEY_ID,\nAWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION and AWS_ENDPOINT_URL.',
     )
-    .action(async (file: string, options: BackupOptions, command: Command) => {
+    .action(async (file: string | undefined, options: BackupOptions, command: Command) => {
+      if (options.discontinue) return session.run(command, discontinue);
+      if (file === undefined)
+        throw new KvraftError('INVALID_ARGUMENT', 'specify the file, directory or s3://bucket/path');
       checkOptions(file, options);
       if (options.verify) return verify(file, options);
       if (options.list) return list(file, options);
@@ -196,7 +206,8 @@ async function serve(directory: string, everyMs: number, run: Run): Promise<void
 
 async function archive(directory: string, { client, command, signal, options, encrypt }: Run): Promise<void> {
   const { Archiver } = await import('./archive/archiver.ts');
-  const { ClusterFeed } = await import('./archive/cluster-feed.ts');
+  const { ClusterFeed, requireContinuousBackups } = await import('./archive/cluster-feed.ts');
+  requireContinuousBackups(client);
   const storage = await openStorage(directory, signal);
   const reconnect = await reconnecting(client, command, signal);
   const archiver = new Archiver({
@@ -209,6 +220,12 @@ async function archive(directory: string, { client, command, signal, options, en
   });
   await archiver.run();
 }
+
+const discontinue: ClientAction = async (client, signal) => {
+  const { requireContinuousBackups } = await import('./archive/cluster-feed.ts');
+  requireContinuousBackups(client);
+  await ask(client, signal, { type: 'backup-progress', index: 0, timeMs: 0 }, parseReply.done);
+};
 
 async function take(target: BackupTarget, run: Run, progress: Progress): Promise<TakenBackup> {
   const { client, command, signal, options } = run;

@@ -108,15 +108,15 @@ export async function listDeletions(directory: string, options: InspectOptions):
   });
   if (options.json) {
     const deletions = found.map(({ timeMs, version, user, command, prefix, isRange, keys, elements }) => ({
-      ...{ time: timeText(timeMs), versionBefore: version, user: user || null, command },
+      ...{ timeBefore: timeText(timeMs - 1), versionBefore: version, user: user || null, command },
       ...{ prefix: decodeUtf8(prefix), keys: isRange ? null : keys, elements },
     }));
     return console.log(JSON.stringify({ deletions }));
   }
   printTable(
-    ['TIME', 'VERSION BEFORE', 'USER', 'COMMAND', 'DELETED', 'PREFIX'],
+    ['TIME BEFORE', 'VERSION BEFORE', 'USER', 'COMMAND', 'DELETED', 'PREFIX'],
     found.map((each) => [
-      timeText(each.timeMs),
+      timeText(each.timeMs - 1),
       String(each.version),
       each.user || '-',
       each.command,

@@ -114,6 +114,8 @@ export function registerRestore(program: Command, session: ClientSession): void 
               console.error(`${options.dryRun ? 'reading' : 'restoring'} ${source.name}`);
             // Verify the whole file first, so that nothing is restored from a damaged backup.
             const backup = await verifyBackup(source);
+            if (source.isSelected && options.to === undefined && backup.totals.keys === 0)
+              throw withoutKeys(backup);
             const report = await restore({ client, signal, source, backup, progress, warn }, options);
             progress.end();
             if (options.json) await session.write(`${reportJson(backup, report, options.dryRun === true)}\n`);
@@ -129,6 +131,13 @@ export function registerRestore(program: Command, session: ClientSession): void 
       return session.run(command, action, { isLoginOptional: true });
     });
 }
+
+/** Restoring an empty state would only discard the history, from which a flush can still be undone. */
+const withoutKeys = ({ name }: VerifiedBackup): KvraftError =>
+  new KvraftError(
+    'NOT_FOUND',
+    `${name} has no keys: select an earlier state with --to or --from-cluster; kvraft backup --list and --deletions help to find it`,
+  );
 
 function checkOptions(file: string | undefined, { prefix, into, existing, discard }: RestoreOptions): void {
   const refuse = (fault: string): never => {
@@ -353,8 +362,8 @@ async function discard(client: Client, signal: AbortSignal): Promise<void> {
 }
 
 /** A version above all that the backup's cluster can have assigned until now. */
-const versionFloorOf = ({ version, takenAt }: BackupHead): number =>
-  versionAfter(version, Date.parse(takenAt), Date.now());
+const versionFloorOf = ({ version, highestVersion = version, takenAt }: BackupHead): number =>
+  versionAfter(highestVersion, Date.parse(takenAt), Date.now());
 
 /**
  * Returns warnings about access control that the restored keys lose in this cluster, based on its current

@@ -73,9 +73,9 @@ export async function withSource<T>(
     const newest = isPointInTime ? undefined : await newestIn(storage);
     if (newest !== undefined && newest.takenAtMs > archive.endMs)
       return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
-    if (archive.endMs === -Infinity && !isPointInTime) throw withoutBackup(storage);
+    if (archive.highestVersion === 0 && !isPointInTime) throw withoutBackup(storage);
     await using state = await archive.replay(options);
-    return await useStream(state.name, () => state.backup(), true);
+    return await useStream(state.name, () => state.backup(archive.highestVersion), true);
   };
   const useStored = async (path: string, label?: string): Promise<T> => {
     const { storage, name } = await openLocation(path, signal);

@@ -55,6 +55,8 @@ export interface BackupHead {
   readonly logTimeMs: number;
   /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
   readonly wallTimeMs?: number | undefined;
+  /** For a state of a continuous backup: the highest version of any state in it, which a restore must not assign again. */
+  readonly highestVersion?: number;
   /** The kvraft version that wrote the backup. */
   readonly program: string;
 }

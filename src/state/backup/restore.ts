@@ -72,6 +72,12 @@ interface RestoreState {
   readonly collection?: number | undefined;
 }
 
+/** The recorded progress of a continuous backup. */
+export interface Archived extends ArchiveProgress {
+  /** The wall-clock time of its first report. */
+  readonly startedMs: number;
+}
+
 /** The parts of the state machine that a restore changes. */
 interface RestoredParts {
   readonly storage: StateStorage;
@@ -99,7 +105,7 @@ export class Restore {
   readonly #parts: RestoredParts;
   readonly #metadata: MetadataEntry<RestoreState>;
   readonly #lastBackup: MetadataEntry<{ readonly takenAtMs: number }>;
-  readonly #archived: MetadataEntry<ArchiveProgress>;
+  readonly #archived: MetadataEntry<Archived | null>;
 
   constructor(parts: RestoredParts) {
     this.#parts = parts;
@@ -108,7 +114,7 @@ export class Restore {
     this.#archived = new MetadataEntry(parts.storage, parts.hash, 'archived');
   }
 
-  get archived(): ArchiveProgress | null {
+  get archived(): Archived | null {
     return this.#archived.value;
   }
 
@@ -135,13 +141,12 @@ export class Restore {
     switch (command.command) {
       case 'note-backup':
         // Concurrent backups may finish in any order, so keep the newest time.
-        this.#lastBackup.value = { takenAtMs: Math.max(command.takenAtMs, this.lastBackupMs ?? 0) };
+        this.#lastBackup.value = {
+          takenAtMs: Math.max(command.takenAtMs, this.#lastBackup.value?.takenAtMs ?? 0),
+        };
         return { status: 'noted' };
       case 'note-archive':
-        this.#archived.value = {
-          index: command.index,
-          timeMs: command.timeMs || (this.archived?.timeMs ?? 0),
-        };
+        this.#noteArchive(command, stampMs + (keys.clock.epochMs ?? 0));
         return { status: 'noted' };
       case 'raise-versions':
         if (this.isInFlight) return { status: 'half-restored' };
@@ -156,6 +161,12 @@ export class Restore {
       case 'restore-drop':
         return this.#drop(stampMs);
     }
+  }
+
+  #noteArchive({ index, timeMs }: ArchiveProgress, nowMs: number): void {
+    const { timeMs: earlierMs = 0, startedMs = nowMs } = this.archived ?? {};
+    this.#archived.value =
+      index === 0 ? null : { index, timeMs: Math.min(timeMs || earlierMs, nowMs), startedMs };
   }
 
   #begin(

@@ -56,7 +56,7 @@ test(
   'mass deletions are listed, and an obliterated queue comes back beside the newer jobs',
   { skip: withoutBullMq },
   async (t) => {
-    const { redis, ports, ok, location, stored } = await backedUp(t);
+    const { redis, ports, run, ok, location, stored } = await backedUp(t);
     const queue = queueAt(t, ports.RedisPort);
     await queue.addBulk(Array.from({ length: 2_500 }, () => ({ name: 'old', data: {} })));
     const ids = Array.from({ length: 300 }, (_, id) => id);
@@ -87,6 +87,7 @@ test(
       ],
     );
     assert.deepEqual([deletions[1]!['keys'], deletions[2]!['elements']], [300, 300]);
+    assert.match((await run('restore', location)).stderr, /has no keys: select an earlier state/);
     const before = (at: number) => ['restore', location, '--to', String(deletions[at]!['versionBefore'])];
     await ok(...before(3), '--prefix', 'redis/');
     await ok(...before(0), '--prefix', 'redis/0/bull:mail:', '--into', 'redis/5/bull:mail:');
@@ -143,6 +144,41 @@ test('a missing, truncated or altered object is named, with the last restorable 
   assert.match((await restore()).stderr, /\.snapshot is truncated.*no earlier time/);
   rmSync(join(location, start.name));
   assert.match((await restore()).stderr, /\.snapshot, .* is missing/);
+});
+
+test(
+  'the lag counts although nothing was ever stored, until the backup is discontinued',
+  { skip: cannotMount() },
+  async (t) => {
+    const { cluster, ok } = await redisCluster(t);
+    await ok('put', 'k', 'v');
+    using disk = SmallDisk.mount(join(cluster.folder, 'backup'), 1);
+    disk.fill();
+    const backup = startBackup(cluster, disk.folder);
+    await until('the lag grows', async () => ((await cluster.status(0))?.backupLagMs ?? 0) > 2_000);
+    assert.equal((await cluster.status(0))?.lastBackupAt, null);
+    backup.process.kill('SIGTERM');
+    await backup.ended();
+    await ok('backup', '--discontinue');
+    assert.equal((await cluster.status(0))?.backupLagMs, null);
+  },
+);
+
+test('a restore of an earlier cluster continues above the versions of its successors', async (t) => {
+  const first = await backedUp(t);
+  await first.redis.set('k', 'v');
+  const { clusterId } = (await first.stored()).end;
+  const versions: number[] = [];
+  for (const from of [[], [], ['--from-cluster', clusterId]]) {
+    const { cluster, ok } = await redisCluster(t);
+    await ok('restore', first.location, ...from);
+    versions.push((await cluster.converged()).version);
+    const backup = startBackup(cluster, first.location);
+    await restorable(first.location, versions.at(-1)!);
+    backup.process.kill('SIGTERM');
+    await backup.ended();
+  }
+  assert.ok(versions[2]! > versions[1]! + 2 ** 39);
 });
 
 test(

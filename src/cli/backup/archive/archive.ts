@@ -8,7 +8,15 @@ import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
 import { decodeObject, type OpenObject } from './object-format.ts';
 import type { Replay } from './replay.ts';
-import { endOf, planFor, select, unrestorable, type Plan, type Point, type PointSelection } from './selection.ts';
+import {
+  endOf,
+  planFor,
+  select,
+  unrestorable,
+  type Plan,
+  type Point,
+  type PointSelection,
+} from './selection.ts';
 import {
   chainAfter,
   missingAfter,
@@ -70,9 +78,13 @@ export class Archive {
     });
   }
 
-  /** The time of the newest object of a cluster that has ever had keys, or -Infinity. */
+  get highestVersion(): number {
+    return this.#timelines.reduce((max, { end }) => Math.max(max, end.version), 0);
+  }
+
+  /** The last restorable time of a cluster that has ever had keys, or -Infinity. */
   get endMs(): number {
-    return this.#timelines.findLast(({ end }) => end.version > 0)?.end.timeMs ?? -Infinity;
+    return this.periods.findLast(({ end }) => end.version > 0)?.end.timeMs ?? -Infinity;
   }
 
   /** Rebuilds the selected state in a temporary directory. */
@@ -205,7 +217,7 @@ export class Archive {
     const [hole] = this.holes;
     if (hole !== undefined) throw hole;
     const read = async ({ blocks }: OpenObject): Promise<void> => {
-      for await (const _block of blocks) this.#signal.throwIfAborted();
+      for await (const _ of blocks) this.#signal.throwIfAborted();
     };
     for (const period of this.periods) {
       const reader = { index: period.start.index, isDone: false, reached: period.start };

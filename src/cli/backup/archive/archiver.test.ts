@@ -209,7 +209,41 @@ test('a cluster that has started over neither displaces nor hides the last state
   world.write(2 ** 40);
   await step(24 * HOUR_MS);
   assert.equal(await newest(), 'b');
-  await assert.rejects(newest('a'), /has no continuous backup of cluster a/);
+  assert.equal(await newest('a'), 'a', 'the restore may have been of a single key');
+});
+
+test('a clock that is wrong for a while neither expires objects nor misplaces a time', async () => {
+  for (const errorMs of [-1_000 * HOUR_MS, 2 * HOUR_MS]) {
+    const world = new World();
+    const step = world.start();
+    const marks = [];
+    for (const delayMs of [0, HOUR_MS / 4, errorMs, 1_000, -errorMs, HOUR_MS / 4, HOUR_MS / 4]) {
+      world.write();
+      marks.push({ index: world.log.length, timeMs: world.timeMs + delayMs });
+      await step(delayMs);
+    }
+    for (const { index, timeMs } of [marks[1]!, marks[5]!]) {
+      const { indexMin, snapshots } = select(
+        await timelinesIn(world.storage),
+        { to: { by: 'timeMs', value: timeMs + 1 } },
+        '',
+      );
+      // A progress report can follow the write.
+      assert.ok(indexMin === index || indexMin === index + 1);
+      assert.ok(snapshots[0]!.index <= indexMin);
+    }
+  }
+});
+
+test('expired objects are removed from a storage that is full', async () => {
+  const world = new World();
+  const step = world.start();
+  for (let count = 0; count < 3; count++) await step(HOUR_MS).then(() => world.write());
+  const { size } = world.objects;
+  world.storage.write = () => Promise.reject(new Error('injected'));
+  await step(10 * HOUR_MS);
+  assert.ok(world.objects.size < size);
+  assert.equal((await world.periods()).at(-1)!.end.version, 2);
 });
 
 test('every flipped bit and every truncation of an object is detected', async () => {

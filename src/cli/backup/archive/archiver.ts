@@ -1,6 +1,7 @@
 /** `kvraft backup --continuous`. See docs/adr/0044-continuous-backup.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { timerDelay } from '../../../base/node-clock.ts';
 import { StorageError } from '../storage/storage.ts';
 import type { Feed } from './cluster-feed.ts';
 import { TimelineWriter, type Destination } from './timeline-writer.ts';
@@ -28,6 +29,9 @@ const MAINTENANCE_MS = 10 * MINUTE_MS;
 const REPLAYED_BYTES_MIN = 64 * 1024 * 1024;
 /** A partial file that nothing has written to for this long belongs to a command that was killed. */
 const PARTIAL_MS_MAX = 60 * MINUTE_MS;
+
+const RETENTION_FAILED = 'old backups remain';
+const REPORT_FAILED = 'the cluster did not record the progress of the backup';
 
 export interface ArchiverOptions extends Destination {
   readonly connect: () => Promise<Feed>;
@@ -61,6 +65,9 @@ const hasPassed = (delayMs: number, sinceMs: number, { timeMs }: Mark): boolean 
 export class Archiver {
   readonly #options: ArchiverOptions;
   #feed: Feed | null = null;
+  /** When the log was last read, and when a failed write last started retention, on the monotonic clock. */
+  #readMs = performance.now();
+  #freedMs = -Infinity;
   #current: Current | null = null;
   /** The background tasks in progress, by the text that reports their failure. */
   readonly #tasks = new Map<string, Promise<void>>();
@@ -91,7 +98,9 @@ export class Archiver {
           if (isFirst && isRefused) throw error;
           this.#warn(failure, error);
         }
-        await sleep(Math.max(0, nextMs - performance.now()), undefined, { signal }).catch(() => undefined);
+        await sleep(timerDelay(Math.max(0, nextMs - performance.now())), undefined, { signal }).catch(
+          () => undefined,
+        );
       }
     } finally {
       await this.#disconnect();
@@ -102,13 +111,14 @@ export class Archiver {
   /** Reads and stores at most one segment. Returns whether that has reached the end of the log. */
   async step(): Promise<boolean> {
     // Store what an earlier step has left first, because the cluster may be gone by now.
-    if (this.#current?.writer.hasWrites === true) await this.#current.writer.flush();
+    if (this.#current?.writer.hasWrites === true) await this.#flush(this.#current.writer);
     const { feed, current, isCaughtUp } = await this.#read().catch(async (error: unknown) => {
       await this.#disconnect();
       throw error;
     });
     const { writer } = current;
-    if (writer.isDue || hasPassed(IDLE_SEGMENT_MS, writer.stored.timeMs, writer.end)) await writer.flush();
+    if (writer.isDue || hasPassed(IDLE_SEGMENT_MS, writer.stored.timeMs, writer.end))
+      await this.#flush(writer);
     this.#startTasks(feed, current);
     return isCaughtUp;
   }
@@ -116,6 +126,17 @@ export class Archiver {
   /** Waits for the background tasks. */
   async settled(): Promise<void> {
     await Promise.all(this.#tasks.values());
+  }
+
+  /** A failure can mean that the storage is full of expired objects. */
+  async #flush(writer: TimelineWriter): Promise<void> {
+    await writer.flush().catch((error: unknown) => {
+      if (performance.now() - this.#freedMs >= MAINTENANCE_MS) {
+        this.#freedMs = performance.now();
+        this.#start(RETENTION_FAILED, () => this.#removeExpired(writer));
+      }
+      throw error;
+    });
   }
 
   async #read(): Promise<{ feed: Feed; current: Current; isCaughtUp: boolean }> {
@@ -127,6 +148,7 @@ export class Archiver {
       while (!writer.isFull) {
         const page = await feed.readLog(writer.end);
         await writer.add(page);
+        this.#readMs = performance.now();
         if (page.state !== null) return { feed, current, isCaughtUp: true };
       }
       return { feed, current, isCaughtUp: false };
@@ -155,6 +177,8 @@ export class Archiver {
   /** Starts a timeline at the end of the log. Its first maintenance takes a snapshot. */
   async #begin(feed: Feed): Promise<Current> {
     const { index, term, timeMs, state } = await feed.readLog(null);
+    // The lag counts from here, even if nothing is ever stored.
+    this.#start(REPORT_FAILED, () => feed.report({ index, timeMs: 0 }));
     this.#options.inform(`backing up cluster ${feed.clusterId} to ${this.#options.storage.prefix || '.'}`);
     return this.#use(feed, randomId(), { index, term, timeMs, version: state?.version ?? 0 });
   }
@@ -182,7 +206,7 @@ export class Archiver {
     const { writer, maintained } = current;
     const { end, stored } = writer;
     if (stored.index !== current.reportedIndex || hasPassed(IDLE_REPORT_MS, current.reportedMs, end))
-      this.#start('the cluster did not record the progress of the backup', () => {
+      this.#start(REPORT_FAILED, () => {
         [current.reportedIndex, current.reportedMs] = [stored.index, end.timeMs];
         return feed.report({ index: stored.index, timeMs: current.isRestorable ? end.timeMs : 0 });
       });
@@ -215,10 +239,8 @@ export class Archiver {
       current.isRestorable = true;
       current.failures = 0;
       delayMs = this.#options.snapshotEveryMs;
-      await this.#removeExpired(writer.end).catch((error: unknown) =>
-        this.#warn('old backups remain', error),
-      );
     } finally {
+      await this.#removeExpired(writer).catch((error: unknown) => this.#warn(RETENTION_FAILED, error));
       current.maintained = {
         timeMs: writer.end.timeMs,
         bytes: writer.storedBytes,
@@ -260,10 +282,10 @@ export class Archiver {
     inform(`stored the snapshot ${storage.prefix}${name}`);
   }
 
-  async #removeExpired({ timeMs }: Mark): Promise<void> {
+  async #removeExpired({ end }: TimelineWriter): Promise<void> {
     const { storage, keepMs } = this.#options;
     // One wrong clock, the cluster's or this machine's, must not expire everything.
-    const cutoffMs = Math.min(timeMs, Date.now()) - keepMs;
+    const cutoffMs = Math.min(end.timeMs + performance.now() - this.#readMs, Date.now()) - keepMs;
     for (const { name } of expiredObjects(await timelinesIn(storage), cutoffMs)) await storage.remove(name);
     for await (const { name, modifiedAtMs } of storage.list()) {
       const isPartial = name.endsWith('.partial') && parseName(name.slice(0, name.lastIndexOf('.'))) !== null;

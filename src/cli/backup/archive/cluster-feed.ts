@@ -23,6 +23,15 @@ export interface Feed extends AsyncDisposable {
   report(progress: ArchiveProgress): Promise<void>;
 }
 
+export function requireContinuousBackups(client: Client): void {
+  const { link } = KvClient.partsOf(client).core;
+  if (link !== null && (link.welcome.features & feature.continuousBackups) === 0)
+    throw new KvraftError(
+      'UNSUPPORTED_VERSION',
+      'continuous backups need kvraft 0.4.0 or later on all servers',
+    );
+}
+
 export class ClusterFeed implements Feed {
   readonly clusterId: string;
   readonly #context: Parameters<typeof atSomeServer>[2];
@@ -36,12 +45,7 @@ export class ClusterFeed implements Feed {
     const { client, signal } = this.#context;
     if (this.clusterId === '')
       throw new KvraftError('NOT_LEADER', 'the cluster has not elected its first leader');
-    const { link } = KvClient.partsOf(client).core;
-    if (link !== null && (link.welcome.features & feature.continuousBackups) === 0)
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        'continuous backups need kvraft 0.4.0 or later on all servers',
-      );
+    requireContinuousBackups(client);
     const readAt = (server: Client): Promise<RpcLogPage> =>
       ask(server, signal, { type: 'backup-log', after }, parseReply.logPage, REQUEST_MS_MAX);
     try {

@@ -46,7 +46,7 @@ export class Replay implements AsyncDisposable {
   #log: LogReplay | null = null;
   #held: HeldState | null = null;
   #failure: Error | null = null;
-  /** The latest wall-clock time at which the state is known to have been current. */
+  /** A wall-clock time at which the state was current. It goes back if the cluster's clock did. */
   #timeMs = 0;
   /** The version before the last transaction. */
   #previousVersion = 0;
@@ -86,6 +86,7 @@ export class Replay implements AsyncDisposable {
   /** Whether the requested state has been reached. */
   get isDone(): boolean {
     const { by, value } = this.#plan.to;
+    if (by === 'timeMs' && this.index < this.#plan.indexMin) return false;
     return (by === 'index' ? this.index : this.reached[by]) >= value;
   }
 
@@ -120,7 +121,7 @@ export class Replay implements AsyncDisposable {
     install.commit();
     const machine = this.#machine;
     machine.load();
-    this.#timeMs = timeMs;
+    this.#timeMs = this.#plan.to.by === 'timeMs' ? Math.min(timeMs, this.#plan.to.value) : timeMs;
     this.#log = new LogReplay(this.#store, {
       upgrade: (release, stampMs) => machine.upgrade(release, stampMs),
       apply: (...command) => {
@@ -158,7 +159,7 @@ export class Replay implements AsyncDisposable {
   }
 
   /** Encodes the state as an ordinary backup. The same state has the same id, so that an interrupted restore can resume. */
-  async *backup(): Chunks {
+  async *backup(highestVersion: number): Chunks {
     if (this.#machine.isHalfRestored)
       throw new KvraftError(
         'NOT_FOUND',
@@ -176,7 +177,14 @@ export class Replay implements AsyncDisposable {
       .slice(0, 32);
     const output: Uint8Array[] = [];
     const writer = new BackupWriter(async (bytes) => void output.push(bytes));
-    await writer.begin({ id, clusterId, takenAt: timeText(this.#timeMs), ...facts, program: programVersion });
+    await writer.begin({
+      id,
+      clusterId,
+      takenAt: timeText(this.#timeMs),
+      ...facts,
+      highestVersion,
+      program: programVersion,
+    });
     for (let block; (block = backup.next(limits.snapshotChunkBytes)) !== null; this.#check()) {
       await writer.add(block);
       yield* output.splice(0);
@@ -207,7 +215,7 @@ export class Replay implements AsyncDisposable {
   #passTime(timeMs: number): void {
     const { by, value } = this.#plan.to;
     if (by === 'version' && this.isDone) return;
-    this.#timeMs = Math.min(Math.max(this.#timeMs, timeMs), by === 'timeMs' ? value : Infinity);
+    this.#timeMs = Math.min(timeMs, by === 'timeMs' ? value : Infinity);
   }
 
   /** A checkpoint on a full disk is retried without end, so this polls instead of waiting for a callback. */

@@ -28,6 +28,8 @@ export interface PointSelection {
 export interface Plan {
   readonly period: Period;
   readonly to: Point;
+  /** If `to` is a time, the state includes this entry. */
+  readonly indexMin: number;
   /** Each of these leads to the state. The first needs the least log. */
   readonly snapshots: readonly ArchiveObject[];
 }
@@ -61,18 +63,15 @@ export const unrestorable = (
     `${cause}; ${last === undefined ? 'no earlier time can be restored' : `the last restorable time before that is ${markText(last)}`}`,
   );
 
-export const planFor = (period: Period, to: Point): Plan => ({
-  period,
-  to,
-  snapshots: period.timeline.snapshots
-    .filter(
-      (snapshot) =>
-        snapshot.index >= period.start.index &&
-        snapshot.index <= period.end.index &&
-        snapshot[to.by] <= to.value,
-    )
-    .reverse(),
-});
+/** A clock that was wrong for a while has passed some times twice, so this goes by the object that is closest to the point. */
+export function planFor(period: Period, to: Point): Plan {
+  const { timeline, start, end } = period;
+  const { index: indexMin } = [...timeline.snapshots, ...timeline.segments]
+    .filter((each) => each.index >= start.index && each.index <= end.index && each[to.by] <= to.value)
+    .reduce((closest, each) => (each[to.by] > closest[to.by] ? each : closest), start);
+  const snapshots = timeline.snapshots.filter(({ index }) => index >= start.index && index <= indexMin);
+  return { period, to, indexMin, snapshots: snapshots.reverse() };
+}
 
 export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.index });
 
@@ -95,7 +94,9 @@ export function select(
 
 /** The backup of a new cluster starts before an operator restores it, so an empty cluster is skipped. */
 function selectNewest(timelines: readonly Timeline[], prefix: string): Plan {
-  const newest = timelines.findLast(({ end }) => end.version > 0) ?? (timelines.at(-1) as Timeline);
+  const newest = timelines.reduce((best, each) =>
+    each.end.version > 0 || best.end.version === 0 ? each : best,
+  );
   // A restore raises the version, so a cluster with a lower one does not have the data of its predecessor.
   const other = timelines.findLast(
     ({ clusterId, end }) => clusterId !== newest.clusterId && end.version > newest.end.version,
@@ -144,7 +145,9 @@ function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: strin
   if (typeof missing === 'string') return unrestorable(missing, before?.end);
   const bounds = [
     ...(before === undefined ? [] : [`; the last restorable time before it is ${markText(before.end)}`]),
-    ...(after === undefined ? [] : [`; the first restorable time after it is ${markText(after.start)}`]),
+    ...(after === undefined
+      ? ['; omit --to for the newest state']
+      : [`; the first restorable time after it is ${markText(after.start)}`]),
   ];
   return new KvraftError(
     'NOT_FOUND',

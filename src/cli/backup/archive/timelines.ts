@@ -149,20 +149,26 @@ export function missingAfter(timeline: Timeline, index: number, prefix: string):
 }
 
 /**
- * Returns the objects that no state from `cutoffMs` on needs, in an order in which removing them leaves no hole. Two states always
- * stay: the newest, and the one with the highest version. They differ if a cluster has started over without being restored.
+ * Returns the objects that no state from `cutoffMs` on needs, in an order in which removing them leaves no hole. The last state of
+ * each cluster that has had keys always stays, because nothing shows whether its successor has all of its data.
  */
 export function expiredObjects(timelines: readonly Timeline[], cutoffMs: number): ArchiveObject[] {
   const restorable = timelines.filter(({ snapshots }) => snapshots.length > 0);
-  const kept = [restorable.at(-1), restorable.toSorted((a, b) => a.end.version - b.end.version).at(-1)];
+  const lastOf = new Map(
+    restorable.filter(({ end }) => end.version > 0).map((each) => [each.clusterId, each]),
+  );
+  const kept = [restorable.at(-1), ...lastOf.values()];
   return timelines.flatMap((timeline) => {
-    const { snapshots, segments, end } = timeline;
-    if (end.timeMs < cutoffMs && !kept.includes(timeline)) return [...snapshots, ...segments];
-    const base = snapshots.findLast(({ timeMs }) => timeMs <= cutoffMs);
-    if (base === undefined) return [];
-    return [
-      ...snapshots.slice(0, snapshots.indexOf(base)),
-      ...segments.filter(({ index }) => index <= base.index),
-    ];
+    const objects = [...timeline.snapshots, ...timeline.segments];
+    // An object that a wrong clock has dated back is not older than those before it in the log.
+    const neededIndex = objects.reduce(
+      (min, { timeMs, index }) => (timeMs > cutoffMs ? Math.min(min, index) : min),
+      Infinity,
+    );
+    if (neededIndex === Infinity && !kept.includes(timeline)) return objects;
+    const base = timeline.snapshots.findLast(({ index }) => index < neededIndex);
+    return base === undefined
+      ? []
+      : objects.filter((object) => object !== base && object.index <= base.index);
   });
 }
