@@ -10,13 +10,22 @@ export interface StateFile {
   read(offset: number, length: number): Uint8Array;
 }
 
+/** The CRC-32 of each block of a file. The last block can be shorter. */
+export interface FileSums {
+  /** A multiple of `FILE_CHUNK_BYTES`, or Infinity for a file with one checksum. */
+  readonly blockBytes: number;
+  readonly sums: readonly number[];
+}
+
 export interface StateFiles {
   names(): string[];
   /**
    * Opens a file truncated to `bytes`; 0 creates an empty file. Returns null if the file is missing or shorter.
-   * `checksum` returns the CRC-32 that the whole file should have now, so that a snapshot does not spread damage.
+   * `sums` returns a copy of the checksums that the file should have now, which scrubs and snapshots verify.
    */
-  open(name: string, bytes: number, checksum?: () => number): StateFile | null;
+  open(name: string, bytes: number, sums?: () => FileSums): StateFile | null;
+  /** Reports damage that a read has found. Throwing is not enough, because a protocol may only pass the error to its client. */
+  reportDamage?(error: Error): void;
   remove(name: string): void;
   /** The free disk space once pending appends and removals are done. Absent if the space is unknown. */
   freeBytes?(): number;

@@ -69,7 +69,9 @@ test('a snapshot transfer between LMDB stores survives a fault at every step', (
 
       await leader.verify([sent]);
       const index = await follower.verify([old, sent]);
-      const isFatal = hasCommitFailed || trial.failedStep?.startsWith('thread ') === true;
+      const isBadSector =
+        trial.failedCode === 'EIO' && /^readSync leader.*files/.test(trial.failedStep ?? '');
+      const isFatal = hasCommitFailed || isBadSector || trial.failedStep?.startsWith('thread ') === true;
       assert.equal(leader.fatalErrors.length + follower.fatalErrors.length, isFatal ? 1 : 0, 'fatal errors');
       if (hasCommitFailed)
         assert.match(trial.failedStep ?? '', /^\w+Sync follower/, 'only the switch itself fails');

@@ -2,6 +2,7 @@ import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { StateFiles } from '../../base/state-files.ts';
 import type { Generation } from './generation.ts';
 import type { Position, RangeOptions, SavedState, StateKey } from './store.ts';
+import type { Scrub } from '../../base/damage.ts';
 
 /** Placeholder for a large value that a scan skipped because it may be hidden. Use `get` to read the value. */
 export const UNREAD = new Uint8Array(0);
@@ -81,6 +82,9 @@ export interface StoreBackend {
   beginWrite(): BackendWrite;
   /** See `Store.shrink`. */
   shrink(done: Done): void;
+  /** See `Store`. Absent in a backend that reads its disk only when it opens. */
+  scrubEntries?(): Scrub;
+  scrubFiles?(): Scrub;
   openSnapshot(): BackendSnapshot;
   beginInstall(position: Position): BackendInstall;
   /** Requires that no snapshot is open and no install is in progress. Calls back once all resources are released. */

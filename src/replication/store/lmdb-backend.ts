@@ -1,5 +1,7 @@
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
+import type { Scrub } from '../../base/damage.ts';
+import { KvraftError } from '../../base/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { FILES, nameOfChunk, type StateFile } from '../../base/state-files.ts';
@@ -21,6 +23,7 @@ import { EnvReader, openEnv, usedBytes, type Env, type ReadTransaction } from '.
 import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
 import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
+import { verifyPages, type VerifiedPages } from './lmdb-pages.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
 import { valueKeyOf } from './long-keys.ts';
 import { OverlayStore } from './overlay-store.ts';
@@ -36,6 +39,7 @@ const SHRINK_SHARE_MIN = 1 / 8;
 const AUTOMATIC_SHRINK_BYTES_MIN = 64 * MIB;
 /** The number of checkpoints between automatic attempts, after one has failed. */
 const SHRINK_RETRY_CHECKPOINTS = 100;
+const SCRUB_STEP_BYTES = 64 * 1024;
 /** Windows cannot replace a file that is mapped into memory. */
 const CAN_SHRINK = process.platform !== 'win32';
 
@@ -78,6 +82,7 @@ class LmdbBackend implements StoreBackend {
     this.#name = current ?? this.#directory.createFirst();
     this.#env = openEnv(this.#path, false);
     this.files = filesIn(this.#path);
+    this.files.reportDamage = (error) => this.onFatal(error);
     this.#reader = this.#readerOf(this.#env);
     if (current === null) this.#initialize();
     this.#record = this.#reader.positionRecord(this.#path);
@@ -156,20 +161,35 @@ class LmdbBackend implements StoreBackend {
     }
   }
 
+  *scrubEntries(): Scrub {
+    for (let from: StateKey | null = ''; from !== null && !this.#isClosed;) {
+      const verified: VerifiedPages = this.#verifyPages(from);
+      from = verified.next;
+      yield verified.bytes;
+    }
+  }
+
+  /** The journal needs no scrub: it matters only during a checkpoint, which writes it first and has its entries in memory. */
+  *scrubFiles(): Scrub {
+    if (this.#directory.current() !== this.#name)
+      throw new KvraftError('STORE_DAMAGED', `the pointer to ${this.#path} is missing or damaged`);
+    yield* this.files.scrub();
+  }
+
   openSnapshot(): BackendSnapshot {
     const transaction = this.#env.useReadTransaction();
     const reader = this.#readerOf(this.#env, transaction);
-    const files = this.files.hold((error) => this.onFatal(error));
-    let open = true;
     // The transaction may be newer than the last write reported to this thread, so read the position from it.
-    const { position, hasJournal } = reader.positionRecord(this.#path);
+    const { position, hasJournal } = this.#positionIn(reader, transaction);
+    const files = this.files.hold();
+    let open = true;
     const snapshots = this.#snapshots;
     snapshots.start();
     return {
       position,
       isWhole: !hasJournal,
       get: (key) => reader.get(key),
-      range: (options) => withFiles(options, (part) => reader.range(part), files),
+      range: (options) => withFiles(options, (part) => this.#verifiedRange(reader, part), files),
       readFile: (name, offset, length) => files.read(name, offset, length),
       close: () => {
         if (!open) return;
@@ -193,6 +213,43 @@ class LmdbBackend implements StoreBackend {
     this.#isClosed = true;
     this.#closeFiles();
     this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#env, done)));
+  }
+
+  /** If the position is damaged, ends the transaction and reports that. */
+  #positionIn(reader: EnvReader, transaction: ReadTransaction): PositionRecord {
+    try {
+      return reader.positionRecord(this.#path);
+    } catch (error) {
+      transaction.done();
+      this.onFatal(error as Error);
+      throw error;
+    }
+  }
+
+  /** Verifies the pages ahead of a scan. A cursor would silently miss the entries that a damaged page hides. */
+  *#verifiedRange(reader: EnvReader, range: RangeOptions): Generator<[StateKey, Uint8Array], void> {
+    if (range.start >= range.end) return;
+    let { next } = this.#verifyPages(range.start, range);
+    for (const entry of reader.range(range)) {
+      if (next !== null && next <= entry[0]) ({ next } = this.#verifyPages(next, range));
+      yield entry;
+    }
+    if (next !== null) this.#verifyPages(next, range);
+  }
+
+  #verifyPages(from: StateKey, scanned?: RangeOptions): VerifiedPages {
+    // During a shrink, the data file can belong to another environment, whose pages no transaction here protects.
+    if (this.#shrinking.length > 0) return { bytes: SCRUB_STEP_BYTES, next: from };
+    // The transaction keeps the writer from reusing the pages of this state and of all later ones.
+    const transaction = this.#env.useReadTransaction();
+    try {
+      return verifyPages(this.#path, from, SCRUB_STEP_BYTES, scanned);
+    } catch {
+      // The writer may have been overwriting a meta page. Damage fails the second attempt too.
+      return verifyPages(this.#path, from, SCRUB_STEP_BYTES, scanned);
+    } finally {
+      transaction.done();
+    }
   }
 
   #commit(directory: string, position: Position, done: Done): void {
@@ -282,6 +339,7 @@ class LmdbBackend implements StoreBackend {
     const old = { name: this.#name, env: this.#env, files: this.files };
     this.#closeFiles();
     this.files = files;
+    files.reportDamage = old.files.reportDamage;
     if (this.#writeId !== null) this.#writer.forget(this.#writeId);
     this.#writeId = null;
     this.#directory.switchPointer(name);

@@ -26,6 +26,9 @@ const READ_AHEAD_BYTES_MAX = 256 * 1024;
 const LARGE_VALUE_BYTES = 64 * 1024;
 const KEYS_ALONE_MIN = 16;
 
+/** `MDB_PAGE_NOTFOUND` and `MDB_CORRUPTED`. */
+const CORRUPTION_CODES: ReadonlySet<unknown> = new Set([-30797, -30796]);
+
 /** Encodes keys with one byte per character, so that LMDB's order matches string order. */
 const keyEncoder = {
   writeKey(key: StateKey, target: Buffer, start: number): number {
@@ -191,7 +194,9 @@ export class EnvReader {
     }
   }
 
-  #fail(error: unknown): never {
+  #fail(cause: unknown): never {
+    const { code } = Object(cause) as { code?: unknown };
+    const error = CORRUPTION_CODES.has(code) ? diskError(cause, 'the state is damaged') : cause;
     this.#onDamage(error as Error);
     throw error;
   }

@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import { KvraftError } from '../../base/errors.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { areFree } from './lmdb-free-list.ts';
+import type { Tree } from './lmdb-layout.ts';
 
 /*
  * LMDB trusts its files: if a mapped page cannot be read, a signal kills the process. These functions check
@@ -17,6 +18,9 @@ const VERSION_AT = 28;
 const PAGE_SIZE_AT = 48;
 const FREE_DEPTH_AT = 54;
 const FREE_ROOT_AT = 88;
+const FLAGS_AT = 100;
+const DEPTH_AT = 102;
+const ROOT_AT = 136;
 const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 const META_BYTES = 168;
@@ -38,10 +42,7 @@ export function checkDataFile(directory: string): boolean {
   const file = fs.openSync(path, 'r');
   try {
     if (fs.fstatSync(file).size === 0) return false;
-    const first = readMeta(file, path, 0);
-    const second = readMeta(file, path, first.readUInt32LE(PAGE_SIZE_AT));
-    const isSecondNewer = second.readBigUInt64LE(TRANSACTION_AT) > first.readBigUInt64LE(TRANSACTION_AT);
-    checkLength(file, path, isSecondNewer ? second : first);
+    checkLength(file, path, newestMeta(file, path));
     return true;
   } finally {
     fs.closeSync(file);
@@ -50,6 +51,22 @@ export function checkDataFile(directory: string): boolean {
 
 /** The size of an existing environment's data file. */
 export const dataFileBytes = (directory: string): number => fs.statSync(`${directory}/${DATA_FILE}`).size;
+
+/** Locates the tree of the latest entries in an open data file. Throws `STORE_DAMAGED`. */
+export function entryTree(file: number, path: string): Tree {
+  const meta = newestMeta(file, path);
+  // The flags would change the order of the keys.
+  if (meta.readUInt16LE(FLAGS_AT) !== 0)
+    throw new KvraftError('STORE_DAMAGED', `${path} has a damaged meta page`);
+  const root = Number(meta.readBigUInt64LE(ROOT_AT));
+  return { pageSize: meta.readUInt32LE(PAGE_SIZE_AT), root, depth: meta.readUInt16LE(DEPTH_AT) };
+}
+
+function newestMeta(file: number, path: string): Buffer {
+  const first = readMeta(file, path, 0);
+  const second = readMeta(file, path, first.readUInt32LE(PAGE_SIZE_AT));
+  return second.readBigUInt64LE(TRANSACTION_AT) > first.readBigUInt64LE(TRANSACTION_AT) ? second : first;
+}
 
 /** Reads and checks one of the two meta pages. LMDB uses the newer one. */
 function readMeta(file: number, path: string, offset: number): Buffer {

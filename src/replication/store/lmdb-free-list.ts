@@ -4,25 +4,12 @@
  * run of pages that starts at the next item. All numbers are little-endian.
  */
 import fs from 'node:fs';
+import { BRANCH_PAGE, NODE, OVERFLOW_NODE, PAGE, type Tree } from './lmdb-layout.ts';
 
-/** The layout of a page (`MDB_page`). The header is followed by the offsets of the nodes (u16), counted from its end. */
-const PAGE = { number: 0, flags: 18, offsetBytes: 20, headerBytes: 24 } as const;
-const BRANCH_PAGE = 1;
-/** The layout of a node (`MDB_node`). In a branch page, its first six bytes are the number of a child page. */
-const NODE = { valueBytes: 0, flags: 4, keyBytes: 6, key: 8 } as const;
-/** The node holds only the number of the first page of its value. */
-const OVERFLOW_NODE = 1;
 const ITEM_BYTES = 8;
 
-export interface FreeList {
-  readonly pageSize: number;
-  readonly root: number;
-  /** 0 if the list is empty. */
-  readonly depth: number;
-}
-
 /** Whether all pages from `first` up to, but excluding, `end` are free. False if the list cannot be read. */
-export function areFree(file: number, list: FreeList, first: number, end: number): boolean {
+export function areFree(file: number, list: Tree, first: number, end: number): boolean {
   const found = new Set<number>();
   try {
     for (const items of valuesIn(file, list)) {
@@ -41,7 +28,7 @@ export function areFree(file: number, list: FreeList, first: number, end: number
 }
 
 /** Yields the values of a subtree. Throws a `RangeError` if a page is missing or invalid. */
-function* valuesIn(file: number, { pageSize, root, depth }: FreeList): Generator<Buffer, undefined> {
+function* valuesIn(file: number, { pageSize, root, depth }: Tree): Generator<Buffer, undefined> {
   const read = (number: number, bytes: number): Buffer => {
     const page = Buffer.alloc(bytes);
     const isWhole = fs.readSync(file, page, 0, bytes, number * pageSize) === bytes;

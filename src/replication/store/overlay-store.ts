@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
+import type { Scrub } from '../../base/damage.ts';
 import { Durations } from '../../base/durations.ts';
 import type { Prng } from '../../base/prng.ts';
 import {
@@ -134,7 +135,8 @@ export class OverlayStore implements Store {
     this.#position = backend.position;
     this.#durable = backend.position;
     this.#frozenPosition = backend.position;
-    backend.onFatal = (error) => this.#fail(error);
+    backend.onFatal = (error) => this.fail(error);
+    this.#snapshots.onDamage = backend.onFatal;
     const unwritten = backend.unwritten();
     if (unwritten !== null) this.#checkpoint = this.#checkpointOf(unwritten);
   }
@@ -283,6 +285,14 @@ export class OverlayStore implements Store {
 
   shrink(done: Done): void {
     this.#backend.shrink(done);
+  }
+
+  *scrubEntries(): Scrub {
+    yield* this.#backend.scrubEntries?.() ?? [];
+  }
+
+  *scrubFiles(): Scrub {
+    yield* this.#backend.scrubFiles?.() ?? [];
   }
 
   openSnapshot(): StoreSnapshot {
@@ -438,7 +448,7 @@ export class OverlayStore implements Store {
         this.#checkpointError = error;
         if (this.#closing !== null) this.#closeBackend();
       },
-      onFatal: (error) => this.#fail(error),
+      onFatal: (error) => this.fail(error),
     });
     return checkpoint;
   }
@@ -462,7 +472,7 @@ export class OverlayStore implements Store {
   }
 
   /** Reports a fatal error once. After that, the store writes nothing and waits for nothing. */
-  #fail(error: Error): void {
+  fail(error: Error): void {
     if (this.#failed) return;
     this.#failed = true;
     this.#checkpoint?.cancel();
@@ -482,7 +492,7 @@ export class OverlayStore implements Store {
     try {
       install.commit();
     } catch (error) {
-      this.#fail(error instanceof Error ? error : new Error(String(error)));
+      this.fail(error instanceof Error ? error : new Error(String(error)));
       throw error;
     }
     this.#writes++;

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
+import { isDamage } from '../../base/damage.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { mergeLayers, withoutDeleted } from '../../base/merge-layers.ts';
@@ -25,6 +26,8 @@ const GROWTH_BYTES_MIN = 1024 * 1024 * 1024;
  * idle ones expire.
  */
 export class OpenSnapshots {
+  /** Receives the damage that a reader finds, before it is thrown to that reader. */
+  onDamage: (error: Error) => void = () => undefined;
   readonly #clock: Clock;
   readonly #idleMsMax: number;
   readonly #snapshots = new Set<Hold>();
@@ -75,6 +78,7 @@ export class OpenSnapshots {
       startTimer: () =>
         this.#clock.setTimer(this.#idleMsMax, () => hold.end(`it was not read for ${this.#idleMsMax} ms`)),
       onEnd: () => open.delete(hold),
+      onDamage: (error) => this.onDamage(error),
     });
     open.add(hold);
     return hold;
@@ -102,6 +106,7 @@ interface Holder {
   /** Starts the idle timer that expires the hold. */
   startTimer(): Timer;
   onEnd(): void;
+  onDamage(error: Error): void;
 }
 
 class Hold implements HeldState {
@@ -127,7 +132,12 @@ class Hold implements HeldState {
     // Only idle time is limited, not the total: a large state may be sent over a slow link.
     this.#timer.cancel();
     this.#timer = this.#holder.startTimer();
-    return reading(this.#backend);
+    try {
+      return reading(this.#backend);
+    } catch (error) {
+      if (isDamage(error)) this.#holder.onDamage(error);
+      throw error;
+    }
   }
 
   close(): void {

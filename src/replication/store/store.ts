@@ -2,6 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { StateFiles } from '../../base/state-files.ts';
+import type { Scrub } from '../../base/damage.ts';
 
 /**
  * A key of the replicated state: one byte per character ("latin1"), so that keys work in a Map and compare in
@@ -191,8 +192,14 @@ export interface Store extends StateStorage {
   onCheckpoint: () => void;
   /** Called for each key that is read or written, as a sign of progress. The callback must not use the store. */
   onAccess: () => void;
-  /** Called when the disk is damaged or failing. The process must exit. */
+  /** Called when the disk is damaged or failing. The store then writes nothing more. */
   onFatal: (error: Error) => void;
+  /** Stops all checkpoints and calls `onFatal`, because the state can no longer be trusted. Idempotent. */
+  fail(error: Error): void;
+  /** Verifies the entries on disk, and the structure through which reads find them. */
+  scrubEntries(): Scrub;
+  /** Verifies the store's other files. Reads verify these too, so damage in them cannot cause a wrong result. */
+  scrubFiles(): Scrub;
   /** Moves the state to this position, which covers all writes made so far. */
   advance(position: Position): void;
   /** Reports how far the local log is durable. A generation that ends after this index is not written yet. */

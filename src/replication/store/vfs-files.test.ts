@@ -57,10 +57,10 @@ test('a hold keeps the files that existed when it began, and no later ones', asy
     const stored = (): string[] =>
       ['one', 'two', 'three'].filter((name) => existsSync(join(directory, 'files', name)));
     files.open('one', 0)?.append(chunk);
-    const first = files.hold(assert.ifError);
+    const first = files.hold();
     files.open('two', 0)?.append(chunk);
     files.remove('one');
-    const second = files.hold(assert.ifError);
+    const second = files.hold();
     files.open('three', 0)?.append(chunk);
     files.remove('two');
     files.remove('three');

@@ -1,11 +1,13 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
+import { damageOfRead, type Scrub } from '../../base/damage.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import {
   FILES,
   FILE_CHUNK_BYTES,
   chunkKey,
+  type FileSums,
   type StateFile,
   type StateFiles,
 } from '../../base/state-files.ts';
@@ -67,7 +69,7 @@ export function* withFiles(
 
 /** The files of a state at one point in time, for sending to another server. */
 export interface HeldFiles {
-  /** All file chunks, in the layout of `EntryFiles`. */
+  /** All file chunks, in the layout of `EntryFiles`. Throws `STORE_DAMAGED`. */
   entries(): Generator<[StateKey, Uint8Array], undefined>;
   /** Like `StateFile.read`. A missing file reads as empty. */
   read(name: string, offset: number, length: number): Uint8Array;
@@ -98,6 +100,7 @@ export class VfsFiles implements StateFiles {
   waitingBytes = 0;
   /** The size of the removed files whose blocks are being freed. */
   #freeingBytes = 0;
+  reportDamage: (error: Error) => void = () => undefined;
 
   constructor(vfs: Vfs, path: string) {
     this.#vfs = vfs;
@@ -116,14 +119,14 @@ export class VfsFiles implements StateFiles {
     return this.#vfs.list(this.#path).filter((name) => !this.#removed.has(name));
   }
 
-  open(name: string, bytes: number, checksum?: () => number): StateFile | null {
+  open(name: string, bytes: number, sums?: () => FileSums): StateFile | null {
     const path = `${this.#path}/${name}`;
     this.#files.get(name)?.close();
     this.#files.delete(name);
     const file = bytes === 0 ? () => this.#create(path) : this.#openExisting(path, bytes);
     if (file === null) return null;
     const opened = new WrittenFile(this, this.#operations, file, bytes);
-    opened.checksum = checksum;
+    opened.sums = sums;
     this.#files.set(name, opened);
     return opened;
   }
@@ -162,11 +165,11 @@ export class VfsFiles implements StateFiles {
     }
   }
 
-  /** Keeps the current files readable until the hold is released. Damage is reported to `onDamage` before it is thrown. */
-  hold(onDamage: (error: Error) => void): HeldFiles {
+  /** Keeps the current files readable until the hold is released. */
+  hold(): HeldFiles {
     const files = new Map(this.#files);
     this.#holds.add(files);
-    const sizes = [...files].map(([name, { bytes, checksum }]) => ({ name, bytes, checksum: checksum?.() }));
+    const sizes = [...files].map(([name, { bytes, sums }]) => ({ name, bytes, sums: sums?.() }));
     sizes.sort((a, b) => (a.name < b.name ? -1 : 1));
     const read: HeldFiles['read'] = (name, offset, length) => {
       assert(this.#holds.has(files), 'files are read only while they are held');
@@ -175,18 +178,10 @@ export class VfsFiles implements StateFiles {
     return {
       read,
       *entries() {
-        for (const { name, bytes, checksum } of sizes) {
-          let found = 0;
-          for (let offset = 0; offset < bytes; offset += FILE_CHUNK_BYTES) {
-            const chunk = read(name, offset, Math.min(FILE_CHUNK_BYTES, bytes - offset));
-            if (checksum !== undefined) found = crc32(chunk, found);
-            yield [chunkKey(name, offset / FILE_CHUNK_BYTES), chunk];
-          }
-          if (checksum === undefined || found === checksum) continue;
-          const message = `state file ${name} is damaged: rebuild this server from the others`;
-          const error = new KvraftError('STORE_DAMAGED', message);
-          onDamage(error);
-          throw error;
+        for (const { name, bytes, sums } of sizes) {
+          let index = 0;
+          for (const chunk of verifiedChunks(name, bytes, sums, (...range) => read(name, ...range)))
+            yield [chunkKey(name, index++), chunk];
         }
         return undefined;
       },
@@ -194,6 +189,22 @@ export class VfsFiles implements StateFiles {
         if (this.#holds.delete(files)) this.#free();
       },
     };
+  }
+
+  /** Verifies the current files. It holds none of them, so it does not delay freeing their space. */
+  *scrub(): Scrub {
+    for (const name of Array.from(this.#files.keys())) {
+      const file = this.#files.get(name);
+      if (file === undefined) continue;
+      // An open descriptor still reads a deleted file, but the next start would not find it.
+      if (file.isCreated && !this.#vfs.exists(`${this.#path}/${name}`)) throw damaged(name, 'is missing');
+      for (const chunk of verifiedChunks(name, file.bytes, file.sums?.(), (...range) =>
+        file.read(...range),
+      )) {
+        yield chunk.length;
+        if (this.#files.get(name) !== file) break;
+      }
+    }
   }
 
   /** Drops pending writes. Calls back, possibly inside this call, when nothing uses the directory any more. Idempotent. */
@@ -263,6 +274,30 @@ export class VfsFiles implements StateFiles {
   }
 }
 
+/** Reads the first `bytes` of a file. Throws `STORE_DAMAGED` instead of returning the last chunk of a damaged block. */
+function* verifiedChunks(
+  name: string,
+  bytes: number,
+  expected: FileSums | undefined,
+  read: StateFile['read'],
+): Generator<Uint8Array, void> {
+  const blockBytes = expected?.blockBytes ?? Infinity;
+  for (let block = 0, start = 0; start < bytes; block++, start += blockBytes) {
+    const end = Math.min(start + blockBytes, bytes);
+    let sum = 0;
+    for (let offset = start; offset < end; offset += FILE_CHUNK_BYTES) {
+      const chunk = read(offset, Math.min(FILE_CHUNK_BYTES, end - offset));
+      sum = crc32(chunk, sum);
+      if (expected !== undefined && offset + FILE_CHUNK_BYTES >= end && sum !== expected.sums[block])
+        throw damaged(name, `is damaged from byte ${start} to ${end}`);
+      yield chunk;
+    }
+  }
+}
+
+const damaged = (name: string, problem: string): KvraftError =>
+  new KvraftError('STORE_DAMAGED', `state file ${name} ${problem}: rebuild this server from the others`);
+
 /** Closes the file if it cannot be truncated. */
 function truncated(file: VfsFile, bytes: number): VfsFile {
   try {
@@ -290,7 +325,7 @@ class WrittenFile implements StateFile {
   #file: VfsFile | (() => VfsFile);
   bytes: number;
   /** See `StateFiles.open`. */
-  checksum: (() => number) | undefined;
+  sums: (() => FileSums) | undefined;
   /** Pending writes in order. The first one is in progress. The bytes between them have been written. */
   readonly #writes: Write[] = [];
   #isWriting = false;
@@ -311,6 +346,10 @@ class WrittenFile implements StateFile {
     this.#file = file;
     this.bytes = bytes;
     this.#write();
+  }
+
+  get isCreated(): boolean {
+    return typeof this.#file !== 'function';
   }
 
   append(bytes: Uint8Array, written = (): void => undefined): void {
@@ -363,7 +402,11 @@ class WrittenFile implements StateFile {
   }
 
   #readWritten(offset: number, length: number): Uint8Array {
-    return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(offset, length);
+    try {
+      return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(offset, length);
+    } catch (error) {
+      throw damageOfRead(error) ?? error;
+    }
   }
 
   /** Returns false if the write fails. It then has to wait in the queue, which reports the error and retries. */

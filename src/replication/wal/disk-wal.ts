@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
+import type { Scrub } from '../../base/damage.ts';
 import { Durations } from '../../base/durations.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -15,6 +16,7 @@ import {
 } from './format.ts';
 import type { HardStateSlots } from './hard-state-slots.ts';
 import type { LogState } from './log-state.ts';
+import { scrubSegment, verifySlots } from './scrub.ts';
 import { SegmentReserver } from './segment-reserver.ts';
 import { dropEntriesFrom, type OpenSegment, type Segment } from './segment.ts';
 import type { Done, Vfs, VfsDirectory } from './vfs.ts';
@@ -79,6 +81,7 @@ interface Cycle {
  * gets its first record, so only the last segment with records can have a torn tail.
  */
 export class DiskWal implements Wal {
+  readonly #vfs: Vfs;
   readonly #directory: VfsDirectory;
   readonly #clock: Clock;
   readonly #events: WalEvents;
@@ -112,6 +115,7 @@ export class DiskWal implements Wal {
   #closed = false;
 
   constructor(parts: DiskWalParts) {
+    this.#vfs = parts.vfs;
     this.#directory = parts.vfs.openDirectory(parts.directory);
     this.#clock = parts.clock;
     this.#events = parts.events;
@@ -206,6 +210,21 @@ export class DiskWal implements Wal {
     if (!this.#reserver.conservesSpace) return null;
     const index = Math.max(0, ...this.#segments.slice(0, -1).map(({ lastIndex }) => lastIndex));
     return index > Math.max(this.#state.baseIndex, this.#cut?.index ?? 0) ? index : null;
+  }
+
+  *scrub(): Scrub {
+    // A busy log overwrites both slots several times a second.
+    if (this.#slots.busySinceMs === null) verifySlots(this.#vfs, this.#directory.path);
+    const durable = this.#durable;
+    for (const segment of this.#segments.filter(({ sequence }) => sequence <= durable.segment)) {
+      if (!this.#segments.includes(segment)) continue;
+      const end = segment.sequence === durable.segment ? durable.offset : segment.end;
+      for (const bytes of scrubSegment(this.#vfs, segment, end)) {
+        yield bytes;
+        // The file of a compacted segment is reused or truncated.
+        if (!this.#segments.includes(segment)) break;
+      }
+    }
   }
 
   close(done: Done): void {

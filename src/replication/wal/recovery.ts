@@ -95,13 +95,16 @@ function scan(vfs: Vfs, directory: string, name: string): ScannedSegment {
   const path = `${directory}/${name}`;
   const reader = vfs.openReader(path);
   try {
-    return { ...scanFile(new SegmentBytes(reader), path, name), path };
+    const bytes = new SegmentBytes(reader);
+    const header = readHeader(bytes, path, name);
+    return { ...scanSegment(bytes, header.id), header, path };
   } finally {
     reader.close();
   }
 }
 
-function scanFile(bytes: SegmentBytes, path: string, name: string): SegmentScan & { header: SegmentHeader } {
+/** Reads a segment's header, and checks it against the name and size of the file. Throws `LOG_DAMAGED`. */
+export function readHeader(bytes: SegmentBytes, path: string, name: string): SegmentHeader {
   const header = decodeSegmentHeader(bytes.view(0, SEGMENT_HEADER_BYTES));
   if (typeof header === 'string') throw damaged(path, 0, header);
   if (header.sequence !== sequenceOf(name)) {
@@ -111,7 +114,7 @@ function scanFile(bytes: SegmentBytes, path: string, name: string): SegmentScan 
     const offset = Math.min(bytes.size, header.size);
     throw damaged(path, offset, `the file has ${bytes.size} bytes but was created with ${header.size}`);
   }
-  return { ...scanSegment(bytes, header.id), header };
+  return header;
 }
 
 /** Checks that every position recorded as durable is within the intact records. Returns the furthest one. */

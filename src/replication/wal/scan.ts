@@ -51,7 +51,7 @@ export function scanSegment(segment: SegmentBytes, segmentId: number): SegmentSc
 }
 
 /** Returns the record after `previous`, or the reason why there is none. */
-function readRecord(
+export function readRecord(
   segment: SegmentBytes,
   offset: number,
   segmentId: number,

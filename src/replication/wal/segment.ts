@@ -19,6 +19,8 @@ export interface Segment {
   readonly path: string;
   /** The size of the file in bytes. */
   readonly size: number;
+  /** The offset after the last record. */
+  end: number;
   /** The highest index of a live entry in this segment, or 0 if there is none. */
   lastIndex: number;
 }
@@ -27,8 +29,7 @@ export interface Segment {
 export interface OpenSegment extends Segment {
   readonly id: number;
   readonly file: VfsFile;
-  /** The offset for the next record, and the checksum of the last one. */
-  end: number;
+  /** The checksum of the last record. */
   lastCrc: number;
 }
 

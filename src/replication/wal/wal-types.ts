@@ -1,3 +1,4 @@
+import type { Scrub } from '../../base/damage.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { Entry, HardState } from '../raft/types.ts';
 import type { Done } from './vfs.ts';
@@ -68,6 +69,8 @@ export interface Wal {
    * Discards all entries, so that the log continues after a snapshot at (index, term). Queued in order with appends.
    */
   reset(index: number, term: number, hardState: HardState, done: () => void): void;
+  /** Verifies the durable part of the log. */
+  scrub(): Scrub;
   /** Finishes pending writes, writes the durability marker, and closes the files. */
   close(done: Done): void;
 }

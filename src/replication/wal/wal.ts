@@ -48,7 +48,7 @@ export function openWal(
   slots.saveNow(found.state.hardState, durable);
   const segments = found.segments
     .filter(({ started }) => started)
-    .map(({ header, path, lastIndex }) => ({ ...header, path, lastIndex }));
+    .map(({ header, path, end, lastIndex }) => ({ ...header, path, end, lastIndex }));
   const { state, recovered } = found;
   while (segments.length > 1 && (segments[0]?.lastIndex ?? 0) <= state.baseIndex) {
     // The previous process exited after recording a compaction but before removing the files.

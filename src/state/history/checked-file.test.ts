@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
 import { createPrng } from '../../base/prng.ts';
-import { FILES } from '../../base/state-files.ts';
+import { chunkKey, FILES } from '../../base/state-files.ts';
 import { checkState } from '../check-state.ts';
 import { Client, open, remove, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
-import type { MemoryStorage } from '../memory-storage.ts';
+import { MemoryStorage } from '../memory-storage.ts';
+import { CheckedFile } from './checked-file.ts';
 
 const KEYS = 50;
 /** Small enough that the history has several files, and large enough that startup does not read all of them. */
@@ -87,4 +88,27 @@ test('a missing history file is reported as damage unless it is the oldest', () 
   };
   checkState(without(names[0]));
   assert.throws(() => checkState(without(names[1])), { code: 'STORE_DAMAGED', message: /is missing/ });
+});
+
+test('every read is verified, also of bytes that this process has written or read before', () => {
+  const storage = new MemoryStorage();
+  const prng = createPrng(1);
+  const content = Buffer.from(Uint8Array.from({ length: 300_000 }, () => prng.below(256)));
+  let file = CheckedFile.open(storage.files, 'f', 0) as CheckedFile;
+  while (file.bytes < content.length) {
+    if (prng.chance(0.1)) file = CheckedFile.open(storage.files, 'f', file.bytes, file.sums) as CheckedFile;
+    file.append(content.subarray(file.bytes, file.bytes + 1 + prng.below(9_000)));
+    const [offset, length] = [prng.below(file.bytes), prng.below(150_000)];
+    assert.ok(
+      content.subarray(offset, Math.min(offset + length, file.bytes)).equals(file.read(offset, length)),
+    );
+  }
+  file.read(0, file.bytes);
+  const reported: Error[] = [];
+  Object.assign(storage.files, { reportDamage: (error: Error) => reported.push(error) });
+  const chunk = Buffer.from(storage.get(chunkKey('f', 0)) as Uint8Array);
+  chunk.writeUInt8(chunk.readUInt8(5_000) ^ 1, 5_000);
+  storage.put(chunkKey('f', 0), chunk);
+  assert.throws(() => file.read(4_990, 20), { code: 'STORE_DAMAGED' });
+  assert.equal(reported.length, 1);
 });

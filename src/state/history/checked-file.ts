@@ -1,30 +1,37 @@
 import { crc32 } from 'node:zlib';
+import { isDamage } from '../../base/damage.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { StateFile } from '../../base/state-files.ts';
+import type { StateFile, StateFiles } from '../../base/state-files.ts';
 
-/** The size of a checksummed block. The first lookup in a block reads all of it. */
+/** The size of a block that has a saved checksum. The first lookup in a block of an earlier process reads all of it. */
 export const BLOCK_BYTES = 128 * 1024;
+/** Other lookups read only the pages that they need. */
+const PAGE_BYTES = 4 * 1024;
+const BLOCK_PAGES = BLOCK_BYTES / PAGE_BYTES;
 
-/**
- * A history file with a checksum for each block. Blocks that this process did not write are verified on their
- * first read, so a read returns either the correct old value or an error.
- */
+/** A history file that verifies every read, so that a read returns either the correct old value or an error. */
 export class CheckedFile implements StateFile {
+  readonly #files: StateFiles;
   readonly #name: string;
   readonly #file: StateFile;
   /** The CRC-32 of each block's contents so far. */
   readonly #sums: number[];
-  /** The first block that this process started. */
-  readonly #ownFrom: number;
-  readonly #checked = new Set<number>();
+  /** For each block that this process has started or read: its CRC-32 up to the end of each of its pages. */
+  readonly #pageSums = new Map<number, Uint32Array>();
 
-  /** `sums` are the checksums that were saved for the file's current contents. */
-  constructor(name: string, file: StateFile, sums = '') {
+  private constructor(files: StateFiles, name: string, file: StateFile, sums: number[]) {
+    this.#files = files;
     this.#name = name;
     this.#file = file;
-    const saved = Buffer.from(sums, 'base64');
-    this.#sums = Array.from({ length: saved.length / 4 }, (_, block) => saved.readUInt32LE(4 * block));
-    this.#ownFrom = this.#sums.length;
+    this.#sums = sums;
+  }
+
+  /** Like `StateFiles.open`. `savedSums` are the checksums that were saved for the file's first `bytes`. */
+  static open(files: StateFiles, name: string, bytes: number, savedSums = ''): CheckedFile | null {
+    const saved = Buffer.from(savedSums, 'base64');
+    const sums = Array.from({ length: saved.length / 4 }, (_, block) => saved.readUInt32LE(4 * block));
+    const file = files.open(name, bytes, () => ({ blockBytes: BLOCK_BYTES, sums: [...sums] }));
+    return file === null ? null : new CheckedFile(files, name, file, sums);
   }
 
   get bytes(): number {
@@ -41,35 +48,71 @@ export class CheckedFile implements StateFile {
   append(bytes: Uint8Array, written?: () => void): void {
     for (let done = 0; done < bytes.length;) {
       const offset = this.#file.bytes + done;
-      const block = Math.floor(offset / BLOCK_BYTES);
-      const part = bytes.subarray(done, done + BLOCK_BYTES - (offset % BLOCK_BYTES));
-      this.#sums[block] = crc32(part, this.#sums[block] ?? 0);
+      const block = blockOf(offset);
+      const part = bytes.subarray(done, done + PAGE_BYTES - (offset % PAGE_BYTES));
+      const sum = crc32(part, this.#sums[block] ?? 0);
+      this.#sums[block] = sum;
+      if (offset % BLOCK_BYTES === 0) this.#pageSums.set(block, new Uint32Array(BLOCK_PAGES));
+      const pageSums = this.#pageSums.get(block);
+      if (pageSums !== undefined) pageSums[pageOf(offset)] = sum;
       done += part.length;
     }
     this.#file.append(bytes, written);
   }
 
-  /** Throws `STORE_DAMAGED` if a block fails its checksum. */
+  /** Throws `STORE_DAMAGED` if the bytes fail their checksum. */
   read(offset: number, length: number): Uint8Array {
-    const end = Math.min(offset + length, this.#file.bytes, this.#ownFrom * BLOCK_BYTES);
-    for (let block = Math.floor(offset / BLOCK_BYTES); block * BLOCK_BYTES < end; block++) this.#check(block);
-    return this.#file.read(offset, length);
+    const start = offset - (offset % PAGE_BYTES);
+    const end = Math.min(Math.ceil((offset + length) / PAGE_BYTES) * PAGE_BYTES, this.bytes);
+    try {
+      return this.#readPages(start, end).subarray(offset - start, offset - start + length);
+    } catch (error) {
+      if (isDamage(error)) this.#files.reportDamage?.(error);
+      throw error;
+    }
   }
 
   /** Verifies all blocks. Throws `STORE_DAMAGED` if any is corrupt. */
   check(): void {
-    for (const block of this.#sums.keys()) this.#check(block);
+    for (const block of this.#sums.keys()) this.#checkBlock(block);
   }
 
-  #check(block: number): void {
-    if (this.#checked.has(block)) return;
+  #readPages(start: number, end: number): Uint8Array {
+    const bytes = this.#file.read(start, Math.max(0, end - start));
+    for (let from = start; from < end;) {
+      const block = blockOf(from);
+      const to = Math.min((block + 1) * BLOCK_BYTES, end);
+      const pageSums = this.#pageSums.get(block) ?? this.#checkBlock(block);
+      const before = pageOf(from) === 0 ? 0 : pageSums[pageOf(from) - 1];
+      if (crc32(bytes.subarray(from - start, to - start), before) !== pageSums[pageOf(to - 1)])
+        throw this.#damaged(from, to);
+      from = to;
+    }
+    return bytes;
+  }
+
+  /** Verifies a whole block, and returns the checksums of its pages. */
+  #checkBlock(block: number): Uint32Array {
     const start = block * BLOCK_BYTES;
     const bytes = this.#file.read(start, BLOCK_BYTES);
-    if (crc32(bytes) !== this.#sums[block]) {
-      const range = `from byte ${start} to ${start + bytes.length}`;
-      const message = `history file ${this.#name} is damaged ${range}: rebuild this server from the others`;
-      throw new KvraftError('STORE_DAMAGED', message);
+    const pageSums = new Uint32Array(BLOCK_PAGES);
+    let sum = 0;
+    for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
+      sum = crc32(bytes.subarray(at, at + PAGE_BYTES), sum);
+      pageSums[pageOf(at)] = sum;
     }
-    this.#checked.add(block);
+    if (sum !== this.#sums[block]) throw this.#damaged(start, start + bytes.length);
+    this.#pageSums.set(block, pageSums);
+    return pageSums;
+  }
+
+  #damaged(start: number, end: number): KvraftError {
+    const message = `history file ${this.#name} is damaged from byte ${start} to ${end}`;
+    return new KvraftError('STORE_DAMAGED', `${message}: rebuild this server from the others`);
   }
 }
+
+const blockOf = (offset: number): number => Math.floor(offset / BLOCK_BYTES);
+
+/** The number of the page within its block. */
+const pageOf = (offset: number): number => Math.floor((offset % BLOCK_BYTES) / PAGE_BYTES);

@@ -296,9 +296,7 @@ export class HistoryLog {
   }
 
   #openFile(number: number, bytes: number, sums?: string): CheckedFile | null {
-    const name = nameOf(this.#share, number);
-    const file = this.#storage.files.open(name, bytes);
-    return file === null ? null : new CheckedFile(name, file, sums);
+    return CheckedFile.open(this.#storage.files, nameOf(this.#share, number), bytes, sums);
   }
 
   /** Starts again without entries, at this state. */

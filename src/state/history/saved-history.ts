@@ -54,7 +54,7 @@ function checkLog(storage: StateStorage, share: Share): void {
     // The server may have dropped the first files after it saved the metadata.
     if (bytes === 0 || (!isBegun && !names.has(name))) continue;
     isBegun = true;
-    const file = storage.files.open(name, bytes);
+    const file = CheckedFile.open(storage.files, name, bytes, sums);
     if (file === null) {
       const what = names.has(name) ? `is shorter than ${bytes} bytes` : 'is missing';
       throw new KvraftError(
@@ -62,6 +62,6 @@ function checkLog(storage: StateStorage, share: Share): void {
         `history file ${name} ${what}: rebuild this server from the others`,
       );
     }
-    new CheckedFile(name, file, sums).check();
+    file.check();
   }
 }

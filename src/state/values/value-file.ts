@@ -48,7 +48,10 @@ export class ValueFile {
     this.valueBytes = valueBytes;
     this.usedBytes = usedBytes;
     this.#checksum = checksum;
-    const file = files.open(fileName(number), bytes, () => this.#checksum);
+    const file = files.open(fileName(number), bytes, () => ({
+      blockBytes: Infinity,
+      sums: [this.#checksum],
+    }));
     if (file === null) throw damagedFile(number, `is missing or shorter than ${bytes} bytes`);
     this.#file = file;
     const append: StateFile['append'] = (more, written) => {

@@ -15,6 +15,7 @@ import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { StateBackup } from '../backup/backup.ts';
 import { isValueFile } from './reference.ts';
 import { openWorkload, verifyDirectory, Workload } from '#test/support/state/values/workload.js';
+import { flipBit } from '#test/support/damage.js';
 
 const root = fs.mkdtempSync(`${os.tmpdir()}/kvraft-values-`);
 after(() => fs.rmSync(root, { recursive: true }));
@@ -141,4 +142,22 @@ test('a damaged value file is not sent to another server', async () => {
   assert.equal(fatal.length, 1);
   await workload.close();
   await assert.rejects(verifyDirectory(`${root}/damaged`), damaged);
+});
+
+test('a damaged history file is found by a scrub, and is not sent to another server', async () => {
+  const workload = openWorkload(`${root}/history`);
+  const { store } = workload;
+  for (let round = 0; round < 5; round++) {
+    const scrub = store.scrubFiles();
+    scrub.next();
+    await workload.checkpoint(12);
+    Array.from(scrub);
+  }
+  const name = store.files.names().find((each) => !isValueFile(each));
+  flipBit(`${root}/history/state-1/files/${name}`, 20);
+  store.onFatal = () => undefined;
+  const damaged = { code: 'STORE_DAMAGED', message: new RegExp(`${name} is damaged`) };
+  assert.throws(() => [...store.scrubFiles()], damaged);
+  assert.throws(() => drain(store.openSnapshot()), damaged);
+  await workload.close();
 });

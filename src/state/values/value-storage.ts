@@ -1,3 +1,4 @@
+import { isDamage } from '../../base/damage.ts';
 import type { StateFiles } from '../../base/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { Buffers } from '../history/entry-log.ts';
@@ -96,6 +97,7 @@ export class ValueStorage implements StateStorage {
       names: () => storage.files.names().filter((name) => !isValueFile(name)),
       open: (...file) => storage.files.open(...file),
       remove: (name) => storage.files.remove(name),
+      reportDamage: (error) => storage.files.reportDamage?.(error),
     };
   }
 
@@ -295,8 +297,13 @@ export class ValueStorage implements StateStorage {
   }
 
   readonly #read: ValueReader = (reference, part) => {
-    const file = this.#fileOf(reference);
-    return part === undefined ? file.read(reference) : this.#parts.read(file, reference, ...part);
+    try {
+      const file = this.#fileOf(reference);
+      return part === undefined ? file.read(reference) : this.#parts.read(file, reference, ...part);
+    } catch (error) {
+      if (isDamage(error)) this.files.reportDamage?.(error);
+      throw error;
+    }
   };
 
   #fileOf(reference: Reference): ValueFile {

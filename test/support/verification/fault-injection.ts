@@ -99,6 +99,8 @@ export class Trial<Interruption extends string = string> {
   readonly steps = new Map<string, boolean>();
   /** The step that was made to fail; null if none was. */
   failedStep: string | null = null;
+  /** The error code with which that step failed. */
+  failedCode: string | undefined;
   interruption: Interruption | null = null;
   /** Open descriptors inside the directory, with their relative paths and the number of operations in flight. */
   readonly descriptors = new Map<number, { path: string; users: number }>();
@@ -317,6 +319,7 @@ export class Trial<Interruption extends string = string> {
     this.failedStep = step;
     const codes = step.startsWith('open') ? ['EMFILE', 'ENOSPC', 'EIO'] : ['ENOSPC', 'EIO'];
     const code = codes[this.#prng.below(codes.length)];
+    this.failedCode = code;
     return Object.assign(new Error(`${code}: injected`), { code });
   }
 
