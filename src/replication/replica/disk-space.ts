@@ -45,7 +45,7 @@ export class DiskSpace {
   }
 }
 
-/** Transfers leadership away from a leader whose disk rejects writes, since another server may have space. */
+/** Transfers leadership away from a leader whose disk rejects writes or is damaged, since another server's may be healthy. */
 export class SpaceHandOver {
   readonly #node: RawNode;
   readonly #prng: Prng;
@@ -56,11 +56,11 @@ export class SpaceHandOver {
     this.#prng = prng;
   }
 
-  tick(nowMs: number, hasSpace: boolean): void {
+  tick(nowMs: number, isHealthy: boolean): void {
     const node = this.#node;
     const prng = this.#prng;
-    if (hasSpace || node.role !== 'leader' || nowMs < this.#atMs) return;
-    // Pick a random up-to-date voter, because the leader does not know which ones have space.
+    if (isHealthy || node.role !== 'leader' || nowMs < this.#atMs) return;
+    // Pick a random up-to-date voter, because the leader does not know which ones are healthy.
     const successors = activeVoters(node).filter(({ matchIndex }) => matchIndex >= node.commitIndex);
     const successor = successors[successors.length > 0 ? prng.below(successors.length) : 0];
     // Right after a quorum check no follower counts as active, so try again in the next tick.

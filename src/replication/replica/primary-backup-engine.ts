@@ -37,7 +37,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     this.node = parts.node;
     this.#parts = parts;
     this.#loop = loop;
-    this.#pinger = new Pinger(parts, loop.diskStalledMs);
+    this.#pinger = new Pinger(parts, loop);
   }
 
   get clusterId(): string {
@@ -189,7 +189,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
  */
 class Pinger {
   readonly #parts: PrimaryBackupParts;
-  readonly #diskStalledMs: () => number;
+  readonly #loop: Loop;
   #timer: Timer | null = null;
   /** The member id with which each monitor last connected. It changes when a monitor is rebuilt. */
   readonly #viewServers: Map<number, MemberId>;
@@ -200,9 +200,9 @@ class Pinger {
   /** Why the next view cannot start, as last reported by the view service. Empty if nothing is blocking. */
   waiting = '';
 
-  constructor(parts: PrimaryBackupParts, diskStalledMs: () => number) {
+  constructor(parts: PrimaryBackupParts, loop: Loop) {
     this.#parts = parts;
-    this.#diskStalledMs = diskStalledMs;
+    this.#loop = loop;
     this.#viewServers = new Map(parts.viewServers.map((viewServer) => [serverOf(viewServer), viewServer]));
   }
 
@@ -246,20 +246,21 @@ class Pinger {
   }
 
   /**
-   * Whether to ask to be replaced. A server with a full disk asks only while another server could take over:
+   * Whether to ask to be replaced. A server with a full or damaged disk asks only while another server could take over:
    * as a primary whose backup is in sync and responding, or as another server in contact with the primary.
    * Otherwise it is still needed, at least for reads.
    */
   get #leaves(): boolean {
     const { node, space } = this.#parts;
     if (this.#isStopping) return true;
-    return space.refusal !== '' && node.hearsLeader && (node.sync ?? 'in-sync') === 'in-sync';
+    const isUnfit = space.refusal !== '' || this.#loop.damage.error !== null;
+    return isUnfit && node.hearsLeader && (node.sync ?? 'in-sync') === 'in-sync';
   }
 
   ping(send = (to: MemberId, ping: Ping): void => void this.#parts.transport.send(to, ping)): void {
     const { node, options } = this.#parts;
     // A server with a stalled disk stops pinging, so that it counts as dead and is replaced.
-    if (this.#diskStalledMs() > options.diskStallMsMax) return;
+    if (this.#loop.diskStalledMs() > options.diskStallMsMax) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);

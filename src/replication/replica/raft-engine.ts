@@ -108,7 +108,9 @@ export class RaftEngine implements ReplicaEngine {
       );
       node.stepDown();
     }
-    this.#spaceHandOver.tick(nowMs, space.refusal === '');
+    const { damage } = this.#loop;
+    this.#spaceHandOver.tick(nowMs, space.refusal === '' && damage.error === null);
+    if (damage.isQuarantined) return;
     this.#moving.tick();
     this.#joining.tick();
     this.#recorder.tick();
@@ -121,7 +123,8 @@ export class RaftEngine implements ReplicaEngine {
   /** On the leader, appends the pending bootstrap and binding records. */
   beginTurn(): void {
     const { node } = this;
-    if (node.role !== 'leader' || this.#founding.unbound.size === 0) return;
+    if (node.role !== 'leader' || this.#founding.unbound.size === 0 || this.#loop.damage.isQuarantined)
+      return;
     for (const record of this.#founding.records(node.term, this.#parts.prng)) {
       this.#append(record);
       if (record.record === 'found') this.#loop.release.found(this.members);

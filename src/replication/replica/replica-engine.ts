@@ -12,6 +12,7 @@ import type { DiskSpace } from './disk-space.ts';
 import type { ClusterRelease } from './cluster-release.ts';
 import type { MembersRecord } from './envelope.ts';
 import type { Identity } from './members/identity.ts';
+import type { Damage } from './integrity/damage.ts';
 import type { LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
 import type { ReplicaStatus } from './replica-status.ts';
@@ -40,6 +41,7 @@ export interface Loop {
   readonly requests: Pick<Requests<unknown>, 'readBarrier' | 'readIndex'>;
   readonly logTime: LogTime;
   readonly release: ClusterRelease;
+  readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined'>>;
   /** See `LongWork.diskStalledMs`. */
   readonly diskStalledMs: () => number;
   /**

@@ -9,6 +9,8 @@ import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type Membe
 import { needFor } from '../../base/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { decodeEntry, releaseNeededBy } from './envelope.ts';
+import { Damage } from './integrity/damage.ts';
+import { StateHashes } from './integrity/state-hashes.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { LogCompaction } from './log-compaction.ts';
 import { exportLog, type EntryId, type LogPage } from './log-export.ts';
@@ -48,6 +50,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly engine: Engine;
   readonly leaderContact: LeaderContact;
   readonly stalls: Stalls;
+  readonly damage: Damage;
+  readonly hashes: StateHashes;
   readonly #parts: ReplicaParts<Result>;
   readonly #node: Core;
   readonly #logTime: LogTime;
@@ -66,6 +70,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   #turnIsDue = false;
   readonly #ticks: Ticks;
   #stopped = false;
+  /** Whether the quarantine has ended the requests and snapshots that were in flight. */
+  #hasWithdrawn = false;
   /** Called when the leader changes. */
   onLeaderChange: (leaderServer: number | null) => void = () => undefined;
   /** Called in each turn that applied entries, if set. */
@@ -88,7 +94,16 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     };
     this.#parts = parts;
     this.formerClusterIds = formerClusterIds(store);
-    this.leaderContact = new LeaderContact(node, options);
+    const damage = new Damage(parts, () => this.#schedule());
+    this.damage = damage;
+    this.hashes = new StateHashes(parts.machine);
+    // A quarantined server learns of no changes, so its clients' streams must end as they do without a leader.
+    const contact = {
+      get hearsLeader(): boolean {
+        return node.hearsLeader && !damage.isQuarantined;
+      },
+    };
+    this.leaderContact = new LeaderContact(contact, options);
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => {
         this.engine.pass(ticks);
@@ -118,7 +133,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       this.#requests.save();
       return save(bytesMax);
     };
-    this.#unapplied = new Unapplied(parts, (entry) => this.#execute(entry));
+    this.#unapplied = new Unapplied(parts, (entry) => {
+      this.#execute(entry);
+      this.hashes.applied(entry.index);
+    });
     this.#holds = new StateHolds(parts, (...read) => this.readBarrier(...read), schedule);
     const append = (data: Uint8Array): boolean => typeof node.propose(data, logTime.nowMs()) === 'number';
     const release = new ClusterRelease({ ...parts, append });
@@ -126,7 +144,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     const diskStalledMs = (): number => this.#longWork.diskStalledMs;
-    this.engine = engineOf({ requests: this.#requests, logTime, release, schedule, diskStalledMs });
+    this.engine = engineOf({ requests: this.#requests, logTime, release, damage, schedule, diskStalledMs });
     this.#longWork = new LongWork(parts, {
       ...{ engine: this.engine, stalls, schedule, release: releaseNow },
       logTimeMs: () => logTime.nowMs(),
@@ -169,12 +187,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
-    this.#holds.open(stale, deadlineMs, done);
+    const error = this.damage.refusal;
+    if (error === null) this.#holds.open(stale, deadlineMs, done);
+    else this.#parts.clock.defer(() => done({ ok: false, error }));
   }
 
   /** See `exportLog`. */
   readLog(after: EntryId | null): LogPage | KvraftError {
-    return exportLog(this.#node, this.#parts.store.position, after);
+    return this.damage.refusal ?? exportLog(this.#node, this.#parts.store.position, after);
   }
 
   leaderServer(): number | null {
@@ -269,7 +289,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   /** Fails all pending and new requests with this error, until it is called with null. */
   refuse(error: KvraftError | null): void {
-    this.#requests.refuse(error);
+    this.#requests.refuse(error ?? this.damage.refusal);
   }
 
   get isRefusing(): boolean {
@@ -334,7 +354,15 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   onMessage(from: MemberId, message: PeerMessage): void {
-    if (this.#stopped) return;
+    if (this.#stopped || (this.damage.isQuarantined && NEEDS_STATE.has(message.type))) return;
+    try {
+      this.#receive(from, message);
+    } catch (error) {
+      this.#contain(error);
+    }
+  }
+
+  #receive(from: MemberId, message: PeerMessage): void {
     if (isIdleTraffic(message)) this.#ticks.catchUp();
     else this.#ticks.wake();
     this.#traces.times.heard(from, message);
@@ -391,6 +419,15 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #turn = (): void => {
     this.#turnIsDue = false;
     if (this.#stopped) return;
+    try {
+      if (this.damage.isQuarantined) this.#quarantinedTurn();
+      else this.#servingTurn();
+    } catch (error) {
+      this.#contain(error);
+    }
+  };
+
+  #servingTurn(): void {
     const { node } = this.#parts;
     this.#watchLeadership();
     this.engine.beginTurn();
@@ -407,7 +444,34 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (this.#holds.waiting.length > 0) this.#holds.turn();
     if (this.#compaction.isDue) this.#compaction.run(this.#snapshots.heldIndex);
     this.#requests.next();
-  };
+  }
+
+  /**
+   * Takes part in the consensus without using the state. The server can even be elected: if it has the longest log, no other
+   * server can lead before this one has replicated that log. Its engine then gives the leadership away.
+   */
+  #quarantinedTurn(): void {
+    this.#withdraw();
+    this.engine.beginTurn();
+    while (this.#node.hasReady()) this.#process(this.#node.ready());
+    this.#watchLeadership();
+  }
+
+  /** Continues in quarantine after an exception about damage, and rethrows any other. */
+  #contain(error: unknown): void {
+    if (!this.damage.contain(error)) throw error;
+    this.#withdraw();
+    this.#schedule();
+  }
+
+  #withdraw(): void {
+    const refusal = this.#hasWithdrawn ? null : this.damage.refusal;
+    if (refusal === null) return;
+    this.#hasWithdrawn = true;
+    this.#requests.refuse(refusal);
+    this.#holds.stop(refusal);
+    this.#snapshots.onLeaderChange();
+  }
 
   #apply(): void {
     this.runLong(this.#applyEntries);
@@ -429,6 +493,19 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    * happens in between.
    */
   #poll(): number {
+    if (!this.damage.isQuarantined) {
+      try {
+        return this.#servingPoll();
+      } catch (error) {
+        this.#contain(error);
+      }
+    }
+    this.engine.poll?.(this.#parts.clock.monotonicMs());
+    this.#schedule();
+    return 1;
+  }
+
+  #servingPoll(): number {
     const { clock, options, space } = this.#parts;
     const nowMs = clock.monotonicMs();
     // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
@@ -457,6 +534,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#send(this.#release.current < 2 ? ready.messages.map(inRelease1) : ready.messages);
     if (ready.snapshot !== null) this.#install(ready);
     this.#persist(ready, nowMs);
+    if (this.damage.isQuarantined) return;
     this.#unapplied.add(ready.committedEntries);
     for (const state of ready.readStates) this.#requests.confirm(state, nowMs);
     for (const member of ready.snapshotsWanted) this.#snapshots.sendTo(member);
@@ -512,12 +590,15 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const { wal, machine } = this.#parts;
     assert(snapshot !== null && hardState !== null, 'a snapshot moves the commit index');
     this.#unapplied.clear();
-    this.#snapshots.take(snapshot.index).commit();
-    machine.load();
-    this.#release.load();
-    this.formerClusterIds = formerClusterIds(this.#parts.store);
-    this.#requests.replacedState();
-    this.engine.installed(snapshot.index);
+    // The core has already replaced its log, so the server must not vote again unless the log on disk follows.
+    this.damage.withoutQuarantine(() => {
+      this.#snapshots.take(snapshot.index).commit();
+      machine.load();
+      this.#release.load();
+      this.formerClusterIds = formerClusterIds(this.#parts.store);
+      this.#requests.replacedState();
+      this.engine.installed(snapshot.index);
+    });
     this.#node.applied(snapshot.index);
     wal.reset(snapshot.index, snapshot.term, hardState, () => undefined);
   }
@@ -551,7 +632,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#traces.times.restart(term, leaderId !== NO_MEMBER);
     if (this.isLeader) this.#timeBroadcaster.leads();
     else this.#release.resetLeaderState();
-    this.#requests.onLeaderChange();
+    if (!this.damage.isQuarantined) this.#requests.onLeaderChange();
     this.#snapshots.onLeaderChange();
     if (leaderId !== before) {
       const leader = this.leaderServer();
@@ -561,6 +642,17 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#schedule();
   }
 }
+
+/** The messages that a quarantined server drops. Their senders repeat them, at the latest to the next leader. */
+const NEEDS_STATE: ReadonlySet<PeerMessage['type']> = new Set([
+  'Forward',
+  'ReadIndex',
+  'AskRead',
+  'Join',
+  'SnapshotChunk',
+  'SnapshotAck',
+  'ClockResponse',
+] as const);
 
 /** Whether this is one of the messages that idle servers exchange. */
 const isIdleTraffic = ({ type }: PeerMessage): boolean =>

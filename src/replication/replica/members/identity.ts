@@ -261,6 +261,13 @@ export class Identity {
     );
   }
 
+  /** Checks that the file still holds this identity. Throws `STORE_DAMAGED`. */
+  verify(): void {
+    const path = `${this.#directory}/${FILE}`;
+    if (parse(path, this.#vfs.readFile(path)).incarnation !== this.incarnation)
+      throw new KvraftError('STORE_DAMAGED', `${path} was replaced by the file of another data directory`);
+  }
+
   joinCluster(clusterId: string): void {
     this.#save({ ...this.#file, clusterId });
   }

@@ -1,3 +1,4 @@
+import { damageNextWrite, isQuarantined } from '../damaged-state.ts';
 import type { PrimaryBackupScenario } from './scenario.ts';
 import type { PrimaryBackupStage } from './stage.ts';
 
@@ -36,12 +37,33 @@ function allDisksAreFull(stage: PrimaryBackupStage): void {
   clients.mustCall('c', backup, write);
 }
 
-/** Scenarios with full disks. */
+function oneStateIsDamaged(stage: PrimaryBackupStage): void {
+  const load = stage.clients.append({ clients: 3 });
+  for (const role of ['primary', 'backup'] as const) {
+    const { [role]: damaged } = stage.pair();
+    damageNextWrite(damaged);
+    stage.until('the server finds the damage', () => isQuarantined(damaged));
+    stage.until(`the ${role} is replaced`, () => {
+      const { primary, backup } = stage.views.view;
+      return ![primary?.server, backup?.server].includes(damaged.id);
+    });
+    load.progress(20);
+    damaged.losePower();
+    damaged.start();
+  }
+}
+
+/** Scenarios with full or damaged disks. */
 export const diskScenarios: readonly PrimaryBackupScenario[] = [
   {
     name: 'OneDiskIsFull',
     about: 'a primary or backup with a full disk is replaced, and writes continue',
     play: oneDiskIsFull,
+  },
+  {
+    name: 'QuarantinedServerIsReplaced',
+    about: 'a primary or backup with a damaged state is replaced, and no write is lost',
+    play: oneStateIsDamaged,
   },
   {
     name: 'AllDisksAreFull',

@@ -1,5 +1,6 @@
 import { clockScenarios } from './clock-scenarios.ts';
 import { damageScenarios } from './damage-scenarios.ts';
+import { quarantineScenarios } from './quarantine-scenarios.ts';
 import { replicaRegressions } from './replica-regressions.ts';
 import { sessionTraps } from './session-traps.ts';
 import { timeScenarios } from './time-scenarios.ts';
@@ -30,6 +31,7 @@ export const scenarios: readonly Scenario[] = [
   ...storageTraps,
   ...foundingScenarios,
   ...damageScenarios,
+  ...quarantineScenarios,
   ...memberScenarios,
   ...moveScenarios,
   ...sessionTraps,

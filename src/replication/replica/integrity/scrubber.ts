@@ -1,0 +1,109 @@
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { damageOfRead, type Scrub } from '../../../base/damage.ts';
+import { messageOf, type KvraftError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { Prng } from '../../../base/prng.ts';
+import type { Store } from '../../store/store.ts';
+import type { Wal } from '../../wal/wal-types.ts';
+import type { Identity } from '../members/identity.ts';
+import type { Damage } from './damage.ts';
+
+/** About 8 MB per second. */
+const BYTES_PER_MS = 8_000;
+/** A slice of work ends after this many bytes or this long, because requests wait for it. */
+const SLICE_BYTES = 512 * 1024;
+const SLICE_MS = 1;
+/** The pause after a slice is at least this many times its duration, so a scrub takes at most 2% of the event loop. */
+const PAUSE_PER_WORK = 49;
+/** Without this limit, a slice during which the process was suspended would stop the scrub for days. */
+const PAUSE_MS_MAX = 5_000;
+/** The first pass starts early, so that a server that restarts often is scrubbed too. */
+const FIRST_DELAY_MS_MAX = 10 * 60_000;
+
+export interface ScrubberParts {
+  readonly identity: Pick<Identity, 'verify'>;
+  readonly wal: Pick<Wal, 'scrub'>;
+  readonly store: Pick<Store, 'scrubEntries' | 'scrubFiles' | 'fail'>;
+  readonly damage: Pick<Damage, 'report'>;
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly logger: Logger;
+  /** The longest pause between two passes. */
+  readonly intervalMs: number;
+}
+
+/** Verifies all files of a data directory again and again, in the background and at a bounded rate. */
+export class Scrubber {
+  /** The number of bytes verified so far. */
+  bytes = 0;
+  /** The wall-clock time at which the last pass ended that verified everything, or null. */
+  completedAtMs: number | null = null;
+  readonly #parts: ScrubberParts;
+  #pass: Scrub | null = null;
+  #timer: Timer | null = null;
+
+  constructor(parts: ScrubberParts) {
+    this.#parts = parts;
+  }
+
+  start(): void {
+    this.#rest(Math.min(this.#parts.intervalMs, FIRST_DELAY_MS_MAX));
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#pass?.return();
+  }
+
+  /** The pause is random, so that the servers of a cluster do not scrub at the same time. */
+  #rest(msMax: number): void {
+    const { clock, prng } = this.#parts;
+    this.#pass = null;
+    this.#timer = clock.setTimer((msMax * (1 + prng.float())) / 2, this.#slice);
+  }
+
+  readonly #slice = (): void => {
+    const { clock, intervalMs } = this.#parts;
+    const pass = (this.#pass ??= this.#verifyAll());
+    const startMs = clock.monotonicMs();
+    let bytes = 0;
+    let tookMs = 0;
+    while (bytes < SLICE_BYTES && tookMs < SLICE_MS) {
+      const step = pass.next();
+      if (step.done === true) return this.#rest(intervalMs);
+      bytes += step.value;
+      this.bytes += step.value;
+      tookMs = clock.monotonicMs() - startMs;
+    }
+    const pauseMs = Math.max(bytes / BYTES_PER_MS, Math.min(PAUSE_PER_WORK * tookMs, PAUSE_MS_MAX));
+    this.#timer = clock.setTimer(pauseMs, this.#slice);
+  };
+
+  *#verifyAll(): Scrub {
+    const { store, damage, clock } = this.#parts;
+    // Damage among the entries can hide a key from reads, so the state must not be used any more.
+    const hasEntries = yield* this.#attempt(store.scrubEntries(), (error) => store.fail(error));
+    const hasFiles = yield* this.#attempt(this.#verifyFiles(), (error) => damage.report(error));
+    if (hasEntries && hasFiles) this.completedAtMs = clock.wallMs();
+  }
+
+  *#verifyFiles(): Scrub {
+    const { identity, wal, store } = this.#parts;
+    identity.verify();
+    yield* wal.scrub();
+    yield* store.scrubFiles();
+  }
+
+  /** Returns whether the scrub has reached its end. */
+  *#attempt(scrub: Scrub, onDamage: (error: KvraftError) => void): Generator<number, boolean> {
+    try {
+      yield* scrub;
+      return true;
+    } catch (error) {
+      const damage = damageOfRead(error);
+      if (damage === null) this.#parts.logger.warn({}, `cannot scrub the data: ${messageOf(error)}`);
+      else onDamage(damage);
+      return false;
+    }
+  }
+}
