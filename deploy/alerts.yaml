@@ -122,6 +122,34 @@ groups:
             Find the clients that cause the load, and reduce or batch their requests. A faster CPU helps; adding
             servers does not.
 
+      - alert: KvraftDataDamaged
+        expr: kvraft_damaged{job="kvraft"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The data of {{ $labels.instance }} is damaged, and it cannot repair itself
+          description: >-
+            Run kvraft status to see what the repair is waiting for. Take a backup before you restart the server,
+            because it may not start again.
+
+      - alert: KvraftStatesDiffer
+        expr: kvraft_state_disputed{job="kvraft"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The state of {{ $labels.instance }} differs from that of another server
+          description: >-
+            No majority shows which state is correct. Start the servers that are down, so that they can decide.
+
+      - alert: KvraftDataRepaired
+        expr: time() - kvraft_repair_timestamp_seconds{job="kvraft"} < 86400
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The damaged data of {{ $labels.instance }} was replaced with a copy from the others
+          description: >-
+            Check the disk and the memory of this machine. repairs.json in its data directory describes the damage.
+
       - alert: KvraftClockSkew
         expr: kvraft_clock_skew_seconds{job="kvraft"} > 1
         for: 5m

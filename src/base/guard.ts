@@ -4,7 +4,8 @@
  * completed requests. Nothing else is guarded, so an exception in the log, the store or the state machine still ends the process.
  */
 import type { Clock } from './clock.ts';
-import { KvraftError, messageOf } from './errors.ts';
+import { isDamage } from './damage.ts';
+import { messageOf } from './errors.ts';
 import type { Logger } from './logger.ts';
 
 /** Receives an exception that a guard has caught. */
@@ -34,13 +35,8 @@ export class Guard {
     }
   }
 
-  /**
-   * Reports the exception and closes the connection. An error about damaged data is rethrown, because it concerns the
-   * whole server.
-   */
+  /** Reports the exception and closes the connection. */
   fail(error: unknown): void {
-    if (error instanceof KvraftError && (error.code === 'STORE_DAMAGED' || error.code === 'LOG_DAMAGED'))
-      throw error;
     this.#report(error);
     this.onFailure();
     this.#close();
@@ -62,6 +58,8 @@ const LOG_INTERVAL_MS = 1_000;
 
 /** Counts all exceptions that the guards of a server catch, and logs at most one per second. */
 export class ExceptionLog {
+  /** Receives the errors about damaged data instead, because they concern the whole server. */
+  onDamage: (error: Error) => void = rethrow;
   readonly #clock: Clock;
   readonly #logger: Logger;
   #count = 0;
@@ -86,6 +84,7 @@ export class ExceptionLog {
     this.#log(error, 'aborted a Redis request after an unexpected exception; please report this bug');
 
   #log(error: unknown, message: string): void {
+    if (isDamage(error)) return this.onDamage(error);
     this.#count++;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;

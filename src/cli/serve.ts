@@ -1,3 +1,4 @@
+import { containUncaught } from '../server/integrity/uncaught.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
 import { createLogger } from './logger.ts';
 import { manageHeap } from './memory/heap.ts';
@@ -15,8 +16,7 @@ export async function serve(
   start: (incarnation: ServerIncarnation) => Promise<Served>,
 ): Promise<void> {
   const logger = await createLogger({ server: id, level: logLevel });
-  // Corrupt data may be detected only when it is read. That stops the server, as a disk failure does.
-  process.on('uncaughtException', (error) => die(logger, error));
+  process.on('uncaughtException', (error) => containUncaught(error) || die(logger, error));
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });
   runs(server);

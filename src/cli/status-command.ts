@@ -5,6 +5,7 @@ import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
+import { formatIntegrity, hasDamage } from './integrity-status.ts';
 import { formatLimits } from './limit-status.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
@@ -36,6 +37,7 @@ export function registerStatus(program: Command): void {
       ...basicExitCodes,
       1: 'there is no leader',
       2: 'invalid usage or configuration, or the servers refused the connection',
+      3: 'a server is damaged',
       4: 'no server responds',
     }),
   )
@@ -52,6 +54,7 @@ export function registerStatus(program: Command): void {
             formatStatus(rows),
             ...formatReasons('server', rows),
             ...formatField(rows, 'refusal', 'rejects writes'),
+            ...formatIntegrity(rows),
             ...formatLimits(rows),
             ...formatClockSkew(rows),
             ...formatBackupLag(rows),
@@ -72,6 +75,7 @@ export function registerStatus(program: Command): void {
         );
       if (!rows.some(({ up }) => up)) process.exitCode = absenceExitCode(rows);
       else if (leaderOf(rows) === undefined) process.exitCode = exitCodes.failed;
+      else if (hasDamage(rows)) process.exitCode = exitCodes.damaged;
     });
 }
 

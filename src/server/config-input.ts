@@ -76,6 +76,8 @@ export interface ConfigInput {
   readonly etcdCompacts?: boolean;
   /** The master name under which Redis Sentinel clients find the cluster. Default: `kvraft`. */
   readonly redisMasterName?: string;
+  /** The longest pause between two checks of a server's files for damage; 0 disables them. Default: 6 hours. */
+  readonly scrubIntervalMs?: number;
   /**
    * Which servers must be in contact to bootstrap a new cluster: `all`, or a `majority` after waiting five
    * seconds for the rest. With `all`, servers that have lost their data can never bootstrap a second cluster

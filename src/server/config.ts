@@ -52,6 +52,8 @@ export interface ClusterConfig extends EngineConfig {
   /** Whether metrics are served without authentication, even if authentication is enabled. */
   readonly publicMetrics: boolean;
   readonly segmentBytes: number;
+  /** The longest pause between two scrubs. 0 disables scrubs and the comparison of state hashes. */
+  readonly scrubIntervalMs: number;
   /** The age and size limits for earlier values of keys. The leader's limits apply to all servers. */
   readonly history: HistoryLimits;
   /** Whether a compaction request from an etcd client discards history, which affects all clients. */
@@ -73,6 +75,7 @@ export interface ClusterConfig extends EngineConfig {
 
 export const SERVER_ID_MAX = 65_535;
 export const REDIS_MASTER_NAME = 'kvraft';
+export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
 const DEFAULT_PATH = './data';
 const REQUEST_TIMEOUT_MS = 30_000;
 const HTTP_HOSTS_MAX = 100;
@@ -150,6 +153,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     httpHosts: top.words('httpHosts', HTTP_HOSTS_MAX),
     publicMetrics: top.flag('publicMetrics', false),
     segmentBytes: limits.segmentBytes,
+    scrubIntervalMs: top.milliseconds('scrubIntervalMs', 0, YEAR_MS, SCRUB_INTERVAL_MS),
     history: {
       msMax: top.milliseconds('historyMsMax', 1_000, YEAR_MS, limits.historyMsMax),
       bytesMax: top.integer('historyBytesMax', 16 * MIB, 1_048_576 * MIB, limits.historyBytesMax),

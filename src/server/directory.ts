@@ -62,6 +62,11 @@ export class Directory {
     return this.#servers.map((server) => ({ id: server.id, at: endpointsOf(server) }));
   }
 
+  /** Whether the addresses come from the replicated state instead of the configuration. */
+  get isReplicated(): boolean {
+    return this.#options.addressBook?.isReplicated === true;
+  }
+
   /** The LogPort of a server. */
   addressOf(server: number | null): Address | undefined {
     const named = this.#servers.find(({ id }) => id === server);

@@ -15,7 +15,7 @@ export function etcdHealthPages({
   clock,
   status,
 }: Pick<ListenerContext, 'replicator' | 'clock' | 'status'>): [string, GatewayPage][] {
-  /** A server that responds can read its own state, because it exits when it finds damage. */
+  /** A quarantined server closes its etcd ports, so one that responds can read its own state. */
   const responds: Check = (done) => done('');
   const hasSpace: Check = (done) => done(status().refusal === '' ? '' : 'ALARM NOSPACE');
   const isVoter: Check = (done) => {

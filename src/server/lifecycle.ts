@@ -1,3 +1,4 @@
+import { isDamage } from '../base/damage.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { TcpTransport } from '../replication/net/tcp-transport.ts';
 import type { Transport } from '../replication/net/transport.ts';
@@ -57,7 +58,12 @@ export async function closeMember({ replica, transport, wal, store, lock }: Memb
   const failure = await new Promise<Error | null>((resolve) => wal.close(resolve));
   // Checkpoint, so that the next start has less of the log to replay.
   store.setLogDurable(wal.durableIndex);
-  store.checkpoint();
+  try {
+    store.checkpoint();
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    store.fail(error);
+  }
   await new Promise<void>((resolve) => store.close(() => resolve()));
   if (failure === null) lock.release();
 }

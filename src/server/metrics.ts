@@ -17,7 +17,7 @@ import type { Wal } from '../replication/wal/wal-types.ts';
 import type { Refusals } from './service/refusals.ts';
 import type { AuditLog } from './audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
-import { backupLagMs } from './status.ts';
+import { backupLagMs, type IntegrityStatus } from './status.ts';
 
 /** The components of a server that metrics are read from. */
 export interface MeasuredParts {
@@ -30,6 +30,7 @@ export interface MeasuredParts {
   readonly redis: RedisService;
   readonly refusals: Pick<Refusals, 'counts'>;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
+  readonly integrity: IntegrityStatus;
   readonly tls: Tls | null;
   readonly tlsUsage: TlsUsage | null;
   readonly audit: Pick<AuditLog, 'lost'> | null;
@@ -44,6 +45,7 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
   addConsensus(to, parts);
   addRequests(to, parts);
   addState(to, parts);
+  addIntegrity(to, parts);
   addRedis(to, parts);
   addClock(to, parts);
   addBackup(to, parts);
@@ -151,6 +153,31 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
     'Size of the recent changes kept in memory for resuming watches.',
     machine.changeLogBytes,
   );
+}
+
+function addIntegrity(to: PrometheusText, { integrity }: MeasuredParts): void {
+  const { damage, disputedIndex, lastRepair, lastScrubAt, scrubbedBytes } = integrity;
+  to.gauge(
+    'kvraft_damaged',
+    'Whether this server has damaged data that awaits repair.',
+    Number(damage !== ''),
+  );
+  to.gauge(
+    'kvraft_state_disputed',
+    'Whether another server has a different state, and no majority agrees.',
+    Number(disputedIndex !== null),
+  );
+  to.gauge(
+    'kvraft_repair_timestamp_seconds',
+    'Unix time of the last automatic repair, or 0 if there was none.',
+    (lastRepair?.at ?? 0) / MS_PER_S,
+  );
+  to.gauge(
+    'kvraft_scrub_timestamp_seconds',
+    'Unix time of the last complete scrub, or 0 if there was none since the start.',
+    (lastScrubAt ?? 0) / MS_PER_S,
+  );
+  to.counter('kvraft_scrub_bytes_total', 'Bytes that scrubs have verified.', scrubbedBytes);
 }
 
 function addRedis(to: PrometheusText, { redis }: MeasuredParts): void {

@@ -9,7 +9,7 @@ import type { ClientConnection, ConnectionStream } from './listeners/client-conn
 import { RpcService, type AcceptedConnection } from './protocols/rpc/rpc-service.ts';
 import { halfRestored } from '../state/backup/restore.ts';
 import { Service } from './service/service.ts';
-import type { Address, ClusterKeys } from '../replication/net/tcp-sockets.ts';
+import type { Address } from '../replication/net/tcp-sockets.ts';
 import { TcpTransport, type TcpTransportOptions } from '../replication/net/tcp-transport.ts';
 import { openPrimaryBackup, type OpenPrimaryBackup } from '../replication/replica/open-primary-backup.ts';
 import { Identity, type IdentitySetup } from '../replication/replica/members/identity.ts';
@@ -41,11 +41,18 @@ import { randomPrng } from '../base/random-prng.ts';
 import { KnownAddresses } from './members/known-addresses.ts';
 import { logReach, type Reach } from './reach.ts';
 import { AddressProbe } from './members/address-probe.ts';
-import { prepareRebuild, startOver } from './members/rebuild.ts';
+import { prepareRebuild, replacedIn, startOver } from './members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { backupLagMs, visibleStatus, type ServerStatus } from './status.ts';
 import { ProgressMarker } from './progress-mark.ts';
+import { Integrity, type IntegritySetup } from './integrity/integrity.ts';
+import { recordRepair } from './integrity/repair-log.ts';
+import type { OpenPart } from '../replication/replica/open-data-directory.ts';
+import { verifyClosedStore } from '../replication/store/lmdb-pages.ts';
+
+/** This much of the state is verified before LMDB reads it, because a damaged page can crash it. More would delay the start. */
+const VERIFIED_AT_START_BYTES = 256 * 1024;
 
 /** The identity of a server that joins a cluster for the first time, or with a new data directory. */
 export interface NewIncarnation {
@@ -70,7 +77,9 @@ export interface ServerSetup {
 }
 
 /** The setup with the TLS files and secret loaded. A server can be opened with it more than once. */
-export interface OpenSetup extends ServerSetup, ClusterKeys {
+export interface OpenSetup extends ServerSetup, IntegritySetup {
+  /** With `rebuild`: the description of the damage that this rebuild repairs. */
+  readonly repairs?: string;
   /** Make this server the only member of a new cluster before it starts. */
   readonly recovers?: boolean;
   /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
@@ -127,25 +136,34 @@ export async function openServer(
     onException: exceptions.report,
   });
   let server: Server | null = null;
+  const opened: OpenPart[] = [];
   try {
     await listen(transport);
     const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
     if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, dataDirectory);
+    if (config.scrubIntervalMs !== 0) verifyAtStart(dataDirectory);
     if (setup.recovers === true || Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true)
       await recover(setup);
-    server = new Server(setup, { own, dataDirectory, known, exceptions }, lock, transport);
+    server = new Server(setup, { own, dataDirectory, known, exceptions, opened }, lock, transport);
     await server.start();
     return server;
   } catch (error) {
     if (server !== null) {
       await server.stop();
     } else {
-      transport.close(() => undefined);
+      await new Promise<void>((resolve) => transport.close(resolve));
+      for (const part of opened.toReversed()) await new Promise((resolve) => part.close(resolve));
       lock.release();
     }
     throw error;
   }
+}
+
+function verifyAtStart(dataDirectory: string): void {
+  // The format of a newer release must not be mistaken for damage.
+  Identity.checkRelease(nodeVfs, dataDirectory);
+  verifyClosedStore(`${dataDirectory}/state`, VERIFIED_AT_START_BYTES);
 }
 
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
@@ -167,9 +185,11 @@ const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
 async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   const { config, logger } = setup;
   const others = otherServers(setup);
-  if (config.engine === 'raft') return prepareRebuild(dataDirectory, identitySetup(setup), others, logger);
   const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
-  return startOver(dataDirectory, others, monitors, logger);
+  const earlier = replacedIn(dataDirectory);
+  if (config.engine === 'raft') await prepareRebuild(dataDirectory, identitySetup(setup), others, logger);
+  else await startOver(dataDirectory, others, monitors, logger);
+  if (setup.repairs !== undefined) await recordRepair(dataDirectory, setup.repairs, earlier, logger);
 }
 
 async function recover(setup: OpenSetup): Promise<void> {
@@ -210,11 +230,13 @@ interface ServerParts {
   /** Null under the primary-backup engine. */
   readonly known: KnownAddresses | null;
   readonly exceptions: ExceptionLog;
+  /** Receives the store and the log, which must be closed if the start fails. */
+  readonly opened: OpenPart[];
 }
 
-function openEngine(owner: ServerSetup, { known }: ServerParts, transport: TcpTransport): OpenEngine {
+function openEngine(owner: ServerSetup, { known, opened }: ServerParts, transport: TcpTransport): OpenEngine {
   const { config } = owner;
-  const setup = { ...dataSetup(owner), transport };
+  const setup = { ...dataSetup(owner), transport, onOpened: (part: OpenPart) => void opened.push(part) };
   if (known !== null) return openReplica({ ...setup, addresses: known.addresses });
   const viewServers = config.monitors.map(({ id }) => monitorNode(id));
   return openPrimaryBackup({ ...setup, viewServers, timings: config.timings });
@@ -229,6 +251,7 @@ class Server implements OpenServer {
   readonly #open: OpenEngine;
   readonly #directory: Directory;
   readonly #admission: Admission;
+  readonly #integrity: Integrity;
   readonly #exceptions: ExceptionLog;
   readonly #audit: AuditLog | null;
   readonly #passwords = new PasswordThread(nodeClock);
@@ -261,6 +284,9 @@ class Server implements OpenServer {
     const addressBook = addressBookOf(this.#open);
     const directory = new Directory({ config, keys: setup, clock: nodeClock, addressBook });
     this.#directory = directory;
+    const onQuarantine = (): void => this.#listeners.setRemoved(true);
+    this.#integrity = new Integrity(setup, { ...this.#open, directory, onQuarantine });
+    parts.exceptions.onDamage = (error) => this.#open.store.fail(error);
     const { connectionsMax, fullMessage } = clientCapacity(config);
     const onFull = (): void => logger.warn({}, fullMessage);
     this.#exceptions = parts.exceptions;
@@ -315,6 +341,7 @@ class Server implements OpenServer {
       onRecover: setup.onRecover,
       survivor: () =>
         describeSurvivor(this.#open, replica.node, replica.node.confStateAt(replica.node.lastIndex)),
+      integrity: this.#integrity,
       status: () => this.status(),
     });
     this.#listeners = new Listeners({
@@ -346,6 +373,7 @@ class Server implements OpenServer {
       admission: this.#admission,
       redis: this.#redis,
       refusals: this.#refusals,
+      integrity: this.#integrity.status(),
       exceptions: this.#exceptions,
       tls: this.#setup.tls,
       tlsUsage: this.#listeners.tlsUsage,
@@ -388,6 +416,7 @@ class Server implements OpenServer {
       (waiting) => this.#supersede(waiting),
     );
     replica.start();
+    this.#integrity.start();
     const { config, logger } = this.#setup;
     const { tls, secret } = config;
     const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn });
@@ -445,6 +474,7 @@ class Server implements OpenServer {
       diskSpace: replica.diskSpace,
       refusesNewData: machine.isNearlyFull,
       recentRefusals: this.#refusals.recent,
+      integrity: this.#integrity.status(),
       uptimeMs: Math.round(nodeClock.monotonicMs() - this.#startedMs),
       refusal: status.refusal,
       waiting: this.waiting || status.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
@@ -456,7 +486,7 @@ class Server implements OpenServer {
       lastBackupAt: machine.lastBackupMs,
       backupLagMs: backupLagMs(machine, replica.logTimeMs),
       places: this.#directory.addresses,
-      arePlacesReplicated: addressBookOf(this.#open)?.isReplicated === true,
+      arePlacesReplicated: this.#directory.isReplicated,
       differences: this.#directory.differences,
       ...(tls && { tls: { mode: tls.mode, ...(clients && { clients }) } }),
     };
@@ -470,7 +500,7 @@ class Server implements OpenServer {
   set waiting(reason: string) {
     if (this.#isSuperseded) return;
     this.#waiting = reason;
-    this.#listeners.setRemoved(reason !== '');
+    this.#listeners.setRemoved(reason !== '' || this.#open.replica.damage.isQuarantined);
     const message = `this server is waiting ${reason}; try another server`;
     this.#open.replica.refuse(
       reason === '' ? null : new KvraftError('NOT_LEADER', message, { retryable: true }),
@@ -511,6 +541,7 @@ class Server implements OpenServer {
 
   async stop(): Promise<void> {
     this.#addressProbe?.stop();
+    this.#integrity.stop();
     this.#cancelReachLog?.();
     this.admin.diagnostics.stop();
     await handOver(this.#open.replica);
@@ -518,6 +549,7 @@ class Server implements OpenServer {
     for (const connection of this.#accepted) connection.stop();
     await this.#listeners.stop();
     await closeMember({ ...this.#open, transport: this.#transport, lock: this.#lock });
+    this.#integrity.close();
     await this.#passwords.stop();
     await this.#audit?.close();
   }

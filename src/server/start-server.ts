@@ -3,6 +3,8 @@ import { REBUILD_OPTION } from '../base/rebuild-option.ts';
 import { openClusterKeys } from './cluster-secret.ts';
 import { checkConfigWarnings } from './config-warnings.ts';
 import { serverDirectory } from './config.ts';
+import type { FoundDamage } from './integrity/integrity.ts';
+import { openOrRepair, repairStopped } from './integrity/repair.ts';
 import { REMOVED, watchMembership, type MembershipState } from './members/membership-check.ts';
 import { openServer, type OpenServer, type RunningServer, type ServerSetup } from './server.ts';
 
@@ -13,13 +15,14 @@ import { openServer, type OpenServer, type RunningServer, type ServerSetup } fro
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const { config, logger, onFatal } = given;
   checkConfigWarnings(config, serverDirectory(config, given.serverId), logger);
-  const setup = { ...given, ...(await openClusterKeys(config, logger)), onRecover };
+  const setup = { ...given, ...(await openClusterKeys(config, logger)), onRecover, onRepairable };
   /** Settles when the server has been opened again. Null while it is running. */
   let reopening: Promise<void> | null = null;
-  let isStopping = false;
-  let server = await openServer(setup);
+  let isRunning = false;
+  let server = await openOrRepair(setup);
+  isRunning = true;
 
-  /** Stops the server and opens it again. Does nothing if it is already stopping. */
+  /** Stops the server and opens it again. Does nothing while it is starting or stopping. */
   async function reopen(open: () => Promise<OpenServer>): Promise<void> {
     const run = async (): Promise<void> => {
       try {
@@ -30,11 +33,15 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
         onFatal(error instanceof Error ? error : new Error(messageOf(error)));
       }
     };
-    if (!isStopping) await (reopening ??= run());
+    if (isRunning) await (reopening ??= run());
   }
 
   function onRecover(): void {
     void reopen(() => openServer({ ...setup, rebuild: false, recovers: true }));
+  }
+
+  function onRepairable(damage: FoundDamage): void {
+    void reopen(() => repairStopped(setup, damage));
   }
 
   /** Reopens the server as a later incarnation, which the others admit like a rebuilt one. Generation 0 is for the founders. */
@@ -64,7 +71,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
       return server.heldBytes;
     },
     async stop() {
-      isStopping = true;
+      isRunning = false;
       stopWatching?.();
       await reopening;
       await server.stop();

@@ -20,6 +20,24 @@ export interface TlsStatus {
   readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
 }
 
+/** What a server knows about damage to its data (see docs/operations.md). Times are Unix times in milliseconds. */
+export interface IntegrityStatus {
+  /** The damage that awaits repair, or empty. */
+  readonly damage: string;
+  /** Whether the server refuses requests because of the damage. */
+  readonly isQuarantined: boolean;
+  /** Why the server cannot repair itself yet, or empty. */
+  readonly repairObstacle: string;
+  readonly lastRepair: { readonly at: number; readonly damage: string } | null;
+  /** When a scrub last verified all files, or null if none has since the server started. */
+  readonly lastScrubAt: number | null;
+  readonly scrubbedBytes: number;
+  /** The last index at which a majority of the servers had this server's state hash. */
+  readonly confirmedIndex: number;
+  /** An index at which another server has a different state hash and no majority agrees, or null. */
+  readonly disputedIndex: number | null;
+}
+
 /** A server's current address and the target of its pending addition or move. */
 export interface KnownAddress extends ServerEntry {
   readonly id: number;
@@ -63,6 +81,8 @@ export interface ServerStatus {
   readonly refusesNewData?: boolean;
   /** The limits that requests to this server have exceeded in the last ten minutes. Absent before version 0.4.0. */
   readonly recentRefusals?: readonly RecentRefusal[];
+  /** Absent before version 0.4.0. */
+  readonly integrity?: IntegrityStatus;
   readonly uptimeMs: number;
   /**
    * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
@@ -115,7 +135,7 @@ export type StatusRow<Status = ServerStatus> =
 
 /**
  * Only administrators see the addresses of clients and the state hash. Comparing the hash before and after a write lets a user
- * test guesses of any key and value.
+ * test guesses of any key and value. The description of damage can name a key.
  */
 export const visibleStatus = <S extends ServerStatus>(
   status: S,
@@ -123,7 +143,20 @@ export const visibleStatus = <S extends ServerStatus>(
 ): S =>
   permissions === null || permissions.mayAll('manage')
     ? status
-    : { ...status, stateHash: '', ...(status.tls && { tls: { mode: status.tls.mode } }) };
+    : {
+        ...status,
+        stateHash: '',
+        ...(status.tls && { tls: { mode: status.tls.mode } }),
+        ...(status.integrity && { integrity: withoutDetails(status.integrity) }),
+      };
+
+const HIDDEN_DAMAGE = 'only administrators see the details';
+
+const withoutDetails = (integrity: IntegrityStatus): IntegrityStatus => ({
+  ...integrity,
+  damage: integrity.damage && HIDDEN_DAMAGE,
+  lastRepair: integrity.lastRepair && { ...integrity.lastRepair, damage: HIDDEN_DAMAGE },
+});
 
 /** The status that a monitor reports. Ids are those in the configuration. */
 export interface MonitorStatus {

@@ -23,6 +23,7 @@ import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.t
 import { pointsSince } from '../cluster/series.ts';
 import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
 import { SERVER_ID_MAX } from '../config.ts';
+import type { IntegrityReport } from '../integrity/report.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
 import type { Survivor } from '../recovery/survivor.ts';
@@ -45,6 +46,7 @@ export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly survivor: () => Survivor;
   /** Restarts this server as the only member of a new cluster. */
   readonly onRecover: () => void;
+  readonly integrity: { report(): IntegrityReport };
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
@@ -179,6 +181,7 @@ export const adminRequests = {
     }),
   }),
   series: peer({ needs: 'secret', shape: none, handle: ({ diagnostics }: AdminHost) => diagnostics.hour }),
+  integrity: peer({ needs: 'secret', shape: none, handle: ({ integrity }: AdminHost) => integrity.report() }),
   presence: peer({
     needs: 'secret',
     shape: fields({

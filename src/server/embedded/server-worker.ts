@@ -2,6 +2,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import { isSystemError, messageOf, refusedBySystem } from '../../base/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
+import { containUncaught } from '../integrity/uncaught.ts';
 import type { RunningServer } from '../server.ts';
 import { startServer } from '../start-server.ts';
 import { PortConnectionStream } from './port-connection-stream.ts';
@@ -32,7 +33,7 @@ function refuse(error: unknown): never {
 }
 
 // In a worker, this handler catches only the worker's exceptions, not the host program's.
-process.on('uncaughtException', fail);
+process.on('uncaughtException', (error) => containUncaught(error) || fail(error));
 
 let server: RunningServer | null = null;
 let isStopping = false;

@@ -42,6 +42,7 @@ const shared: Required<
   historyBytesMax: 50_000_000,
   etcdCompacts: false,
   redisMasterName: 'mymaster',
+  scrubIntervalMs: 3_600_000,
   uncommittedBytesMax: 4_000_000,
   founding: 'all',
   finishUpgrade: 'manual',

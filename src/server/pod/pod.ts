@@ -142,7 +142,6 @@ export class Pod {
 
   async #start(): Promise<void> {
     const { config, serverId } = this.#setup;
-    // A damaged identity is fatal, as it is for any server.
     const hasJoined = this.#hasJoined;
     // A server with data must also start while the Kubernetes API is down.
     let ids = hasJoined ? config.savedIds() : [];
@@ -286,8 +285,11 @@ export class Pod {
     await this.#attempt('save the configuration', () => config.save(inOrder([...ids, serverId])));
   }
 
+  /** A damaged identity counts as that of a member, so that the server starts and repairs itself. */
   get #hasJoined(): boolean {
-    return (this.#volumeAt(this.#directory)?.clusterId ?? '') !== '';
+    return (
+      Identity.exists(nodeVfs, this.#directory) && Identity.peek(nodeVfs, this.#directory)?.clusterId !== ''
+    );
   }
 
   #volumeAt(directory: string): Volume | null {

@@ -49,6 +49,7 @@ export interface ServiceSetup
     StateHolder &
     ClockSource & {
       readonly leaderContact: LeaderView;
+      readonly damage?: { readonly refusal: KvraftError | null };
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
       readLog(after: EntryId | null): LogPage | KvraftError;
       runLong<T>(work: () => T, isLarge: boolean): T;
@@ -182,7 +183,7 @@ export class Service {
     isStale = false,
   ): void {
     if (isStale) {
-      const error = this.#incompleteRestore();
+      const error = this.#replica.damage?.refusal ?? this.#incompleteRestore();
       return done(
         error === null ? new ReadView(this.#source, principal, this.logTimeMs) : { ok: false, error },
       );

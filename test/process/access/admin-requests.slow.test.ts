@@ -165,6 +165,7 @@ const examples: Record<PeerRequestName, object> = {
   'redis-clients': { action: 'list', ids: [] },
   slow: {},
   series: {},
+  integrity: {},
   presence: { keys: ['a'], leases: [1], sessions: [1] },
   clients: { after: 0, limit: 9 },
 };

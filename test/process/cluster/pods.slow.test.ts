@@ -14,6 +14,7 @@ import type { ServerStatus } from '#dist/server/status.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
+import { flipBit } from '../../support/damage.ts';
 
 const TIMEOUT_MS = 90_000;
 const READY = /"ready":true/;
@@ -205,6 +206,18 @@ describe('pods', { concurrency: 3 }, () => {
       await pods.loseVolume(id);
       await pods.settled();
     }
+  });
+
+  test('repair a volume whose identity is damaged', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    await pods.settled();
+    await pods.scale(0);
+    const directory = join(pods.volume(1), 'server-1');
+    flipBit(join(directory, 'identity.json'), 6);
+    await pods.scale(3);
+    await pods.settled();
+    assert.ok(readdirSync(directory).includes('repairs.json'));
   });
 
   test('neither bootstrap nor rebuild while a majority has lost its volumes', async () => {

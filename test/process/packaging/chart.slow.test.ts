@@ -139,6 +139,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       ...{ httpHosts: ['kv.example'], publicMetrics: true, etcdCompacts: false, redisMasterName: 'main' },
       ...{ auditLog: { file: '/var/lib/kvraft/audit.log' }, finishUpgrade: 'manual', historyMsMax: '1d' },
       ...{ requestTimeoutMs: '10s', heartbeatIntervalMs: 100, electionTimeoutMs: '1s', diskStallMsMax: '5s' },
+      scrubIntervalMs: '1d',
     } as Record<string, unknown>;
     for (const end of ['minimum', 'maximum'] as const) {
       const settings = Object.entries(schema.properties.config.properties).map(([name, range]) => [

@@ -10,8 +10,9 @@ import { after, before, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { KvraftError } from '#dist/base/errors.js';
 import { packFrame } from '#dist/base/frame.js';
-import { Guard } from '#dist/base/guard.js';
+import { ExceptionLog, Guard } from '#dist/base/guard.js';
 import { silentLogger } from '#dist/base/logger.js';
+import { nodeClock } from '#dist/base/node-clock.js';
 import { encodeHello as logPortHello } from '#dist/replication/net/handshake.js';
 import { encodeFields } from '#dist/server/protocols/etcd/wire/hpack.js';
 import { frameFlag, frameType, FrameWriter, PREFACE } from '#dist/server/protocols/etcd/wire/http2-frames.js';
@@ -248,11 +249,8 @@ for (const [name, scenario] of Object.entries(scenarios)) {
   );
 }
 
-test('a guard rethrows data corruption errors', () => {
-  const guard = new Guard(
-    () => assert.fail('reported'),
-    () => assert.fail('closed'),
-  );
+test('damage is not treated as a bug of one connection', () => {
+  const guard = new Guard(new ExceptionLog(nodeClock, silentLogger).report, () => assert.fail('closed'));
   for (const code of ['STORE_DAMAGED', 'LOG_DAMAGED'] as const)
     assert.throws(() => guard.fail(new KvraftError(code, 'damaged')), { code });
 });

@@ -59,6 +59,7 @@ const everyName = {
   historyBytesMax: 70_000_000,
   etcdCompacts: false,
   redisMasterName: 'mymaster',
+  scrubIntervalMs: 3_600_000,
   founding: 'all',
   finishUpgrade: 'manual',
   tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true, mode: 'prefer' },

@@ -1,0 +1,205 @@
+import type { Timer } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { randomPrng } from '../../base/random-prng.ts';
+import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { Scrubber } from '../../replication/replica/integrity/scrubber.ts';
+import { compareHashes } from '../../replication/replica/integrity/state-hashes.ts';
+import type { Identity } from '../../replication/replica/members/identity.ts';
+import { isRaft } from '../../replication/replica/raft-engine.ts';
+import type { Replica } from '../../replication/replica/replica.ts';
+import type { Store } from '../../replication/store/store.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import type { Wal } from '../../replication/wal/wal-types.ts';
+import { otherServers, serverAddress } from '../addresses.ts';
+import { serverDirectory, type ClusterConfig } from '../config.ts';
+import { endpointsOf, ownConfig } from '../configured-address.ts';
+import type { Directory } from '../directory.ts';
+import { lastEndpoints } from '../members/known-addresses.ts';
+import type { IntegrityStatus } from '../status.ts';
+import { readRepairs, repairLimit, type Repair } from './repair-log.ts';
+import { repairObstacle, type DamagedServer } from './repair-rules.ts';
+import { reportsOf, type IntegrityReport } from './report.ts';
+import { runningServers } from './uncaught.ts';
+
+/** How often a damaged server asks the others whether it can be repaired. */
+export const RETRY_MS = 500;
+const COMPARE_EVERY_MS = 60_000;
+
+export interface FoundDamage {
+  readonly error: KvraftError;
+  readonly isQuarantined: boolean;
+}
+
+export interface IntegritySetup extends ClusterKeys {
+  readonly config: ClusterConfig;
+  readonly serverId: number;
+  readonly logger: Logger;
+  /** Called when a damaged server can be rebuilt safely. The caller must stop it, and open it again with `repairs`. */
+  readonly onRepairable: (damage: FoundDamage) => void;
+  /** Damage that was found before the server was last stopped. */
+  readonly knownDamage?: FoundDamage | undefined;
+}
+
+export interface IntegrityParts {
+  readonly replica: Replica<unknown>;
+  readonly identity: Identity;
+  readonly store: Store;
+  readonly wal: Wal;
+  readonly directory: Directory;
+  readonly onQuarantine: () => void;
+}
+
+/** See `repairObstacle`. It asks the configured servers, because a rebuilt server knows no others. */
+export async function findObstacle(
+  setup: IntegritySetup,
+  identity: DamagedServer['identity'],
+): Promise<string> {
+  const { config, serverId } = setup;
+  const others = otherServers(setup);
+  if (others.length === 0) return 'its configuration has no other server';
+  const directory = serverDirectory(config, serverId);
+  const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
+  return repairLimit(directory) || repairObstacle({ serverId, address, identity }, await reportsOf(others));
+}
+
+/** Looks for damage in a running server, reports it, and asks for the repair as soon as that is safe. */
+export class Integrity {
+  readonly #setup: IntegritySetup;
+  readonly #parts: IntegrityParts;
+  readonly #scrubber: Scrubber;
+  readonly #lastRepair: Repair | null;
+  #compareTimer: Timer | null = null;
+  #repairTimer: Timer | null = null;
+  /** The last index at which a majority had this server's state hash. */
+  #confirmedIndex = 0;
+  #disputedIndex: number | null = null;
+  #obstacle = '';
+  #isStopped = false;
+
+  constructor(setup: IntegritySetup, parts: IntegrityParts) {
+    const { config, serverId, logger } = setup;
+    const { damage, engine } = parts.replica;
+    this.#setup = setup;
+    this.#parts = parts;
+    const intervalMs = config.scrubIntervalMs;
+    this.#scrubber = new Scrubber({
+      ...parts,
+      damage,
+      clock: nodeClock,
+      prng: randomPrng(),
+      logger,
+      intervalMs,
+    });
+    this.#lastRepair = readRepairs(serverDirectory(config, serverId)).at(-1) ?? null;
+    damage.mayQuarantine = () => engine.members.length > 1;
+    damage.onChange = () => this.#onDamage();
+  }
+
+  start(): void {
+    const { config, knownDamage } = this.#setup;
+    const { replica, store } = this.#parts;
+    runningServers.add(replica.damage);
+    if (knownDamage?.isQuarantined === true) store.fail(knownDamage.error);
+    else if (knownDamage !== undefined) replica.damage.report(knownDamage.error);
+    if (config.scrubIntervalMs === 0) return;
+    this.#scrubber.start();
+    this.#compareLater();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#scrubber.stop();
+    this.#compareTimer?.cancel();
+    this.#repairTimer?.cancel();
+  }
+
+  /** Call this once nothing reads the data any more. */
+  close(): void {
+    runningServers.delete(this.#parts.replica.damage);
+  }
+
+  status(): IntegrityStatus {
+    const { error, isQuarantined } = this.#parts.replica.damage;
+    return {
+      damage: error?.message ?? '',
+      isQuarantined,
+      repairObstacle: this.#obstacle,
+      lastRepair: this.#lastRepair,
+      lastScrubAt: this.#scrubber.completedAtMs,
+      scrubbedBytes: this.#scrubber.bytes,
+      confirmedIndex: this.#confirmedIndex,
+      disputedIndex: this.#disputedIndex,
+    };
+  }
+
+  report(): IntegrityReport {
+    const { replica, store, directory } = this.#parts;
+    const { damage, engine, isLeader } = replica;
+    const { member, clusterId, leaderId, waiting } = replica.status();
+    return {
+      ...{ member, clusterId, isLeader, members: engine.members },
+      isSound: damage.error === null && leaderId !== -1 && waiting === '',
+      ...votersOf(replica),
+      addresses: directory.isReplicated ? directory.addresses : [],
+      hashes: damage.isQuarantined ? [] : replica.hashes.upTo(store.position.index),
+    };
+  }
+
+  #onDamage(): void {
+    if (this.#isStopped) return;
+    if (this.#parts.replica.damage.isQuarantined) nodeClock.defer(this.#parts.onQuarantine);
+    this.#repairTimer ??= nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
+  }
+
+  async #tryRepair(): Promise<void> {
+    const { logger, onRepairable } = this.#setup;
+    const obstacle = await findObstacle(this.#setup, this.#parts.identity);
+    const { error, isQuarantined } = this.#parts.replica.damage;
+    if (this.#isStopped || error === null) return;
+    if (obstacle !== '' && obstacle !== this.#obstacle)
+      logger.error({}, `cannot repair this server yet: ${obstacle}`);
+    this.#obstacle = obstacle;
+    this.#repairTimer = nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
+    if (obstacle === '') onRepairable({ error, isQuarantined });
+  }
+
+  #compareLater(): void {
+    if (this.#isStopped) return;
+    const delayMs = Math.min(COMPARE_EVERY_MS, this.#setup.config.scrubIntervalMs);
+    this.#compareTimer = nodeClock.setTimer(
+      delayMs,
+      () => void this.#compare().then(() => this.#compareLater()),
+    );
+  }
+
+  /** Each server judges only itself. An idle one that has been confirmed sends nothing. */
+  async #compare(): Promise<void> {
+    const { serverId, logger } = this.#setup;
+    const { store, directory } = this.#parts;
+    if (store.position.index === this.#confirmedIndex) return;
+    const peers = directory.servers.filter(({ id }) => id !== serverId);
+    const reports = await reportsOf(peers.map((peer) => serverAddress(peer, this.#setup)));
+    if (this.#isStopped) return;
+    const own = this.report();
+    const others = reports.filter(({ clusterId }) => clusterId === own.clusterId).map(({ hashes }) => hashes);
+    const verdict = compareHashes(own.hashes, others, Math.max(peers.length + 1, own.voters.length));
+    if (verdict === null) return;
+    const { kind, index } = verdict;
+    const differs = `the state hash at index ${index} differs from that of`;
+    if (kind === 'confirmed') this.#confirmedIndex = index;
+    else if (kind === 'outvoted')
+      store.fail(new KvraftError('STORE_DAMAGED', `${differs} a majority of the servers`));
+    else if (this.#disputedIndex === null)
+      logger.error({}, `${differs} another server, and no majority agrees`);
+    this.#disputedIndex = kind === 'disputed' ? index : null;
+  }
+}
+
+function votersOf(replica: Replica<unknown>): Pick<IntegrityReport, 'voters' | 'quorum'> {
+  // A primary has all acknowledged writes, and continues without a backup.
+  if (!isRaft(replica)) return { voters: [replica.node.leaderId], quorum: 1 };
+  const { members, quorum } = replica.engine.voters;
+  return { voters: replica.node.confState().votersOutgoing.length > 0 ? [] : members, quorum };
+}

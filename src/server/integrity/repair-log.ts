@@ -1,0 +1,66 @@
+/** `repairs.json` in a data directory lists the latest automatic repairs, oldest first. A rebuild leaves it in place. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { replacedIn } from '../members/rebuild.ts';
+
+/** A disk that needs more repairs is failing, and each one costs the leader a snapshot. */
+const REPAIRS_PER_HOUR_MAX = 3;
+const DATE_MS_MAX = 8.64e15;
+const HOUR_MS = 3_600_000;
+/** Marks a subdirectory that a repair has created, unlike those of `--rebuild`, and describes its damage. */
+const NOTE = 'damage.txt';
+
+export interface Repair {
+  /** Unix time in milliseconds. */
+  readonly at: number;
+  readonly damage: string;
+}
+
+const pathOf = (directory: string): string => join(directory, 'repairs.json');
+
+/** A missing or damaged file counts as empty. */
+export function readRepairs(directory: string): Repair[] {
+  try {
+    const repairs = JSON.parse(readFileSync(pathOf(directory), 'utf8')) as Repair[];
+    return repairs.filter(({ at, damage }) => at > 0 && at < DATE_MS_MAX && typeof damage === 'string');
+  } catch {
+    return [];
+  }
+}
+
+/** Why no further repair is allowed now, or an empty string. */
+export function repairLimit(directory: string): string {
+  const recent = readRepairs(directory).filter(({ at }) => Math.abs(nodeClock.wallMs() - at) < HOUR_MS);
+  if (recent.length < REPAIRS_PER_HOUR_MAX) return '';
+  return `it was repaired ${recent.length} times within an hour: replace its disk, or delete ${pathOf(directory)} to try again`;
+}
+
+/**
+ * Records the repair that has just moved the data aside, and deletes the damaged copies of earlier repairs, which would
+ * fill the disk. `earlier` is the result of `replacedIn` before the repair.
+ */
+export async function recordRepair(
+  directory: string,
+  damage: string,
+  earlier: readonly string[],
+  logger: Logger,
+): Promise<void> {
+  const repairs = [...readRepairs(directory), { at: nodeClock.wallMs(), damage }].slice(
+    -REPAIRS_PER_HOUR_MAX,
+  );
+  const options = { mode: PRIVATE_FILE, flush: true };
+  try {
+    writeFileSync(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`, options);
+    for (const copy of replacedIn(directory)) {
+      if (!earlier.includes(copy)) writeFileSync(join(copy, NOTE), `${damage}\n`, options);
+      else if (existsSync(join(copy, NOTE))) await rm(copy, { recursive: true });
+    }
+  } catch (error) {
+    logger.warn({}, `cannot record the repair: ${messageOf(error)}`);
+  }
+}

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { memberId } from '../../replication/raft/types.ts';
+import { repairObstacle } from './repair-rules.ts';
+import type { IntegrityReport } from './report.ts';
+
+type Fields = Partial<IntegrityReport>;
+
+const address = { host: 'a', logPort: 1, clients: [] };
+const own = { serverId: 0, address, identity: { member: 0, clusterId: 'c' } };
+const common = {
+  clusterId: 'c',
+  isSound: true,
+  members: [0, 1, 2],
+  voters: [0, 1, 2],
+  quorum: 2,
+  addresses: [],
+  hashes: [],
+};
+const reports = (leader: Fields, follower: Fields): IntegrityReport[] => [
+  { ...common, member: 1, isLeader: true, ...leader },
+  { ...common, member: 2, isLeader: false, ...follower },
+];
+
+test('a server is repaired only if undamaged voters form a quorum without it', () => {
+  assert.equal(repairObstacle(own, reports({}, {})), '');
+  const cases: [Fields, Fields, RegExp][] = [
+    [{ isSound: false }, {}, /is the leader/],
+    [{ isLeader: false }, {}, /is the leader/],
+    [{}, { isSound: false }, /has found 1/],
+    [{}, { member: memberId(2, 1) }, /has found 1/],
+    [{}, { clusterId: 'other' }, /has found 1/],
+    [{}, { voters: [] }, /has found 1/],
+    [{ voters: [] }, {}, /has found 0/],
+  ];
+  for (const [leader, follower, obstacle] of cases)
+    assert.match(repairObstacle(own, reports(leader, follower)), obstacle);
+});
+
+test('a repair never joins another cluster, undoes a removal or displaces a newer incarnation', () => {
+  assert.match(
+    repairObstacle(own, reports({ clusterId: 'other' }, { clusterId: 'other' })),
+    /another cluster/,
+  );
+  for (const members of [
+    [1, 2],
+    [memberId(0, 1), 1, 2],
+  ])
+    assert.match(repairObstacle(own, reports({ members }, {})), /removed/);
+  const withoutIdentity = (host: string): string =>
+    repairObstacle(
+      { ...own, identity: null },
+      reports({ addresses: [{ id: 0, at: { ...address, host } }] }, {}),
+    );
+  assert.equal(withoutIdentity('a'), '');
+  assert.match(withoutIdentity('b'), /moved/);
+});

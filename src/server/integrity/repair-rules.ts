@@ -1,0 +1,44 @@
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
+import { serverOf, type MemberId } from '../../replication/raft/types.ts';
+import { isLaterIncarnation } from '../../replication/replica/members/membership.ts';
+import type { IntegrityReport } from './report.ts';
+
+export interface DamagedServer {
+  readonly serverId: number;
+  readonly address: Pick<ServerEndpoints, 'host' | 'logPort'>;
+  /** Null if the identity file is what is damaged. */
+  readonly identity: { readonly member: MemberId; readonly clusterId: string } | null;
+}
+
+/**
+ * Why a damaged server must keep its data for now, or an empty string if it can be rebuilt. A server reports itself as
+ * damaged before it asks the others, so two servers cannot each count on the other.
+ */
+export function repairObstacle(own: DamagedServer, others: readonly IntegrityReport[]): string {
+  const leader = others.find(({ isLeader, isSound }) => isLeader && isSound);
+  if (leader === undefined) return 'no undamaged server in the configuration is the leader';
+  const { clusterId } = leader;
+  if ((own.identity?.clusterId || clusterId) !== clusterId)
+    return 'the other servers belong to another cluster';
+  if (!isCurrentMember(own, leader)) return 'this server has been removed, or is being replaced or moved';
+  const sound = others.filter(
+    (other) =>
+      other.isSound &&
+      other.clusterId === clusterId &&
+      other.voters.includes(other.member) &&
+      leader.voters.includes(other.member),
+  );
+  return sound.length >= leader.quorum
+    ? ''
+    : `it needs ${leader.quorum} other voters that are up and undamaged, and has found ${sound.length}`;
+}
+
+/** A rebuild would bring a removed server back, or displace the server's newer incarnation. */
+function isCurrentMember({ serverId, address, identity }: DamagedServer, leader: IntegrityReport): boolean {
+  const incarnations = leader.members.filter((member) => serverOf(member) === serverId);
+  const isReplaced =
+    identity !== null && incarnations.some((each) => isLaterIncarnation(each, identity.member));
+  const recorded = leader.addresses.find(({ id }) => id === serverId);
+  const { host, logPort } = recorded?.to ?? recorded?.at ?? address;
+  return incarnations.length > 0 && !isReplaced && host === address.host && logPort === address.logPort;
+}

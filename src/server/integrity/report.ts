@@ -1,0 +1,31 @@
+import type { Address } from '../../replication/net/tcp-sockets.ts';
+import { serverOf, type MemberId } from '../../replication/raft/types.ts';
+import type { HashSample } from '../../replication/replica/integrity/state-hashes.ts';
+import { askAt } from '../admin/client.ts';
+import type { KnownAddress } from '../status.ts';
+
+/** A server's response to the `integrity` request, with which the others compare their states and plan their repairs. */
+export interface IntegrityReport {
+  readonly member: MemberId;
+  readonly clusterId: string;
+  readonly isLeader: boolean;
+  /** Whether the server knows of no damage, has the cluster's state, and is in contact with the leader. */
+  readonly isSound: boolean;
+  readonly members: readonly MemberId[];
+  /** The members that keep the cluster available, and how many of them it needs. Empty while a membership change is in flight. */
+  readonly voters: readonly MemberId[];
+  readonly quorum: number;
+  /** Empty unless the addresses are replicated. */
+  readonly addresses: readonly KnownAddress[];
+  /** Empty during a quarantine. */
+  readonly hashes: readonly HashSample[];
+}
+
+/** One report from each server that responds. Versions before 0.4.0 respond with their status, which is ignored. */
+export async function reportsOf(servers: readonly Address[]): Promise<IntegrityReport[]> {
+  const responses = await Promise.all(
+    servers.map((address) => askAt(address)({ ask: 'integrity' }).catch(() => null)),
+  );
+  const reports = responses.filter((response): response is IntegrityReport => 'hashes' in Object(response));
+  return [...new Map(reports.map((report) => [serverOf(report.member), report])).values()];
+}

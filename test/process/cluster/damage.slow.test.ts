@@ -1,0 +1,261 @@
+/** Bits flip in the files of real servers. */
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { createPrng } from '#dist/base/prng.js';
+import { POSITION_KEY } from '#dist/replication/store/keys.js';
+import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
+import { openEnv } from '#dist/replication/store/lmdb-env.js';
+import { writeJournal } from '#dist/replication/store/lmdb-journal.js';
+import { decodePosition, encodePosition } from '#dist/replication/store/position-record.js';
+import { visibleStatus } from '#dist/server/status.js';
+import { flipBit, offsetsOf } from '../../support/damage.ts';
+import { DamagedCluster, LARGE, OLD, SMALL } from '../../support/damaged-cluster.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+
+const isFull = process.env['KVRAFT_TEST_FULL'] === '1';
+/** A few election timeouts, with a margin for a busy machine. */
+const FAILOVER_MS_MAX = 10_000;
+const SCRUBBED = { scrubIntervalMs: 1_000 };
+
+interface Kind {
+  readonly reported: RegExp;
+  readonly flip: (cluster: DamagedCluster, id: number) => Promise<void> | void;
+  readonly only?: 'running' | 'stopped';
+}
+
+const flipLog: Kind['flip'] = (cluster, id) => flipBit(cluster.path(id, 'log', '0000000001.wal'), 600);
+
+const kinds: Readonly<Record<string, Kind>> = {
+  log: { reported: /0000000001\.wal/, flip: flipLog },
+  'LMDB file': { reported: /stored value of/, flip: (cluster, id) => cluster.flipValue(id, SMALL) },
+  'value file': { reported: /values-00000001/, flip: (cluster, id) => cluster.flipValue(id, LARGE) },
+  history: { reported: /file [\da-f]{10} is damaged/, flip: (cluster, id) => cluster.flipValue(id, OLD) },
+  identity: {
+    reported: /identity\.json/,
+    flip: (cluster, id) => flipBit(cluster.path(id, 'identity.json'), 6),
+  },
+  'state pointer': {
+    reported: /CURRENT/,
+    flip: (cluster, id) => flipBit(cluster.path(id, 'state', 'CURRENT'), 3),
+  },
+  // A start tolerates one bad slot, and a server that takes writes overwrites both.
+  'hard state': {
+    only: 'stopped',
+    reported: /hard-state/,
+    flip: (cluster, id) => [30, 4_126].forEach((at) => flipBit(cluster.path(id, 'log', 'hard-state'), at)),
+  },
+  // Only a start after a crash during a checkpoint reads the journal.
+  journal: { only: 'stopped', reported: /journal/, flip: (cluster, id) => flipJournal(cluster.stateOf(id)) },
+  // LMDB itself would crash on such a page.
+  'LMDB page header': {
+    only: 'stopped',
+    reported: /data\.mdb is damaged at page/,
+    async flip(cluster, id) {
+      const path = await cluster.fileWith(id, SMALL);
+      for (const at of offsetsOf(path, SMALL)) flipBit(path, at - (at % 4_096) + 21, 6);
+    },
+  },
+};
+
+async function flipJournal(state: string): Promise<void> {
+  const env = openEnv(state, false);
+  const record = decodePosition(env.get(POSITION_KEY), state);
+  writeJournal(state, []);
+  env.putSync(POSITION_KEY, encodePosition({ ...record, hasJournal: true }));
+  await env.close();
+  flipBit(join(state, 'journal'), 4);
+}
+
+const cases = Object.entries(kinds).flatMap(([name, kind], at) =>
+  (kind.only === undefined ? ['running', 'stopped'] : [kind.only]).flatMap((when, turn) =>
+    (isFull ? [true, false] : [(at + turn) % 2 === 0]).map((isLeader) => ({ ...kind, name, when, isLeader })),
+  ),
+);
+
+const copiesOf = (cluster: DamagedCluster, id: number): string[] =>
+  fs.readdirSync(cluster.path(id)).filter((name) => name.startsWith('replaced-'));
+
+for (const engine of ['raft', 'primary-backup']) {
+  test(`${engine}: a server repairs a flipped bit in any file, while clients get correct replies`, async (t) => {
+    await using cluster = await DamagedCluster.create(engine, SCRUBBED);
+    await cluster.start();
+    await using db = await cluster.connect();
+    for (const { name, when, isLeader, flip, reported } of cases) {
+      const id = (await cluster.whole())[isLeader ? 0 : 1];
+      await cluster.fileWith(id, SMALL);
+      const slowestMs = await cluster.underLoad(db, async () => {
+        if (when === 'stopped') await cluster.servers.kill('SIGTERM', id);
+        await flip(cluster, id);
+        if (when === 'stopped') cluster.servers.start(id);
+        await cluster.repaired(id, reported);
+      });
+      t.diagnostic(`${name} of a ${when} ${isLeader ? 'leader' : 'follower'}: ${Math.round(slowestMs)} ms`);
+      assert.ok(slowestMs < FAILOVER_MS_MAX);
+      assert.equal(copiesOf(cluster, id).length, 1);
+    }
+    await cluster.servers.converged();
+    for (const id of cluster.servers.ids) {
+      await cluster.integrity(
+        id,
+        ({ lastScrubAt, confirmedIndex }) => lastScrubAt !== null && confirmedIndex > 0,
+      );
+      assert.ok(!fs.existsSync(cluster.path(id, 'repairs.json')), 'no sound server was repaired');
+    }
+    const { code, stdout } = await cluster.command('status');
+    assert.equal(code, 0);
+    assert.match(stdout, /replaced its damaged data/);
+  });
+
+  test(`${engine}: a server whose state has diverged with valid checksums is outvoted and repaired`, async () => {
+    await using cluster = await DamagedCluster.create(engine, SCRUBBED);
+    await cluster.start();
+    const [leader, id] = await cluster.whole();
+    await cluster.fileWith(id, SMALL);
+    await cluster.servers.kill('SIGTERM', id);
+    const store = openLmdbStore(cluster.path(id, 'state'), { clock: nodeClock, prng: createPrng(1) });
+    store.setLogDurable(Infinity);
+    store.delete('kpadding');
+    await new Promise((resolve) => store.whenDurable(resolve));
+    await new Promise((resolve) => store.close(resolve));
+    cluster.servers.start(id);
+    await using db = await cluster.connect([leader]);
+    await db.put('padding', 'replaced');
+    await cluster.repaired(id, /differs from that of a majority/);
+    await cluster.servers.converged();
+  });
+}
+
+test('damage that a backup, a read or a write meets is repaired without a scrub', async () => {
+  await using cluster = await DamagedCluster.create('raft', { scrubIntervalMs: 0 });
+  await cluster.start();
+  const [leader, ...followers] = await cluster.whole();
+  const [first, second] = [Math.min(...followers), Math.max(...followers)];
+  await cluster.flipValue(first, LARGE);
+  const file = join(cluster.servers.folder, 'backup.kvb');
+  const backup = await cluster.command('backup', file);
+  assert.equal(backup.code, 0, backup.stderr);
+  await cluster.repaired(first, /value file/);
+
+  await cluster.flipValue(second, LARGE);
+  await using reader = await cluster.connect([second]);
+  await reader.get('large').then(
+    (entry) => assert.equal(entry?.string(), LARGE),
+    (error: unknown) => assert.match(String(error), /damaged/),
+  );
+  await cluster.repaired(second, /value file/);
+
+  await using db = await cluster.connect();
+  const appended = '<appended>'.padEnd(300_000, '.');
+  await db.put('appended', appended);
+  await db.put('padding', '<more>'.padEnd(300_000, '.'));
+  await cluster.fileWith(leader, '<more>');
+  await cluster.flipValue(leader, '<appended>');
+  await db.append('appended', '!');
+  await cluster.repaired(leader, /value file/);
+  assert.equal((await db.get('appended'))?.string(), `${appended}!`);
+  await cluster.servers.converged();
+});
+
+test('damage that the garbage collection of value files meets is repaired', async () => {
+  await using cluster = await DamagedCluster.create('raft', {
+    scrubIntervalMs: 0,
+    historyMsMax: 1_000,
+    historyBytesMax: 16 << 20,
+  });
+  await cluster.start();
+  const [leader, id] = await cluster.whole();
+  await cluster.flipValue(id, LARGE);
+  await using db = await cluster.connect([leader]);
+  const keys = Array.from({ length: 30 }, (_, i) => `garbage-${i}`);
+  for (const key of keys) await db.put(key, `<${key}>`.padEnd(900_000));
+  await cluster.fileWith(id, '<garbage-29>');
+  for (const key of keys) await db.delete(key);
+  // These changes push the deleted values out of the history.
+  for (let i = 0; i < 30; i++) await db.put('tick', Buffer.alloc(900_000));
+  await cluster.until('a checkpoint collects the garbage', async () => {
+    const tick = `<tick ${performance.now()}>`.padEnd(2_000, '.');
+    await db.put('tick', tick);
+    await cluster.fileWith(leader, tick);
+    return (await cluster.servers.status(id))?.integrity?.lastRepair?.damage.includes('values-00000001');
+  });
+  await cluster.whole();
+});
+
+test('a leader that finds damage while it sends a snapshot lets the sound server send it', async () => {
+  await using cluster = await DamagedCluster.create('raft', { scrubIntervalMs: 0, logBytesMax: 1 << 20 });
+  await cluster.start();
+  await using db = await cluster.connect();
+  for (let i = 0; i < 100; i++) await db.put(`key-${i}`, Buffer.alloc(30_000));
+  const [leader, rebuilt] = await cluster.whole();
+  await cluster.until(
+    'the log is compacted',
+    async () => ((await cluster.servers.status(leader))?.logBytes ?? Infinity) < 1 << 20,
+  );
+  await cluster.flipValue(leader, LARGE);
+  await cluster.servers.kill('SIGKILL', rebuilt);
+  cluster.servers.startRebuild(rebuilt);
+  await cluster.repaired(leader, /state file values-00000001/);
+  await using copy = await cluster.connect([rebuilt]);
+  await cluster.checkValues(copy);
+});
+
+test('a damaged majority keeps its files, reports the damage, and does not start with them', async () => {
+  await using cluster = await DamagedCluster.create('raft', SCRUBBED);
+  await cluster.start();
+  const { servers } = cluster;
+  const [sound, ...damaged] = await cluster.whole();
+  await using admin = await cluster.connect([sound]);
+  await using stale = await cluster.connect([damaged[0]]);
+  // Without the third server, neither can be repaired before the other has found its damage.
+  await servers.kill('SIGTERM', sound);
+  for (const id of damaged) await cluster.flipValue(id, SMALL);
+  for (const id of damaged) await cluster.integrity(id, ({ isQuarantined }) => isQuarantined);
+  servers.start(sound);
+  await admin.put('after', '1');
+  await cluster.checkValues(admin);
+  await assert.rejects(stale.get('large', { consistency: 'stale', timeout: 500 }));
+  const status = (await servers.status(damaged[0])) ?? assert.fail();
+  const user = { enforcedPermissions: { mayAll: () => false } } as unknown as Parameters<
+    typeof visibleStatus
+  >[1];
+  assert.match(JSON.stringify(status), /small/);
+  assert.doesNotMatch(JSON.stringify(visibleStatus(status, user)), /small/);
+  for (const id of damaged)
+    await cluster.integrity(id, ({ repairObstacle }) => /found 1/.test(repairObstacle));
+  const { code, stdout } = await cluster.command('status');
+  assert.equal(code, 3);
+  assert.match(stdout, /is damaged and refuses requests: .*\n.*cannot repair itself yet/);
+
+  assert.deepEqual(await servers.kill('SIGTERM', ...damaged), [0, 0]);
+  for (const id of damaged) servers.configure(id, { electionTimeoutMs: 50, heartbeatIntervalMs: 10 });
+  servers.start(...damaged);
+  assert.deepEqual(await Promise.all(damaged.map((id) => servers.exitOf(id))), [3, 3]);
+  for (const id of damaged) assert.deepEqual(copiesOf(cluster, id), []);
+});
+
+test('a single server reports a damaged log and serves on, but stops for a damaged state', async () => {
+  const [HttpPort] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, SCRUBBED, () => ({ HttpPort }));
+  const directory = join(cluster.folder, 'data', 'server-0');
+  const data = join(directory, 'state', 'state-1', 'data.mdb');
+  const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${HttpPort}/metrics`)).text();
+  cluster.startAll();
+  await cluster.leader();
+  await until('a scrub is complete', async () =>
+    /^kvraft_scrub_timestamp_seconds [1-9]/m.test(await metrics()),
+  );
+  assert.match(await metrics(), /^kvraft_damaged 0/m);
+  flipBit(join(directory, 'log', '0000000001.wal'), 600);
+  await until('the damage is reported', async () => /^kvraft_damaged 1/m.test(await metrics()));
+  const client = await cluster.client(0);
+  assert.match(await client.set('small', Buffer.from(SMALL)), /^OK/);
+  client.close();
+  await until('the value is stored', async () => offsetsOf(data, SMALL).length > 0);
+  for (const at of offsetsOf(data, SMALL)) flipBit(data, at);
+  assert.equal(await cluster.exitOf(0), 3);
+  assert.ok(fs.existsSync(data));
+});
