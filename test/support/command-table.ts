@@ -67,7 +67,7 @@ export const invocations: readonly Invocation[] = [
   client('restore', '- --prefix redis/', { input: '{backup}' }),
   client('restore', '{volume}/backup --prefix k'),
   client('restore', '{volume}/backup --prefix k --into old/k --dry-run --json'),
-  client('restore', '{volume} --prefix k', { since: 4 }),
+  client('restore', '{volume} --prefix k'),
   client('import redis', 'redis://{otherRedis} --delete-others', { since: 3 }),
   on('etcd')('import etcd', '{otherEtcd} --once'),
   on('etcd')('export', 'etcd {otherEtcd} --overwrite --prefix loaded/'),

@@ -28,7 +28,7 @@ export function requireContinuousBackups(client: Client): void {
   if (link !== null && (link.welcome.features & feature.continuousBackups) === 0)
     throw new KvraftError(
       'UNSUPPORTED_VERSION',
-      'continuous backups need kvraft 0.4.0 or later on all servers',
+      'this server is too old for continuous backups: upgrade it to kvraft 0.4.0 or later',
     );
 }
 
