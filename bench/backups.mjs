@@ -18,7 +18,8 @@ import { ProcessCluster, until } from '../dist/test/support/processes.js';
 import { startS3 } from '../dist/test/support/s3.js';
 
 const HOUR_MS = 3_600_000;
-const JOBS_PER_SECOND = 500;
+/** On a saturated machine, any further process makes batches larger, and so makes each job look cheaper. */
+const JOBS_PER_SECOND = 100;
 const PAIRS = 5;
 const PHASE_MS = 10_000;
 const VALUE_BYTES = 4_000;
