@@ -67,7 +67,8 @@ test(
         redis.set(`session:${id}`, 1),
       ]),
     );
-    await redis.rpush('list', ...ids);
+    await redis.rpush('renamed', ...ids);
+    await redis.rename('renamed', 'list');
     await queue.obliterate();
     await queue.add('new', {});
     await Promise.all(ids.map((id) => redis.del(`session:${id}`)));
@@ -127,6 +128,7 @@ test('a missing, truncated or altered object is named, with the last restorable 
   }
   assert.equal((await restore('--to', timeText(ends[0]!.timeMs))).code, 0);
   assert.equal(await redis.get('k'), 'first');
+  assert.match((await restore('--to', '14.05')).stderr, /clock time with a colon/);
   assert.match((await restore('--to', '3d')).stderr, /does not cover .*first restorable time after it/);
 
   writeFileSync(file, bytes);

@@ -2,7 +2,7 @@
 import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
-import { createProgress, noProgress } from '../../client/progress.ts';
+import { createProgress, noProgress, type Progress } from '../../client/progress.ts';
 import { decrypted } from '../encryption.ts';
 import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
@@ -31,8 +31,8 @@ import {
 /** The number and total size of the segments that are downloaded ahead. */
 const AHEAD_COUNT = 16;
 const AHEAD_BYTES = 32 * 1024 * 1024;
-/** A shorter replay is over before its progress would be of interest. */
-const PROGRESS_ENTRIES_MIN = 10_000;
+/** A step shows its progress once it has taken this long. */
+const SILENT_MS = 2_000;
 
 export interface ReplayOptions extends PointSelection {
   /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
@@ -120,7 +120,7 @@ export class Archive {
     });
     const state = new module.Replay(plan, this.#storage.prefix, this.#signal, finder);
     try {
-      await this.#install(state, plan);
+      await this.#install(state, plan, options);
       await this.#applyLog(state, plan, options);
       return state;
     } catch (error) {
@@ -130,37 +130,39 @@ export class Archive {
   }
 
   /** Falls back to earlier snapshots. */
-  async #install(state: Replay, { snapshots, period }: Plan): Promise<void> {
+  async #install(state: Replay, { snapshots, period }: Plan, options: ReplayOptions): Promise<void> {
     for (const snapshot of snapshots) {
+      const progress = progressOf('reading the snapshot', 'bytes', options);
+      let bytes = 0;
+      const chunks = observed(this.#storage.read(snapshot.name), ({ length }) =>
+        progress.update((bytes += length), snapshot.bytes),
+      );
       try {
-        return await state.install(snapshot, await this.#open(snapshot));
+        return await state.install(snapshot, await this.#open(snapshot, chunks));
       } catch (error) {
         if (!isUnusable(error)) throw error;
         if (snapshot === snapshots.at(-1)) throw unrestorable(messageOf(error), this.#endBefore(period));
         warn(`using an earlier snapshot, because ${messageOf(error)}`);
+      } finally {
+        progress.end();
       }
     }
   }
 
-  async #applyLog(
-    state: Replay,
-    { period, to }: Plan,
-    { verify, quiet, json }: ReplayOptions,
-  ): Promise<void> {
-    const progress = (quiet ?? json) ? noProgress : createProgress('replaying', 'log entries');
+  async #applyLog(state: Replay, { period, to }: Plan, options: ReplayOptions): Promise<void> {
+    const progress = progressOf('replaying', 'log entries', options);
     const first = state.index;
     const last =
       period.timeline.segments.find((segment) => segment[to.by] >= to.value)?.index ?? period.end.index;
+    const report = (): void => progress.update(Math.min(state.index, last) - first, last - first);
     let hasDiverged = false;
     try {
       await this.#readLog(period, state, async (segment, object) => {
-        await state.apply(segment, object.blocks);
-        if (last - first > PROGRESS_ENTRIES_MIN)
-          progress.update(Math.min(state.index, last) - first, last - first);
+        await state.apply(segment, observed(object.blocks, report));
         if (hasDiverged || state.matches(segment, object.head.stateHash)) return;
         hasDiverged = true;
         const message = `after ${this.#storage.prefix}${segment.name}, the replayed state differs from the one that the server had`;
-        if (verify) throw new KvraftError('LOG_DAMAGED', message);
+        if (options.verify) throw new KvraftError('LOG_DAMAGED', message);
         warn(`${message}: either that server or the snapshot was damaged, so check the restored data`);
       });
     } finally {
@@ -244,6 +246,25 @@ export class Archive {
   #open({ name }: ArchiveObject, chunks = this.#storage.read(name)): Promise<OpenObject> {
     const { prefix } = this.#storage;
     return decodeObject(decrypted(chunks, prefix + name, this.#decrypter), prefix, name);
+  }
+}
+
+function progressOf(what: string, unit: string, { quiet, json }: ReplayOptions): Progress {
+  const progress = (quiet ?? json) ? noProgress : createProgress(what, unit);
+  const shownFromMs = performance.now() + SILENT_MS;
+  return {
+    update(done, total) {
+      if (performance.now() >= shownFromMs) progress.update(done, total);
+    },
+    end: () => progress.end(),
+  };
+}
+
+/** Calls `onUsed` after each chunk has been consumed. */
+async function* observed(chunks: Chunks, onUsed: (chunk: Uint8Array) => void): Chunks {
+  for await (const chunk of chunks) {
+    yield chunk;
+    onUsed(chunk);
   }
 }
 

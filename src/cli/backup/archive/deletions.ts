@@ -88,7 +88,8 @@ export class DeletionFinder {
     const open = this.#open;
     this.#open = null;
     if (open === null) return;
-    const deleted = [...open.existed].filter(([key]) => !exists(machine, key));
+    const moved = movedKeys(open.op);
+    const deleted = [...open.existed].filter(([key]) => !exists(machine, key) && !moved.has(key));
     // A small database is flushed key by key.
     open.isRange ||= deleted.length > 0 && commandOf(open.op).startsWith('FLUSH');
     const prefix = open.isRange ? rangePrefix(open.op) : deleted[0]?.[0];
@@ -156,6 +157,13 @@ function commandOf(op: Op): string {
   const names =
     op.request?.commands.map(([name = '']) => name.toUpperCase().replace('EVALSHA', 'EVAL')) ?? [];
   return names.find((name) => names.length === 1 || name.startsWith('FLUSH')) ?? 'MULTI';
+}
+
+/** The keys that an operation renames, which loses none of their data. */
+function movedKeys(op: Op): ReadonlySet<string> {
+  const { commands = [], database = 0 } = (op.op === 'redis' ? op.request : null) ?? {};
+  const moves = commands.filter(([name = '']) => /^(?:rename|renamenx|move)$/i.test(name));
+  return new Set(moves.map(([, key = '']) => databasePrefix(database) + key));
 }
 
 /** The SHA-1 of the script that an operation runs, or empty. */

@@ -1,5 +1,5 @@
 /** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
-import { Option } from 'commander';
+import { InvalidArgumentError, Option } from 'commander';
 import { KvraftError } from '../../../base/errors.ts';
 import { parseMoment } from '../../client/arguments.ts';
 import {
@@ -35,6 +35,10 @@ export interface Plan {
 }
 
 function parsePoint(text: string): Point {
+  if (/^\d+\.\d+$/.test(text))
+    throw new InvalidArgumentError(
+      'write a clock time with a colon, as in 14:05, and a duration with its unit',
+    );
   const moment = parseMoment(text);
   if (typeof moment === 'number') return { by: 'version', value: moment };
   return {
