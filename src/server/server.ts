@@ -49,10 +49,7 @@ import { ProgressMarker } from './progress-mark.ts';
 import { Integrity, type IntegritySetup } from './integrity/integrity.ts';
 import { recordRepair } from './integrity/repair-log.ts';
 import type { OpenPart } from '../replication/replica/open-data-directory.ts';
-import { verifyClosedStore } from '../replication/store/lmdb-pages.ts';
-
-/** This much of the state is verified before LMDB reads it, because a damaged page can crash it. More would delay the start. */
-const VERIFIED_AT_START_BYTES = 256 * 1024;
+import { verifyAtStart } from './integrity/start-check.ts';
 
 /** The identity of a server that joins a cluster for the first time, or with a new data directory. */
 export interface NewIncarnation {
@@ -142,7 +139,7 @@ export async function openServer(
     const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
     if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, dataDirectory);
-    if (config.scrubIntervalMs !== 0) verifyAtStart(dataDirectory);
+    if (config.scrubIntervalMs !== 0) await verifyAtStart(dataDirectory, nodeClock, setup.logger);
     if (setup.recovers === true || Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true)
       await recover(setup);
     server = new Server(setup, { own, dataDirectory, known, exceptions, opened }, lock, transport);
@@ -158,12 +155,6 @@ export async function openServer(
     }
     throw error;
   }
-}
-
-function verifyAtStart(dataDirectory: string): void {
-  // The format of a newer release must not be mistaken for damage.
-  Identity.checkRelease(nodeVfs, dataDirectory);
-  verifyClosedStore(`${dataDirectory}/state`, VERIFIED_AT_START_BYTES);
 }
 
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */

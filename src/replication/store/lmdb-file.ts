@@ -62,6 +62,15 @@ export function entryTree(file: number, path: string): Tree {
   return { pageSize: meta.readUInt32LE(PAGE_SIZE_AT), root, depth: meta.readUInt16LE(DEPTH_AT) };
 }
 
+/** Locates the tree that lists the free pages. Throws `STORE_DAMAGED`. */
+export const freeTree = (file: number, path: string): Tree => freeTreeOf(newestMeta(file, path));
+
+const freeTreeOf = (meta: Buffer): Tree => ({
+  pageSize: meta.readUInt32LE(PAGE_SIZE_AT),
+  root: meta.readUIntLE(FREE_ROOT_AT, 6),
+  depth: meta.readUInt16LE(FREE_DEPTH_AT),
+});
+
 function newestMeta(file: number, path: string): Buffer {
   const first = readMeta(file, path, 0);
   const second = readMeta(file, path, first.readUInt32LE(PAGE_SIZE_AT));
@@ -92,8 +101,7 @@ function checkLength(file: number, path: string, meta: Buffer): void {
   const pageSize = meta.readUInt32LE(PAGE_SIZE_AT);
   const pages = Number(meta.readBigUInt64LE(LAST_PAGE_AT)) + 1;
   if (size >= pages * pageSize) return;
-  const list = { pageSize, root: meta.readUIntLE(FREE_ROOT_AT, 6), depth: meta.readUInt16LE(FREE_DEPTH_AT) };
-  if (size % pageSize === 0 && areFree(file, list, size / pageSize, pages)) return;
+  if (size % pageSize === 0 && areFree(file, freeTreeOf(meta), size / pageSize, pages)) return;
   const message = `${path} is truncated: it has only ${size} of ${pages * pageSize} bytes`;
   throw new KvraftError('STORE_DAMAGED', `${message}; rebuild this server from the others`);
 }

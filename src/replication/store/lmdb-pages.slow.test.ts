@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import os from 'node:os';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { flipBit, offsetsOf } from '#test/support/damage.js';
@@ -8,8 +9,9 @@ import { drain } from '#test/support/replication/store/store.js';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
-import { entryTree } from './lmdb-file.ts';
+import { entryTree, freeTree } from './lmdb-file.ts';
 import { PAGE, type Tree } from './lmdb-layout.ts';
+import { verifyClosedStore } from './lmdb-pages.ts';
 import type { Store } from './store.ts';
 
 const DAMAGED = { code: 'STORE_DAMAGED' };
@@ -47,7 +49,7 @@ async function filled(t: TestContext): Promise<{ store: Store; file: string; tre
 }
 
 test('a scrub finds no damage while keys and values of all sizes change and the file shrinks', async (t) => {
-  const { store } = open(t);
+  const { store, file } = open(t);
   const prng = createPrng(2);
   const size = (): number => prng.below([4, 40, 400, 6_000][prng.below(4)] as number);
   const keys = Array.from({ length: 3_000 }, () =>
@@ -64,6 +66,7 @@ test('a scrub finds no damage while keys and values of all sizes change and the 
         else store.put(key, Buffer.alloc(size(), round));
       }
       await checkpoint(store);
+      verifyClosedStore(join(file, '../..'), '', Infinity);
       if (round === 8) assert.ifError(await new Promise((resolve) => store.shrink(resolve)));
       assert.ok([...store.scrubEntries()].reduce((sum, bytes) => sum + bytes) > store.entryBytesOnDisk / 2);
     }
@@ -126,4 +129,22 @@ test('a read that LMDB itself rejects is reported as damage', async (t) => {
   const held = store.holdState();
   flipBit(file, leaf + PAGE.flags, 1);
   assert.throws(() => held.read((state) => state.get('key-105')), DAMAGED);
+});
+
+test('the pages of a long free list pass, unless one is damaged', async (t) => {
+  const { store, file } = await filled(t);
+  const descriptor = fs.openSync(file, 'r');
+  t.after(() => fs.closeSync(descriptor));
+  const verify = (): unknown => verifyClosedStore(join(file, '../..'), '', Infinity);
+  // An open snapshot keeps the free pages from being reused.
+  store.openSnapshot();
+  for (let i = 0; i < 200; i++) {
+    store.put('key', Buffer.alloc(100 * i));
+    await checkpoint(store);
+    verify();
+  }
+  const { root, depth, pageSize } = freeTree(descriptor, file);
+  assert.ok(depth > 1);
+  flipBit(file, root * pageSize + PAGE.headerBytes + 1, 6);
+  assert.throws(verify, DAMAGED);
 });

@@ -3,10 +3,11 @@
  * page, never looks at the keys that guide lookups, and would map the whole file into memory.
  */
 import fs from 'node:fs';
+import { damageOfRead } from '../../base/damage.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
-import { DATA_FILE, entryTree } from './lmdb-file.ts';
+import { DATA_FILE, entryTree, freeTree } from './lmdb-file.ts';
 import { BRANCH_PAGE, LEAF_PAGE, NODE, OVERFLOW, OVERFLOW_NODE, OVERFLOW_PAGE } from './lmdb-layout.ts';
 import { PAGE, PAGE_TYPES, type Tree } from './lmdb-layout.ts';
 import { decodePosition } from './position-record.ts';
@@ -29,20 +30,37 @@ export function verifyPages(
   bytesMax: number,
   scanned?: RangeOptions,
 ): VerifiedPages {
-  const path = `${directory}/${DATA_FILE}`;
-  const file = fs.openSync(path, 'r');
+  return withDataFile(directory, (file, path) => new TreeCheck(file, path, from, bytesMax, scanned).run());
+}
+
+/**
+ * Like `verifyPages`, for a store that is not open. Returns the key at which to continue, or null after it has verified the
+ * last entry and the pages of the free list. A store that does not exist yet passes.
+ */
+export function verifyClosedStore(directory: string, from: StateKey, bytesMax: number): StateKey | null {
+  const states = new LmdbDirectory(directory);
   try {
-    return new TreeCheck(file, path, from, bytesMax, scanned).run();
-  } finally {
-    fs.closeSync(file);
+    const name = states.current();
+    if (name === null) return null;
+    return withDataFile(states.path(name), (file, path) => {
+      const check = new TreeCheck(file, path, from, bytesMax);
+      const { next } = check.run();
+      if (next === null) check.verifyStructure(freeTree(file, path));
+      return next;
+    });
+  } catch (error) {
+    throw damageOfRead(error) ?? error;
   }
 }
 
-/** Like `verifyPages`, for the start of a store that is not open. A store that does not exist yet passes. */
-export function verifyClosedStore(directory: string, bytesMax: number): void {
-  const states = new LmdbDirectory(directory);
-  const name = states.current();
-  if (name !== null) verifyPages(states.path(name), '', bytesMax);
+function withDataFile<Result>(directory: string, use: (file: number, path: string) => Result): Result {
+  const path = `${directory}/${DATA_FILE}`;
+  const file = fs.openSync(path, 'r');
+  try {
+    return use(file, path);
+  } finally {
+    fs.closeSync(file);
+  }
 }
 
 interface Node {
@@ -74,6 +92,17 @@ class TreeCheck {
   run(): VerifiedPages {
     const next = this.#subtree(this.#tree.root, this.#tree.depth, '', LAST_KEY);
     return { bytes: this.#bytes, next: next === LAST_KEY ? null : next };
+  }
+
+  /** Verifies the branch and leaf pages of another tree in the file, but not its keys and values. */
+  verifyStructure({ root, depth, pageSize }: Tree): void {
+    if (depth === 0) return;
+    const isLeaf = depth === 1;
+    const page = this.#read(root, isLeaf ? LEAF_PAGE : BRANCH_PAGE, pageSize);
+    const nodes = nodesOf(page, isLeaf, '');
+    if (nodes === null) throw this.#damaged(root);
+    if (isLeaf) return;
+    for (const { at } of nodes) this.verifyStructure({ root: page.readUIntLE(at, 6), depth: depth - 1, pageSize });
   }
 
   /** Verifies a subtree whose keys must be from `low` up to, but excluding, `high`. Returns the key at which it stopped early. */

@@ -21,6 +21,7 @@ import type { IntegrityStatus } from '../status.ts';
 import { readRepairs, repairLimit, type Repair } from './repair-log.ts';
 import { repairObstacle, type DamagedServer } from './repair-rules.ts';
 import { reportsOf, type IntegrityReport } from './report.ts';
+import { resetStarts } from './start-check.ts';
 import { runningServers } from './uncaught.ts';
 
 /** How often a damaged server asks the others whether it can be repaired. */
@@ -68,6 +69,7 @@ export async function findObstacle(
 export class Integrity {
   readonly #setup: IntegritySetup;
   readonly #parts: IntegrityParts;
+  readonly #dataDirectory: string;
   readonly #scrubber: Scrubber;
   readonly #lastRepair: Repair | null;
   #compareTimer: Timer | null = null;
@@ -92,7 +94,9 @@ export class Integrity {
       logger,
       intervalMs,
     });
-    this.#lastRepair = readRepairs(serverDirectory(config, serverId)).at(-1) ?? null;
+    this.#dataDirectory = serverDirectory(config, serverId);
+    this.#scrubber.onComplete = () => resetStarts(this.#dataDirectory);
+    this.#lastRepair = readRepairs(this.#dataDirectory).at(-1) ?? null;
     damage.mayQuarantine = () => engine.members.length > 1;
     damage.onChange = () => this.#onDamage();
   }
@@ -118,6 +122,7 @@ export class Integrity {
   /** Call this once nothing reads the data any more. */
   close(): void {
     runningServers.delete(this.#parts.replica.damage);
+    resetStarts(this.#dataDirectory);
   }
 
   status(): IntegrityStatus {

@@ -9,6 +9,7 @@ import { POSITION_KEY } from '#dist/replication/store/keys.js';
 import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
 import { openEnv } from '#dist/replication/store/lmdb-env.js';
 import { writeJournal } from '#dist/replication/store/lmdb-journal.js';
+import { NODE } from '#dist/replication/store/lmdb-layout.js';
 import { decodePosition, encodePosition } from '#dist/replication/store/position-record.js';
 import { visibleStatus } from '#dist/server/status.js';
 import { flipBit, offsetsOf } from '../../support/damage.ts';
@@ -70,6 +71,18 @@ async function flipJournal(state: string): Promise<void> {
   flipBit(join(state, 'journal'), 4);
 }
 
+/** Damages a page that every start reads, beyond the part of the file that every start verifies. */
+async function stopWithCrashingPage(cluster: DamagedCluster, id: number): Promise<void> {
+  await using db = await cluster.connect([id]);
+  await Promise.all(Array.from({ length: 2_000 }, (_, i) => db.put(`key-${i}`, Buffer.alloc(200))));
+  await cluster.servers.kill('SIGTERM', id);
+  const path = join(cluster.stateOf(id), 'data.mdb');
+  const bytes = fs.readFileSync(path);
+  // The header's size now points far beyond the end of the file.
+  for (const at of offsetsOf(path, 'mheader')) bytes.writeUInt32LE(1 << 24, at - NODE.key + NODE.valueBytes);
+  fs.writeFileSync(path, bytes);
+}
+
 const cases = Object.entries(kinds).flatMap(([name, kind], at) =>
   (kind.only === undefined ? ['running', 'stopped'] : [kind.only]).flatMap((when, turn) =>
     (isFull ? [true, false] : [(at + turn) % 2 === 0]).map((isLeader) => ({ ...kind, name, when, isLeader })),
@@ -108,6 +121,20 @@ for (const engine of ['raft', 'primary-backup']) {
     const { code, stdout } = await cluster.command('status');
     assert.equal(code, 0);
     assert.match(stdout, /replaced its damaged data/);
+  });
+
+  test(`${engine}: a server that a damaged page crashes at every start is repaired at the third`, async () => {
+    await using cluster = await DamagedCluster.create(engine, {});
+    await cluster.start();
+    const { servers } = cluster;
+    const [, id] = await cluster.whole();
+    await stopWithCrashingPage(cluster, id);
+    for (let start = 0; start < 2; start++) {
+      servers.start(id);
+      assert.equal(await servers.exitOf(id), null, servers.logs.get(id));
+    }
+    servers.start(id);
+    await cluster.repaired(id, /data\.mdb is damaged at page/);
   });
 
   test(`${engine}: a server whose state has diverged with valid checksums is outvoted and repaired`, async () => {
@@ -249,6 +276,7 @@ test('a single server reports a damaged log and serves on, but stops for a damag
     /^kvraft_scrub_timestamp_seconds [1-9]/m.test(await metrics()),
   );
   assert.match(await metrics(), /^kvraft_damaged 0/m);
+  assert.equal(fs.statSync(join(directory, 'starts')).size, 0);
   flipBit(join(directory, 'log', '0000000001.wal'), 600);
   await until('the damage is reported', async () => /^kvraft_damaged 1/m.test(await metrics()));
   const client = await cluster.client(0);

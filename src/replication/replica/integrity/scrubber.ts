@@ -38,6 +38,8 @@ export class Scrubber {
   bytes = 0;
   /** The wall-clock time at which the last pass ended that verified everything, or null. */
   completedAtMs: number | null = null;
+  /** Called at the end of such a pass. */
+  onComplete: () => void = () => undefined;
   readonly #parts: ScrubberParts;
   #pass: Scrub | null = null;
   #timer: Timer | null = null;
@@ -84,7 +86,9 @@ export class Scrubber {
     // Damage among the entries can hide a key from reads, so the state must not be used any more.
     const hasEntries = yield* this.#attempt(store.scrubEntries(), (error) => store.fail(error));
     const hasFiles = yield* this.#attempt(this.#verifyFiles(), (error) => damage.report(error));
-    if (hasEntries && hasFiles) this.completedAtMs = clock.wallMs();
+    if (!hasEntries || !hasFiles) return;
+    this.completedAtMs = clock.wallMs();
+    this.onComplete();
   }
 
   *#verifyFiles(): Scrub {

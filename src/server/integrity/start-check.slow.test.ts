@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { test, type TestContext } from 'node:test';
+import { flipBit, offsetsOf } from '#test/support/damage.js';
+import { cannotMount, SmallDisk } from '#test/support/small-disk.js';
+import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { createPrng } from '../../base/prng.ts';
+import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
+import { resetStarts, verifyAtStart } from './start-check.ts';
+
+const DAMAGED = { code: 'STORE_DAMAGED' };
+
+function newDirectory(t: TestContext): string {
+  const directory = fs.mkdtempSync(`${tmpdir()}/kvraft-test-`);
+  t.after(() => fs.rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+const start = (directory: string, clock = nodeClock): Promise<void> =>
+  verifyAtStart(directory, clock, silentLogger);
+
+/** Writes a state whose damage is in the second step of a verification. */
+async function writeDamaged(directory: string): Promise<void> {
+  const store = openLmdbStore(`${directory}/state`, { clock: nodeClock, prng: createPrng(1) });
+  store.setLogDurable(Infinity);
+  for (let i = 100; i < 160; i++) store.put(`key-${i}`, Buffer.from(`<${i}>`.padEnd(100_000)));
+  store.advance({ ...store.position, index: 1 });
+  await new Promise((resolve) => store.whenDurable(resolve));
+  await new Promise((resolve) => store.close(resolve));
+  const file = `${directory}/state/state-1/data.mdb`;
+  for (const at of offsetsOf(file, '<159>')) flipBit(file, at);
+}
+
+async function crashTwice(directory: string): Promise<void> {
+  await start(directory);
+  await start(directory);
+}
+
+test('the whole state is verified after two crashes, even on a full disk', { skip: cannotMount() }, async (t) => {
+  const directory = newDirectory(t);
+  using disk = SmallDisk.mount(directory, 24);
+  await writeDamaged(directory);
+  disk.fill();
+  await crashTwice(directory);
+  resetStarts(directory);
+  await crashTwice(directory);
+  for (let i = 0; i < 2; i++) await assert.rejects(start(directory), DAMAGED);
+});
+
+test('a slow verification lets the server start, and continues after the next crash', async (t) => {
+  const directory = newDirectory(t);
+  await writeDamaged(directory);
+  await crashTwice(directory);
+  let nowMs = 0;
+  const slow = { ...nodeClock, monotonicMs: () => (nowMs += 60_000) };
+  await start(directory, slow);
+  await assert.rejects(start(directory, slow), DAMAGED);
+});
+
+test('a server that is killed during the verification starts quickly the next time', async (t) => {
+  const [directory, killed] = [newDirectory(t), newDirectory(t)];
+  await writeDamaged(directory);
+  await crashTwice(directory);
+  const verifying = start(directory);
+  fs.cpSync(directory, killed, { recursive: true });
+  await assert.rejects(verifying, DAMAGED);
+  await start(killed);
+  await assert.rejects(start(killed), DAMAGED);
+});
+
+test('a bad sector counts as damage', async (t) => {
+  const directory = newDirectory(t);
+  await writeDamaged(directory);
+  t.mock.method(fs, 'readSync', () => {
+    throw Object.assign(new Error('i/o error'), { code: 'EIO' });
+  });
+  await assert.rejects(start(directory), DAMAGED);
+});

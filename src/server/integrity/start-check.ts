@@ -1,0 +1,89 @@
+/**
+ * Verifies the state before LMDB reads it, because a damaged page can crash the process before a scrub finds it. A start
+ * verifies only the first pages, unless the server keeps crashing. Two files in the data directory track that:
+ *
+ * - The size of `starts` is the number of starts since the last clean stop or complete verification. The file is sparse,
+ *   so counting needs no disk space.
+ * - `starts.cursor` holds the key at which an unfinished verification continues.
+ *
+ * Neither is synced, because losing them only delays a repair.
+ */
+import fs from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { Identity } from '../../replication/replica/members/identity.ts';
+import { verifyClosedStore } from '../../replication/store/lmdb-pages.ts';
+import type { StateKey } from '../../replication/store/store.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+
+const FIRST_BYTES = 256 * 1024;
+const STEP_BYTES = 4 * 1024 * 1024;
+/** One crash is usually a kill or a power loss, after which the server must return quickly. */
+const SUSPICIOUS_STARTS = 2;
+/** After this long, the server starts anyway. If it crashes again, the next start continues the verification. */
+const VERIFY_MS_MAX = 30_000;
+
+const startsFile = (directory: string): string => `${directory}/starts`;
+const cursorFile = (directory: string): string => `${directory}/starts.cursor`;
+
+/** Counts this start. Throws `STORE_DAMAGED`. */
+export async function verifyAtStart(directory: string, clock: Clock, logger: Logger): Promise<void> {
+  // The format of a newer release must not be mistaken for damage.
+  Identity.checkRelease(nodeVfs, directory);
+  verifyClosedStore(`${directory}/state`, '', FIRST_BYTES);
+  const starts = attempt(() => fs.statSync(startsFile(directory)).size) ?? 0;
+  if (starts < SUSPICIOUS_STARTS) return void saveStarts(directory, starts + 1);
+  // If a supervisor kills the server for starting slowly, the next start must be a quick one.
+  if (!saveStarts(directory, 1)) return;
+  logger.warn({}, 'verifying the state, because this server has repeatedly stopped unexpectedly');
+  let isComplete = false;
+  try {
+    isComplete = await continueVerifying(directory, clock);
+  } finally {
+    if (!isComplete) saveStarts(directory, SUSPICIOUS_STARTS);
+  }
+}
+
+/** Call this after a clean stop or a complete scrub. */
+export function resetStarts(directory: string): void {
+  attempt(() => fs.truncateSync(startsFile(directory)));
+  attempt(() => fs.unlinkSync(cursorFile(directory)));
+}
+
+/** Returns whether it has reached the end in time. */
+async function continueVerifying(directory: string, clock: Clock): Promise<boolean> {
+  const file = cursorFile(directory);
+  const endMs = clock.monotonicMs() + VERIFY_MS_MAX;
+  let from: StateKey = attempt(() => fs.readFileSync(file, 'latin1')) ?? '';
+  for (;;) {
+    const next = verifyClosedStore(`${directory}/state`, from, STEP_BYTES);
+    if (next === null) break;
+    attempt(() => fs.writeFileSync(file, next, { encoding: 'latin1', mode: PRIVATE_FILE }));
+    if (clock.monotonicMs() >= endMs) return false;
+    from = next;
+    // Let the process handle stop signals.
+    await setImmediate();
+  }
+  attempt(() => fs.unlinkSync(file));
+  return true;
+}
+
+/** Returns whether it has succeeded. */
+function saveStarts(directory: string, starts: number): boolean {
+  const save = (): void => {
+    fs.writeFileSync(startsFile(directory), '', { flag: 'a', mode: PRIVATE_FILE });
+    fs.truncateSync(startsFile(directory), starts);
+  };
+  return attempt(save) !== null;
+}
+
+/** Returns null if a file operation fails, which must not stop the server. */
+function attempt<Result>(operation: () => Result): Result | null {
+  try {
+    return operation();
+  } catch {
+    return null;
+  }
+}
