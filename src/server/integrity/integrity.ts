@@ -18,9 +18,9 @@ import { endpointsOf, ownConfig } from '../configured-address.ts';
 import type { Directory } from '../directory.ts';
 import { lastEndpoints } from '../members/known-addresses.ts';
 import type { IntegrityStatus } from '../status.ts';
-import { readRepairs, repairLimit, type Repair } from './repair-log.ts';
+import { readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
 import { repairObstacle, type DamagedServer } from './repair-rules.ts';
-import { reportsOf, type IntegrityReport } from './report.ts';
+import { reportsOf, reportsOfServing, type IntegrityReport } from './report.ts';
 import { resetStarts } from './start-check.ts';
 import { runningServers } from './uncaught.ts';
 
@@ -62,7 +62,7 @@ export async function findObstacle(
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
   const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
-  return repairLimit(directory) || repairObstacle({ serverId, address, identity }, await reportsOf(others));
+  return repairLimit(directory) || repairObstacle({ serverId, address, identity }, await reportsOfServing(others)) || spaceObstacle(directory);
 }
 
 /** Looks for damage in a running server, reports it, and asks for the repair as soon as that is safe. */
@@ -142,10 +142,10 @@ export class Integrity {
   report(): IntegrityReport {
     const { replica, store, directory } = this.#parts;
     const { damage, engine, isLeader } = replica;
-    const { member, clusterId, leaderId, waiting } = replica.status();
+    const { member, clusterId, leaderId, waiting, refusal } = replica.status();
     return {
       ...{ member, clusterId, isLeader, members: engine.members },
-      isSound: damage.error === null && leaderId !== -1 && waiting === '',
+      isSound: damage.error === null && leaderId !== -1 && waiting === '' && refusal === '',
       ...votersOf(replica),
       addresses: directory.isReplicated ? directory.addresses : [],
       hashes: damage.isQuarantined ? [] : replica.hashes.upTo(store.position.index),

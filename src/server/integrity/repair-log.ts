@@ -1,16 +1,18 @@
 /** `repairs.json` in a data directory lists the latest automatic repairs, oldest first. A rebuild leaves it in place. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { freeIn } from '../../replication/store/lmdb-failures.ts';
 import { replacedIn } from '../members/rebuild.ts';
 
 /** A disk that needs more repairs is failing, and each one costs the leader a snapshot. */
 const REPAIRS_PER_HOUR_MAX = 3;
 const DATE_MS_MAX = 8.64e15;
+const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
 /** Marks a subdirectory that a repair has created, unlike those of `--rebuild`, and describes its damage. */
 const NOTE = 'damage.txt';
@@ -40,6 +42,33 @@ export function repairLimit(directory: string): string {
   return `it was repaired ${recent.length} times within an hour: replace its disk, or delete ${pathOf(directory)} to try again`;
 }
 
+/** Why the disk cannot hold a second copy of the data, or an empty string. A rebuild that fills the disk never finishes. */
+export function spaceObstacle(directory: string): string {
+  try {
+    const needed = bytesIn([join(directory, 'state'), join(directory, 'log')]);
+    const reclaimed = bytesIn(replacedIn(directory).filter(isDamagedCopy));
+    // The new identity is written before the earlier copies are deleted.
+    const missing = Math.max(needed - reclaimed, MIB) - freeIn(directory);
+    if (missing <= 0) return '';
+    return `a second copy of its data needs ${Math.ceil(missing / MIB)} MiB more disk space`;
+  } catch (error) {
+    return `its disk space is unknown: ${messageOf(error)}`;
+  }
+}
+
+const isDamagedCopy = (copy: string): boolean => existsSync(join(copy, NOTE));
+
+/** The total size of these files and directories. Missing ones count as empty. */
+function bytesIn(paths: readonly string[]): number {
+  let bytes = 0;
+  for (const path of paths) {
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats?.isDirectory() === true) bytes += bytesIn(readdirSync(path).map((name) => join(path, name)));
+    else bytes += stats?.size ?? 0;
+  }
+  return bytes;
+}
+
 /**
  * Records the repair that has just moved the data aside, and deletes the damaged copies of earlier repairs, which would
  * fill the disk. `earlier` is the result of `replacedIn` before the repair.
@@ -58,7 +87,7 @@ export async function recordRepair(
     writeFileSync(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`, options);
     for (const copy of replacedIn(directory)) {
       if (!earlier.includes(copy)) writeFileSync(join(copy, NOTE), `${damage}\n`, options);
-      else if (existsSync(join(copy, NOTE))) await rm(copy, { recursive: true });
+      else if (isDamagedCopy(copy)) await rm(copy, { recursive: true });
     }
   } catch (error) {
     logger.warn({}, `cannot record the repair: ${messageOf(error)}`);

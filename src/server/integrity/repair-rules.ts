@@ -30,7 +30,7 @@ export function repairObstacle(own: DamagedServer, others: readonly IntegrityRep
   );
   return sound.length >= leader.quorum
     ? ''
-    : `it needs ${leader.quorum} other voters that are up and undamaged, and has found ${sound.length}`;
+    : `it needs ${leader.quorum} other voters that are undamaged, up to date and not out of disk space, and has found ${sound.length}`;
 }
 
 /** A rebuild would bring a removed server back, or displace the server's newer incarnation. */

@@ -1,7 +1,7 @@
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { HashSample } from '../../replication/replica/integrity/state-hashes.ts';
-import { askAt } from '../admin/client.ts';
+import { askAt, majorityServes } from '../admin/client.ts';
 import type { KnownAddress } from '../status.ts';
 
 /** A server's response to the `integrity` request, with which the others compare their states and plan their repairs. */
@@ -9,7 +9,7 @@ export interface IntegrityReport {
   readonly member: MemberId;
   readonly clusterId: string;
   readonly isLeader: boolean;
-  /** Whether the server knows of no damage, has the cluster's state, and is in contact with the leader. */
+  /** Whether the server knows of no damage, has the cluster's state, can write to its disk, and is in contact with the leader. */
   readonly isSound: boolean;
   readonly members: readonly MemberId[];
   /** The members that keep the cluster available, and how many of them it needs. Empty while a membership change is in flight. */
@@ -28,4 +28,13 @@ export async function reportsOf(servers: readonly Address[]): Promise<IntegrityR
   );
   const reports = responses.filter((response): response is IntegrityReport => 'hashes' in Object(response));
   return [...new Map(reports.map((report) => [serverOf(report.member), report])).values()];
+}
+
+/**
+ * Like `reportsOf`, for the servers that pass a read barrier. The others may lack committed entries, or belong to a cluster
+ * that a recovery has replaced.
+ */
+export async function reportsOfServing(servers: readonly Address[]): Promise<IntegrityReport[]> {
+  const isServing = await Promise.all(servers.map((address) => majorityServes([address])));
+  return reportsOf(servers.filter((_, at) => isServing[at]));
 }

@@ -16,6 +16,7 @@ import { flipBit, offsetsOf } from '../../support/damage.ts';
 import { DamagedCluster, LARGE, OLD, SMALL } from '../../support/damaged-cluster.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
+import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
 const isFull = process.env['KVRAFT_TEST_FULL'] === '1';
 /** A few election timeouts, with a margin for a busy machine. */
@@ -262,6 +263,25 @@ test('a damaged majority keeps its files, reports the damage, and does not start
   servers.start(...damaged);
   assert.deepEqual(await Promise.all(damaged.map((id) => servers.exitOf(id))), [3, 3]);
   for (const id of damaged) assert.deepEqual(copiesOf(cluster, id), []);
+});
+
+test('a repair waits for disk space, on the damaged server and in the remaining quorum', { skip: cannotMount() }, async () => {
+  await using cluster = await DamagedCluster.create('raft', SCRUBBED);
+  using own = SmallDisk.mount(cluster.path(0), 96);
+  using other = SmallDisk.mount(cluster.path(1), 96);
+  await cluster.start();
+  await cluster.fileWith(0, SMALL);
+  own.fill(4 << 20);
+  await flipLog(cluster, 0);
+  await cluster.integrity(0, ({ repairObstacle }) => /MiB more disk space/.test(repairObstacle));
+  other.fill();
+  await using db = await cluster.connect([2]);
+  await db.put('more', LARGE);
+  await cluster.integrity(0, ({ repairObstacle }) => /found 1/.test(repairObstacle));
+  assert.deepEqual(copiesOf(cluster, 0), []);
+  own.free();
+  other.free();
+  await cluster.repaired(0, /\.wal/);
 });
 
 test('a single server reports a damaged log and serves on, but stops for a damaged state', async () => {
