@@ -5,7 +5,7 @@ import type { Survivor } from '../../server/recovery/survivor.ts';
 import type { MonitorStatus, ServerStatus } from '../../server/status.ts';
 
 /** A server that responds. */
-export interface Peer extends Pick<ServerStatus, 'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex'> {
+export interface Peer extends Pick<ServerStatus, 'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex' | 'integrity'> {
   /** Whether it has passed a read barrier. */
   readonly isServing: boolean;
   /** Null if it runs a version before 0.4.0. */
@@ -37,6 +37,16 @@ export function objectionTo(survey: Survey): string | null {
   if (successor !== undefined)
     return `the cluster was already recovered, and server ${successor.id} belongs to the new one: start server ${id} with --rebuild to join it`;
   const peers = survey.peers.filter(({ clusterId }) => clusterId === own.clusterId);
+  const objection = objectionAmong(peers, survey);
+  const damaged = peers.find((peer) => peer.id !== id && (peer.integrity?.damage ?? '') !== '');
+  if (objection === null || damaged === undefined) return objection;
+  return `${objection}. However, server ${damaged.id} is damaged: if it cannot repair itself, see docs/recovery.md#a-majority-is-damaged`;
+}
+
+/** `peers` are the servers of the survivor's own cluster. */
+function objectionAmong(peers: readonly Peer[], survey: Survey): string | null {
+  const { own } = survey;
+  const id = serverOf(own.member);
   const serving = peers.find(({ isServing }) => isServing);
   if (serving !== undefined) return `the cluster needs no recovery: server ${serving.id} reaches a quorum`;
   const isRunning = peers.some((peer) => peer.id === id);

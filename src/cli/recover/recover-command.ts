@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
+import { isDamage } from '../../base/damage.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { openClusterKeys } from '../../server/cluster-secret.ts';
@@ -40,9 +41,10 @@ export function registerRecover(program: Command): void {
     .action(async (given: number | undefined, options: RecoverOptions) => {
       const config = configOf(given, options.config);
       const cluster = { config, keys: await openClusterKeys(config) };
-      await withTarget(cluster, given ?? ownId('server', config.servers), (target) =>
-        recover(cluster, target, options),
-      );
+      const id = given ?? ownId('server', config.servers);
+      await withTarget(cluster, id, (target) => recover(cluster, target, options)).catch((error: unknown) => {
+        throw isDamage(error) ? unrecoverable(id, error) : error;
+      });
     });
 }
 
@@ -56,6 +58,15 @@ function configOf(id: number | undefined, file: string): ClusterConfig {
 
 const refused = (reason: string): KvraftError =>
   new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
+
+/** Replaces the usual advice for damage, which needs a quorum. */
+function unrecoverable(id: number, cause: KvraftError): KvraftError {
+  const damage = cause.message.replace(/[:;] (restore it from|rebuild this server).*$/, '');
+  const message =
+    `server ${id} is damaged and cannot be recovered (${damage}): ` +
+    'recover another survivor, or restore a backup; see docs/recovery.md#the-survivor-is-damaged';
+  return new KvraftError(cause.code, message, { cause });
+}
 
 async function recover(cluster: Cluster, target: Target, options: RecoverOptions): Promise<void> {
   const { survivor } = target;
@@ -84,13 +95,20 @@ async function approve(cluster: Cluster, target: Target, { yes, dryRun }: Recove
     if (objection !== null) throw refused(objection);
     return survey;
   };
-  console.log(consequences(await check()));
-  if (yes || dryRun) return;
+  const survey = await check();
+  console.log(`Verifying the data of server ${serverOf(target.survivor.member)}.`);
+  await target.verify();
+  console.log(consequences(survey));
+  if (dryRun) return;
+  if (!yes) await confirm();
+  // Servers may have returned during the verification or the prompt.
+  await check();
+}
+
+async function confirm(): Promise<void> {
   if (!process.stdin.isTTY) throw refused('confirm with --yes, or run this command in a terminal');
   if ((await readAnswer('Type "recover" to continue: ')) !== 'recover')
     throw refused('the recovery was not confirmed');
-  // Servers may have returned while the prompt was waiting.
-  await check();
 }
 
 async function readAnswer(question: string): Promise<string> {

@@ -7,12 +7,14 @@ import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { recordOf } from '../../replication/replica/envelope.ts';
 import { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
+import { verifyClosedStore } from '../../replication/store/lmdb-pages.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { serverAddress } from '../../server/addresses.ts';
 import { askAt, statusRow, survivorsOf } from '../../server/admin/client.ts';
 import { serverDirectory } from '../../server/config.ts';
 import { dataSetup } from '../../server/data-setup.ts';
+import type { Verification } from '../../server/integrity/integrity.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import {
   describeStopped,
@@ -38,6 +40,8 @@ export interface Target {
   readonly survivor: Survivor;
   /** The addresses of the members, as far as the server has recorded them. */
   readonly addresses: readonly KnownAddress[];
+  /** Resolves once all of the server's data is verified. Rejects with `STORE_DAMAGED`. */
+  verify(): Promise<void>;
   recover(): Promise<Recovered>;
 }
 
@@ -64,6 +68,9 @@ export async function withTarget(
   const lock = await lockDirectory(directory);
   const onFatal = (error: Error): never => process.exit(reportError(error, false));
   try {
+    Identity.checkRelease(nodeVfs, directory);
+    // A damaged page could crash LMDB.
+    verifyClosedStore(`${directory}/state`, '', Infinity);
     const setup = dataSetup({ config, serverId, logger: silentLogger, onFatal });
     await withStoppedMember(setup, config.engine, (server) => use(stoppedTarget(server)));
   } finally {
@@ -80,12 +87,14 @@ function becomeOwnerOf(file: string): void {
 }
 
 function stoppedTarget(server: StoppedServer): Target {
-  const { identity, machine } = server;
+  const { identity, machine, store } = server;
   return {
     isRunning: false,
     isInterrupted: identity.isRecovering,
     survivor: describeStopped(server),
     addresses: addressesIn(server),
+    // Everything else was verified when the directory was opened.
+    verify: async () => void Array.from(store.scrubFiles()),
     async recover() {
       await recoverStopped(server);
       return { clusterId: identity.clusterId, keys: machine.keyCount, version: machine.version };
@@ -111,7 +120,22 @@ async function runningTarget(address: Address, status: ServerStatus): Promise<Ta
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const recover = (): Promise<Recovered> => recoverRunning(status.id, address, survivor.clusterId);
-  return { isRunning: true, isInterrupted: false, survivor, addresses: status.places ?? [], recover };
+  const verify = (): Promise<void> => verifyRunning(status.id, address);
+  return { isRunning: true, isInterrupted: false, survivor, addresses: status.places ?? [], verify, recover };
+}
+
+async function verifyRunning(id: number, address: Address): Promise<void> {
+  for (let restart = true; ; restart = false) {
+    const response = await askAt(address)({ ask: 'verify', restart });
+    const { state, damage = '' } = Object(response) as Partial<Verification>;
+    if (state === 'passed') return;
+    if (damage !== '') throw new KvraftError('STORE_DAMAGED', damage);
+    if (state !== 'running') {
+      const message = `nothing was changed: server ${id} could not verify its data: see its log, and repeat this command`;
+      throw new KvraftError('INVALID_ARGUMENT', message);
+    }
+    await sleep(ASK_EVERY_MS);
+  }
 }
 
 async function recoverRunning(id: number, address: Address, clusterId: string): Promise<Recovered> {

@@ -23,7 +23,7 @@ import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.t
 import { pointsSince } from '../cluster/series.ts';
 import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
 import { SERVER_ID_MAX } from '../config.ts';
-import type { IntegrityReport } from '../integrity/report.ts';
+import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
 import type { Survivor } from '../recovery/survivor.ts';
@@ -46,7 +46,7 @@ export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly survivor: () => Survivor;
   /** Restarts this server as the only member of a new cluster. */
   readonly onRecover: () => void;
-  readonly integrity: { report(): IntegrityReport };
+  readonly integrity: Pick<Integrity, 'report' | 'verify'>;
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
@@ -153,6 +153,11 @@ export const adminRequests = {
         : host.status(),
   }),
   survivor: peer({ needs: 'secret', shape: none, handle: ({ survivor }: AdminHost) => survivor() }),
+  verify: peer({
+    needs: 'secret',
+    shape: fields({ restart: flag }),
+    handle: ({ integrity }: AdminHost, { restart }) => integrity.verify(restart),
+  }),
   /** Starts a recovery unless `refusal` says why not. The request names the old cluster, so a duplicate has no effect. */
   recover: peer<{ readonly clusterId: string }, { readonly refusal: string }, AdminHost>({
     needs: 'secret',
@@ -167,6 +172,8 @@ export const adminRequests = {
       if (clusterId === '' || own.clusterId !== clusterId || own.lastIndex === 0)
         return { refusal: 'the server has no data of this cluster' };
       if (await passesBarrier(host, CONFIRM_MS_MAX)) return { refusal: 'the server reaches a quorum' };
+      if (host.integrity.verify(false).state !== 'passed')
+        return { refusal: "the server's data has not passed verification: repeat the command" };
       host.clock.nextTurn(host.onRecover);
       return { refusal: '' };
     },

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -31,6 +32,12 @@ const COMPARE_EVERY_MS = 60_000;
 export interface FoundDamage {
   readonly error: KvraftError;
   readonly isQuarantined: boolean;
+}
+
+/** The progress of a scrub at full speed. It can fail without `damage`, for example for lack of file descriptors. */
+export interface Verification {
+  readonly state: 'running' | 'passed' | 'failed';
+  readonly damage: string;
 }
 
 export interface IntegritySetup extends ClusterKeys {
@@ -78,6 +85,7 @@ export class Integrity {
   #confirmedIndex = 0;
   #disputedIndex: number | null = null;
   #obstacle = '';
+  #verification: Verification['state'] | null = null;
   #isStopped = false;
 
   constructor(setup: IntegritySetup, parts: IntegrityParts) {
@@ -150,6 +158,26 @@ export class Integrity {
       addresses: directory.isReplicated ? directory.addresses : [],
       hashes: damage.isQuarantined ? [] : replica.hashes.upTo(store.position.index),
     };
+  }
+
+  /** Starts a scrub at full speed, or reports on the latest one. With `restart`, a finished one is repeated. */
+  verify(restart: boolean): Verification {
+    const { error } = this.#parts.replica.damage;
+    if (error !== null) return { state: 'failed', damage: error.message };
+    if (this.#verification === null || (restart && this.#verification !== 'running')) {
+      this.#verification = 'running';
+      void this.#scrubNow().then((hasPassed) => (this.#verification = hasPassed ? 'passed' : 'failed'));
+    }
+    return { state: this.#verification, damage: '' };
+  }
+
+  async #scrubNow(): Promise<boolean> {
+    const pass = this.#scrubber.verifyAll();
+    for (;;) {
+      await setImmediate();
+      const step = this.#isStopped ? pass.return(false) : pass.next();
+      if (step.done === true) return step.value;
+    }
   }
 
   #onDamage(): void {

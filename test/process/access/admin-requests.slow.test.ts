@@ -160,6 +160,7 @@ const examples: Record<PeerRequestName, object> = {
   remove: { server: 99 },
   join: { server: 99 },
   survivor: {},
+  verify: { restart: false },
   recover: { clusterId: 'another' },
   process: {},
   'redis-clients': { action: 'list', ids: [] },

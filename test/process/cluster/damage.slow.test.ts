@@ -138,6 +138,30 @@ for (const engine of ['raft', 'primary-backup']) {
     await cluster.repaired(id, /data\.mdb is damaged at page/);
   });
 
+  test(`${engine}: recover refuses a damaged survivor, whether it is running or stopped`, async () => {
+    await using cluster = await DamagedCluster.create(engine, { scrubIntervalMs: 0 });
+    await cluster.start();
+    const [first, second, id] = await cluster.whole();
+    await cluster.fileWith(id, LARGE);
+    await cluster.servers.kill('SIGKILL', first, second);
+    await cluster.until('the survivor is accepted', async () => (await cluster.command('recover', String(id), '--dry-run')).code === 0);
+    const identity = fs.readFileSync(cluster.path(id, 'identity.json'));
+    const refuses = async (damage: RegExp): Promise<void> => {
+      const { code, stderr } = await cluster.command('recover', String(id), '--yes');
+      assert.equal(code, 3, stderr);
+      assert.match(stderr, damage);
+      assert.match(stderr, /recover another survivor/);
+      assert.doesNotMatch(stderr, /rebuild/);
+      assert.deepEqual(fs.readFileSync(cluster.path(id, 'identity.json')), identity);
+    };
+    await cluster.flipValue(id, LARGE);
+    await refuses(/values-00000001/);
+    await cluster.servers.kill('SIGTERM', id);
+    await refuses(/values-00000001/);
+    await cluster.flipValue(id, SMALL);
+    await refuses(/stored value of/);
+  });
+
   test(`${engine}: a server whose state has diverged with valid checksums is outvoted and repaired`, async () => {
     await using cluster = await DamagedCluster.create(engine, SCRUBBED);
     await cluster.start();
@@ -231,7 +255,7 @@ test('a leader that finds damage while it sends a snapshot lets the sound server
   await cluster.checkValues(copy);
 });
 
-test('a damaged majority keeps its files, reports the damage, and does not start with them', async () => {
+test('a damaged majority keeps its files, reports the damage, and returns after a recovery', async () => {
   await using cluster = await DamagedCluster.create('raft', SCRUBBED);
   await cluster.start();
   const { servers } = cluster;
@@ -257,12 +281,25 @@ test('a damaged majority keeps its files, reports the damage, and does not start
   const { code, stdout } = await cluster.command('status');
   assert.equal(code, 3);
   assert.match(stdout, /is damaged and refuses requests: .*\n.*cannot repair itself yet/);
+  assert.match((await cluster.command('recover', String(sound), '--yes')).stderr, /#a-majority-is-damaged/);
 
   assert.deepEqual(await servers.kill('SIGTERM', ...damaged), [0, 0]);
   for (const id of damaged) servers.configure(id, { electionTimeoutMs: 50, heartbeatIntervalMs: 10 });
   servers.start(...damaged);
   assert.deepEqual(await Promise.all(damaged.map((id) => servers.exitOf(id))), [3, 3]);
   for (const id of damaged) assert.deepEqual(copiesOf(cluster, id), []);
+
+  // A supervisor may keep restarting the damaged servers.
+  for (const id of damaged) servers.configure(id, {});
+  servers.start(...damaged);
+  const recovery = await cluster.command('recover', String(sound), '--yes');
+  assert.equal(recovery.code, 0, recovery.stderr);
+  await servers.kill('SIGKILL', ...damaged);
+  for (const id of damaged) servers.startRebuild(id);
+  await cluster.whole();
+  await using rebuilt = await cluster.connect([damaged[0]]);
+  assert.equal((await rebuilt.get('small'))?.string(), SMALL);
+  assert.equal((await rebuilt.get('after'))?.string(), '1');
 });
 
 test('a repair waits for disk space, on the damaged server and in the remaining quorum', { skip: cannotMount() }, async () => {

@@ -20,6 +20,9 @@ const PAUSE_MS_MAX = 5_000;
 /** The first pass starts early, so that a server that restarts often is scrubbed too. */
 const FIRST_DELAY_MS_MAX = 10 * 60_000;
 
+/** A `Scrub` that returns whether it has verified everything. */
+type Pass = Generator<number, boolean>;
+
 export interface ScrubberParts {
   readonly identity: Pick<Identity, 'verify'>;
   readonly wal: Pick<Wal, 'scrub'>;
@@ -41,7 +44,7 @@ export class Scrubber {
   /** Called at the end of such a pass. */
   onComplete: () => void = () => undefined;
   readonly #parts: ScrubberParts;
-  #pass: Scrub | null = null;
+  #pass: Pass | null = null;
   #timer: Timer | null = null;
 
   constructor(parts: ScrubberParts) {
@@ -54,7 +57,7 @@ export class Scrubber {
 
   stop(): void {
     this.#timer?.cancel();
-    this.#pass?.return();
+    this.#pass?.return(false);
   }
 
   /** The pause is random, so that the servers of a cluster do not scrub at the same time. */
@@ -66,7 +69,7 @@ export class Scrubber {
 
   readonly #slice = (): void => {
     const { clock, intervalMs } = this.#parts;
-    const pass = (this.#pass ??= this.#verifyAll());
+    const pass = (this.#pass ??= this.verifyAll());
     const startMs = clock.monotonicMs();
     let bytes = 0;
     let tookMs = 0;
@@ -81,14 +84,16 @@ export class Scrubber {
     this.#timer = clock.setTimer(pauseMs, this.#slice);
   };
 
-  *#verifyAll(): Scrub {
+  /** One pass, at the caller's pace. It reports damage instead of throwing. */
+  *verifyAll(): Pass {
     const { store, damage, clock } = this.#parts;
     // Damage among the entries can hide a key from reads, so the state must not be used any more.
     const hasEntries = yield* this.#attempt(store.scrubEntries(), (error) => store.fail(error));
     const hasFiles = yield* this.#attempt(this.#verifyFiles(), (error) => damage.report(error));
-    if (!hasEntries || !hasFiles) return;
+    if (!hasEntries || !hasFiles) return false;
     this.completedAtMs = clock.wallMs();
     this.onComplete();
+    return true;
   }
 
   *#verifyFiles(): Scrub {
@@ -98,8 +103,7 @@ export class Scrubber {
     yield* store.scrubFiles();
   }
 
-  /** Returns whether the scrub has reached its end. */
-  *#attempt(scrub: Scrub, onDamage: (error: KvraftError) => void): Generator<number, boolean> {
+  *#attempt(scrub: Scrub, onDamage: (error: KvraftError) => void): Pass {
     try {
       yield* scrub;
       return true;
