@@ -83,6 +83,14 @@ export class DamagedCluster {
     );
   }
 
+  /** Waits until a checkpoint has stored all changes. */
+  async checkpointed(id: number): Promise<void> {
+    await this.until(
+      `server ${id} has checkpointed`,
+      async () => (await this.servers.status(id))?.unflushedBytes === 0,
+    );
+  }
+
   /** Waits until a checkpoint has stored a value, and returns its file. */
   fileWith(id: number, value: string): Promise<string> {
     return this.until(`server ${id} has stored the value`, async () => {

@@ -5,7 +5,10 @@ import type { Survivor } from '../../server/recovery/survivor.ts';
 import type { MonitorStatus, ServerStatus } from '../../server/status.ts';
 
 /** A server that responds. */
-export interface Peer extends Pick<ServerStatus, 'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex' | 'integrity'> {
+export interface Peer extends Pick<
+  ServerStatus,
+  'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex' | 'integrity'
+> {
   /** Whether it has passed a read barrier. */
   readonly isServing: boolean;
   /** Null if it runs a version before 0.4.0. */

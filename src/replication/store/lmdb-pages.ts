@@ -102,7 +102,8 @@ class TreeCheck {
     const nodes = nodesOf(page, isLeaf, '');
     if (nodes === null) throw this.#damaged(root);
     if (isLeaf) return;
-    for (const { at } of nodes) this.verifyStructure({ root: page.readUIntLE(at, 6), depth: depth - 1, pageSize });
+    for (const { at } of nodes)
+      this.verifyStructure({ root: page.readUIntLE(at, 6), depth: depth - 1, pageSize });
   }
 
   /** Verifies a subtree whose keys must be from `low` up to, but excluding, `high`. Returns the key at which it stopped early. */

@@ -69,7 +69,11 @@ export async function findObstacle(
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
   const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
-  return repairLimit(directory) || repairObstacle({ serverId, address, identity }, await reportsOfServing(others)) || spaceObstacle(directory);
+  return (
+    repairLimit(directory) ||
+    repairObstacle({ serverId, address, identity }, await reportsOfServing(others)) ||
+    spaceObstacle(directory)
+  );
 }
 
 /** Looks for damage in a running server, reports it, and asks for the repair as soon as that is safe. */

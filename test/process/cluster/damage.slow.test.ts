@@ -76,11 +76,12 @@ async function flipJournal(state: string): Promise<void> {
 async function stopWithCrashingPage(cluster: DamagedCluster, id: number): Promise<void> {
   await using db = await cluster.connect([id]);
   await Promise.all(Array.from({ length: 2_000 }, (_, i) => db.put(`key-${i}`, Buffer.alloc(200))));
+  await cluster.checkpointed(id);
   await cluster.servers.kill('SIGTERM', id);
   const path = join(cluster.stateOf(id), 'data.mdb');
   const bytes = fs.readFileSync(path);
   // The header's size now points far beyond the end of the file.
-  for (const at of offsetsOf(path, 'mheader')) bytes.writeUInt32LE(1 << 24, at - NODE.key + NODE.valueBytes);
+  for (const at of offsetsOf(path, 'vheader')) bytes.writeUInt32LE(1 << 24, at - NODE.key + NODE.valueBytes);
   fs.writeFileSync(path, bytes);
 }
 
@@ -100,7 +101,7 @@ for (const engine of ['raft', 'primary-backup']) {
     await using db = await cluster.connect();
     for (const { name, when, isLeader, flip, reported } of cases) {
       const id = (await cluster.whole())[isLeader ? 0 : 1];
-      await cluster.fileWith(id, SMALL);
+      await cluster.checkpointed(id);
       const slowestMs = await cluster.underLoad(db, async () => {
         if (when === 'stopped') await cluster.servers.kill('SIGTERM', id);
         await flip(cluster, id);
@@ -132,7 +133,9 @@ for (const engine of ['raft', 'primary-backup']) {
     await stopWithCrashingPage(cluster, id);
     for (let start = 0; start < 2; start++) {
       servers.start(id);
-      assert.equal(await servers.exitOf(id), null, servers.logs.get(id));
+      const exit = servers.exitOf(id);
+      await cluster.until('the server crashes', async () => !servers.running.includes(id));
+      assert.equal(await exit, null, servers.logs.get(id));
     }
     servers.start(id);
     await cluster.repaired(id, /data\.mdb is damaged at page/);
@@ -144,7 +147,10 @@ for (const engine of ['raft', 'primary-backup']) {
     const [first, second, id] = await cluster.whole();
     await cluster.fileWith(id, LARGE);
     await cluster.servers.kill('SIGKILL', first, second);
-    await cluster.until('the survivor is accepted', async () => (await cluster.command('recover', String(id), '--dry-run')).code === 0);
+    await cluster.until(
+      'the survivor is accepted',
+      async () => (await cluster.command('recover', String(id), '--dry-run')).code === 0,
+    );
     const identity = fs.readFileSync(cluster.path(id, 'identity.json'));
     const refuses = async (damage: RegExp): Promise<void> => {
       const { code, stderr } = await cluster.command('recover', String(id), '--yes');
@@ -302,24 +308,30 @@ test('a damaged majority keeps its files, reports the damage, and returns after 
   assert.equal((await rebuilt.get('after'))?.string(), '1');
 });
 
-test('a repair waits for disk space, on the damaged server and in the remaining quorum', { skip: cannotMount() }, async () => {
-  await using cluster = await DamagedCluster.create('raft', SCRUBBED);
-  using own = SmallDisk.mount(cluster.path(0), 96);
-  using other = SmallDisk.mount(cluster.path(1), 96);
-  await cluster.start();
-  await cluster.fileWith(0, SMALL);
-  own.fill(4 << 20);
-  await flipLog(cluster, 0);
-  await cluster.integrity(0, ({ repairObstacle }) => /MiB more disk space/.test(repairObstacle));
-  other.fill();
-  await using db = await cluster.connect([2]);
-  await db.put('more', LARGE);
-  await cluster.integrity(0, ({ repairObstacle }) => /found 1/.test(repairObstacle));
-  assert.deepEqual(copiesOf(cluster, 0), []);
-  own.free();
-  other.free();
-  await cluster.repaired(0, /\.wal/);
-});
+test(
+  'a repair waits for disk space, on the damaged server and in the remaining quorum',
+  { skip: cannotMount() },
+  async () => {
+    await using cluster = await DamagedCluster.create('raft', SCRUBBED);
+    using own = SmallDisk.mount(cluster.path(0), 256);
+    using other = SmallDisk.mount(cluster.path(1), 256);
+    await cluster.start();
+    other.fill();
+    await using db = await cluster.connect([2]);
+    await db.put('more', LARGE);
+    await cluster.until('a checkpoint fails', async () =>
+      Boolean((await cluster.servers.status(1))?.refusal),
+    );
+    await flipLog(cluster, 0);
+    await cluster.integrity(0, ({ repairObstacle }) => /found 1/.test(repairObstacle));
+    own.fill(4 << 20);
+    other.free();
+    await cluster.integrity(0, ({ repairObstacle }) => /MiB more disk space/.test(repairObstacle));
+    assert.deepEqual(copiesOf(cluster, 0), []);
+    own.free();
+    await cluster.repaired(0, /\.wal/);
+  },
+);
 
 test('a single server reports a damaged log and serves on, but stops for a damaged state', async () => {
   const [HttpPort] = await freePorts(1);

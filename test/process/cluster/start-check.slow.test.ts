@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test, type TestContext } from 'node:test';
-import { flipBit, offsetsOf } from '#test/support/damage.js';
-import { cannotMount, SmallDisk } from '#test/support/small-disk.js';
-import { silentLogger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { createPrng } from '../../base/prng.ts';
-import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
-import { resetStarts, verifyAtStart } from './start-check.ts';
+import { flipBit, offsetsOf } from '../../support/damage.ts';
+import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
+import { silentLogger } from '#dist/base/logger.js';
+import { nodeClock } from '#dist/base/node-clock.js';
+import { createPrng } from '#dist/base/prng.js';
+import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
+import { resetStarts, verifyAtStart } from '#dist/server/integrity/start-check.js';
 
 const DAMAGED = { code: 'STORE_DAMAGED' };
 
@@ -38,16 +38,20 @@ async function crashTwice(directory: string): Promise<void> {
   await start(directory);
 }
 
-test('the whole state is verified after two crashes, even on a full disk', { skip: cannotMount() }, async (t) => {
-  const directory = newDirectory(t);
-  using disk = SmallDisk.mount(directory, 24);
-  await writeDamaged(directory);
-  disk.fill();
-  await crashTwice(directory);
-  resetStarts(directory);
-  await crashTwice(directory);
-  for (let i = 0; i < 2; i++) await assert.rejects(start(directory), DAMAGED);
-});
+test(
+  'the whole state is verified after two crashes, even on a full disk',
+  { skip: cannotMount() },
+  async (t) => {
+    const directory = newDirectory(t);
+    using disk = SmallDisk.mount(directory, 24);
+    await writeDamaged(directory);
+    disk.fill();
+    await crashTwice(directory);
+    resetStarts(directory);
+    await crashTwice(directory);
+    for (let i = 0; i < 2; i++) await assert.rejects(start(directory), DAMAGED);
+  },
+);
 
 test('a slow verification lets the server start, and continues after the next crash', async (t) => {
   const directory = newDirectory(t);
