@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -178,7 +177,7 @@ export class Integrity {
   async #scrubNow(): Promise<boolean> {
     const pass = this.#scrubber.verifyAll();
     for (;;) {
-      await setImmediate();
+      await new Promise<void>((resolve) => nodeClock.nextTurn(resolve));
       const step = this.#isStopped ? pass.return(false) : pass.next();
       if (step.done === true) return step.value;
     }

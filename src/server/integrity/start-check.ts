@@ -9,7 +9,6 @@
  * Neither is synced, because losing them only delays a repair.
  */
 import fs from 'node:fs';
-import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
@@ -64,7 +63,7 @@ async function continueVerifying(directory: string, clock: Clock): Promise<boole
     if (clock.monotonicMs() >= endMs) return false;
     from = next;
     // Let the process handle stop signals.
-    await setImmediate();
+    await new Promise<void>((resolve) => clock.nextTurn(resolve));
   }
   attempt(() => fs.unlinkSync(file));
   return true;
