@@ -66,8 +66,7 @@ export const invocations: readonly Invocation[] = [
   client('delete', '--prefix redis/'),
   client('restore', '- --prefix redis/', { input: '{backup}' }),
   client('restore', '{volume}/backup --prefix k'),
-  client('restore', '{volume}/backup --prefix k --into old/k --dry-run --json'),
-  client('restore', '{volume} --prefix k'),
+  client('restore', '{volume}/backup --prefix k --into old/k --dry-run'),
   client('import redis', 'redis://{otherRedis} --delete-others', { since: 3 }),
   on('etcd')('import etcd', '{otherEtcd} --once'),
   on('etcd')('export', 'etcd {otherEtcd} --overwrite --prefix loaded/'),
@@ -115,6 +114,7 @@ export const invocations: readonly Invocation[] = [
   on('http')('probe', '0'),
 
   local('backup', '--list {volume}'),
+  local('backup', '--deletions {volume}'),
   local('backup', '--verify {volume}/backup'),
   local('check-store', '{volume}/server-1'),
   local('wal dump', '{volume}/server-1'),

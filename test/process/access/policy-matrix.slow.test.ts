@@ -177,6 +177,17 @@ async function runGroup(
   );
 }
 
+/** All scenarios together would exceed the limit on roles. An entry may have removed its role, so each is set again first. */
+async function removeScratchRoles(attempts: readonly Attempt[]): Promise<void> {
+  const changes = attempts
+    .filter(({ entry }) => entry.needs === 'admin')
+    .flatMap(({ fixture: { scratch: role } }): AccessChange[] => [
+      setRole(role, {}),
+      { action: 'remove-role', role },
+    ]);
+  if (changes.length > 0) await server.root.change(...changes);
+}
+
 /** Sends the entries of a protocol, and reports all wrong replies together. */
 async function run(protocol: Protocol, scenario: Scenario): Promise<void> {
   const planned = Object.entries(protocol.entries).flatMap(([name, entry]) => {
@@ -202,6 +213,7 @@ async function run(protocol: Protocol, scenario: Scenario): Promise<void> {
       : [`${attempt.name} as ${attempt.rank}: ${fault}: ${reply.text.slice(0, 250)}`];
   });
   if (effect !== null) faults.push(effect);
+  await removeScratchRoles(replies.map(([, attempt]) => attempt));
   assert.ok(faults.length === 0, faults.join('\n'));
 }
 
@@ -415,7 +427,7 @@ test('every HTTP route, etcd page, public operation, memcached command and Redis
   const names = table.filter(({ isPublic }) => isPublic).map(({ name }) => `batch, ${name}`);
   assert.deepEqual(
     new Set([...Object.keys(operations), ...Object.keys(rpcRedis.entries)]),
-    new Set([...names, 'redis']),
+    new Set([...names, 'redis', 'redis, earlier version']),
   );
   assert.deepEqual(
     new Set(Object.keys(memcached.entries).map(baseName)),
