@@ -2,6 +2,7 @@ import { Option, type Command } from 'commander';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment } from '../../client/index.ts';
+import { counted } from '../counted.ts';
 import { printNotice, reportError } from '../errors.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { lineText } from '../terminal.ts';
@@ -16,9 +17,12 @@ import {
   undoPrefix,
   type PastValue,
   type Reversal,
+  type Undo,
   type Undone,
   type UndoRules,
 } from './undo.ts';
+
+const PROGRESS_MS = 10_000;
 
 interface UndoOptions extends UndoRules {
   readonly prefix?: string;
@@ -122,21 +126,53 @@ async function runOnKey(
 }
 
 async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRun): Promise<void> {
-  const { prefix, to, dryRun, signal } = run;
+  const { prefix, to, signal } = run;
   const undo = { ...run, at: await versionBeforeDeletion(client, prefix, to, signal) };
   if (typeof to === 'number' && undo.at !== to)
     printNotice(
       `version ${to} is in the middle of a request that deleted keys; using version ${undo.at}, before it`,
       run,
     );
-  const undone = await undoPrefix(client, undo, (reversal) => {
-    if (reversal.action === 'unavailable') printNotice(lossText(reversal.key, reversal.reason), run);
-    return dryRun ? session.write(lineOf(reversal, run)) : revert(client, reversal, undo);
-  });
+  if (typeof to !== 'number' && !run.json) {
+    const time = to instanceof Date ? to.toISOString() : `${to.ago / 1_000} seconds ago`;
+    printNotice(`using version ${undo.at}, as of ${time}`, run);
+  }
+  const undone = await undoWithProgress(session, client, undo);
   await printSummary(session, undone, run);
   const count = undone.counts.unavailable;
   if (count > 0)
     throw new KvraftError('WRONG_TYPE', `${count} of the keys cannot be reverted: ${UNAVAILABLE_HINT}`);
+}
+
+async function undoWithProgress(
+  session: ClientSession,
+  client: Client,
+  undo: PrefixRun & Undo,
+): Promise<Undone> {
+  const inFlight = new Set<Uint8Array>();
+  let done = 0;
+  const timer = setInterval(() => {
+    const [oldest] = inFlight;
+    printNotice(
+      `processed ${counted(done, 'key')}${oldest === undefined ? '' : `; working on ${nameOf(oldest)}`}`,
+      undo,
+    );
+  }, PROGRESS_MS);
+  try {
+    return await undoPrefix(client, undo, async (reversal) => {
+      if (reversal.action === 'unavailable') printNotice(lossText(reversal.key, reversal.reason), undo);
+      inFlight.add(reversal.key);
+      const step = undo.dryRun ? session.write(lineOf(reversal, undo)) : revert(client, reversal, undo);
+      await step.finally(() => inFlight.delete(reversal.key));
+      done++;
+    });
+  } catch (error) {
+    if (done > 0 && !undo.dryRun && error instanceof KvraftError && error.code !== 'VERSION_MISMATCH')
+      error.message += `; stopped after ${counted(done, 'key')}: to continue, repeat the command with --to ${undo.at}`;
+    throw error;
+  } finally {
+    clearInterval(timer);
+  }
 }
 
 function printSummary(session: ClientSession, { counts, version }: Undone, run: PrefixRun): Promise<void> {

@@ -149,16 +149,15 @@ export async function undoPrefix(
       conflicts.push(nameOf(change.key));
     }
   };
-  const batch: Change[] = [];
-  const flush = async (): Promise<void> => {
-    // A failure waits for the other keys, so that no collection is left half copied.
-    for (const result of await Promise.allSettled(batch.splice(0).map(handle)))
-      if (result.status === 'rejected') throw result.reason;
+  // The workers share one iterator, so a large collection does not hold up the keys behind it.
+  const pending = changes(client.range({ prefix, at, signal }), present);
+  const work = async (): Promise<void> => {
+    for await (const change of pending)
+      if (!isHidden(Buffer.from(change.key).toString(), prefix)) await handle(change);
   };
-  for await (const change of changes(client.range({ prefix, at, signal }), present))
-    if (!isHidden(Buffer.from(change.key).toString(), prefix) && batch.push(change) === WRITES_MAX)
-      await flush();
-  await flush();
+  // A failure waits for the other keys in flight, so that no collection is left half copied.
+  for (const result of await Promise.allSettled(Array.from({ length: WRITES_MAX }, work)))
+    if (result.status === 'rejected') throw result.reason;
   if (conflicts.length === 0) return { counts, version };
   const names = `${conflicts.slice(0, NAMED_MAX).join(', ')}${conflicts.length > NAMED_MAX ? ', …' : ''}`;
   const message = `another client changed ${conflicts.length} of the keys during the undo, so these were not reverted: ${names}`;
