@@ -86,7 +86,7 @@ const formatLeaderless = (rows: readonly StatusRow[]): string[] =>
   !rows.some((row) => row.up && row.waiting === '')
     ? []
     : [
-        'no leader: reads and writes are unavailable until a majority of the servers is running and has elected one',
+        'no leader: reads and writes are unavailable until a majority of the servers is running and has elected one; if a majority is lost for good, see kvraft recover --help',
       ];
 
 const listens = ({ listeners }: ServerStatus): string =>

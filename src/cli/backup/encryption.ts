@@ -18,6 +18,9 @@ export interface RecipientOptions {
 
 export type Encrypt = (chunks: Chunks) => Chunks;
 
+/** The age format cannot tell a wrong key from a damaged header. */
+export class NoMatchingKey extends KvraftError {}
+
 interface Key {
   readonly text: string;
   /** Where the user wrote the key, for messages. */
@@ -133,7 +136,10 @@ export async function* decrypted(chunks: Chunks, name: string, decrypter: Decryp
   } catch (cause) {
     if (cause instanceof KvraftError || isSystemError(cause)) throw cause;
     if (messageOf(cause).startsWith('no identity matched'))
-      throw invalid(`${name} is not encrypted to any of the keys in --identity`);
+      throw new NoMatchingKey(
+        'INVALID_ARGUMENT',
+        `${name} is not encrypted to any of the keys in --identity, or its header is damaged`,
+      );
     const message = `${name} is damaged or truncated: decryption failed (${messageOf(cause)}); use another copy or another backup`;
     throw new KvraftError('STORE_DAMAGED', message, { cause });
   }

@@ -84,6 +84,11 @@ export async function withSource<T>(
       : useStream(label ?? storage.prefix + name, () => storage.read(name));
   };
   try {
+    if (isPointInTime && parseS3Url(location) === null && !isDirectory(location))
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        `--to and --from-cluster need the directory of a continuous backup, and ${location} is not a directory`,
+      );
     if (isPointInTime) return await useDirectory(await openStorage(location, signal));
     if (options.isRepeatable && parseS3Url(location) === null && !isDirectory(location))
       return await withSourceFile(location, signal, ({ path, name }) => useStored(path, name));

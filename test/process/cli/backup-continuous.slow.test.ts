@@ -166,6 +166,43 @@ test(
   },
 );
 
+test('a damaged encryption header is not blamed on a key that opens the other objects', async (t) => {
+  const { cluster, redis, run } = await redisCluster(t);
+  const [identity, key] = [await generateIdentity(), join(cluster.folder, 'key.txt')];
+  writeFileSync(key, identity);
+  const backup = startBackup(
+    cluster,
+    cluster.folder,
+    '--every',
+    '1s',
+    '--recipient',
+    await identityToRecipient(identity),
+  );
+  await restorable(cluster.folder, 0);
+  await redis.set('a', 1);
+  await until(
+    'there is a second snapshot',
+    async () => (await restorable(cluster.folder, 1)).timeline.snapshots.length > 1,
+  );
+  await until('the log reaches it', async () => (await restorable(cluster.folder, 1)).start.version === 0);
+  backup.process.kill('SIGTERM');
+  await backup.ended();
+  const { snapshots, segments } = (await restorable(cluster.folder, 1)).timeline;
+  const restoreWithout = (objects: readonly { name: string }[]) => {
+    for (const file of objects.map(({ name }) => join(cluster.folder, name)))
+      writeFileSync(file, readFileSync(file).fill('A', 85, 95));
+    return run('restore', cluster.folder, '--identity', key, '--prefix', '', '--to', '1');
+  };
+  assert.match(
+    (await restoreWithout(snapshots.slice(1))).stderr,
+    /using an earlier snapshot[^]*left 1 key unchanged/,
+  );
+  const { code, stderr } = await restoreWithout(segments);
+  assert.equal(code, 3);
+  assert.match(stderr, /header is damaged; the last restorable time/);
+  assert.equal((await restoreWithout(snapshots)).code, 2);
+});
+
 test('a restore of an earlier cluster continues above the versions of its successors', async (t) => {
   const first = await backedUp(t);
   await first.redis.set('k', 'v');

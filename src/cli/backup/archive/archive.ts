@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
 import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { createProgress, noProgress, type Progress } from '../../client/progress.ts';
-import { decrypted } from '../encryption.ts';
+import { decrypted, NoMatchingKey } from '../encryption.ts';
 import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
 import { decodeObject, type OpenObject } from './object-format.ts';
@@ -43,7 +43,10 @@ export interface ReplayOptions extends PointSelection {
 
 const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code;
 const isAbsent = (error: unknown): boolean => codeOf(error) === 'NOT_FOUND' || codeOf(error) === 'ENOENT';
-const isUnusable = (error: unknown): boolean => isAbsent(error) || codeOf(error) === 'STORE_DAMAGED';
+const isUnusable = (error: unknown): boolean =>
+  isAbsent(error) || codeOf(error) === 'STORE_DAMAGED' || error instanceof NoMatchingKey;
+/** Omits the advice that suits a single backup file. */
+const causeOf = (error: unknown): string => messageOf(error).replace(/; use another copy.*/, '');
 const warn = (message: string): void => console.error(`kvraft: warning: ${message}`);
 
 export class Archive {
@@ -89,7 +92,6 @@ export class Archive {
 
   /** Rebuilds the selected state in a temporary directory. */
   async replay(options: ReplayOptions): Promise<Replay> {
-    if (options.verify) await this.#verifyObjects();
     const plan = select(this.#timelines, options, this.#storage.prefix);
     const state = await this.#run(plan, options);
     if (state.overshotFrom === null) return state;
@@ -121,6 +123,8 @@ export class Archive {
     const state = new module.Replay(plan, this.#storage.prefix, this.#signal, finder);
     try {
       await this.#install(state, plan, options);
+      // This follows the first decryption, so that a wrong key is not reported as damage.
+      if (options.verify) await this.#verifyObjects();
       await this.#applyLog(state, plan, options);
       return state;
     } catch (error) {
@@ -141,8 +145,11 @@ export class Archive {
         return await state.install(snapshot, await this.#open(snapshot, chunks));
       } catch (error) {
         if (!isUnusable(error)) throw error;
-        if (snapshot === snapshots.at(-1)) throw unrestorable(messageOf(error), this.#endBefore(period));
-        warn(`using an earlier snapshot, because ${messageOf(error)}`);
+        if (snapshot === snapshots.at(-1))
+          throw error instanceof NoMatchingKey
+            ? error
+            : unrestorable(causeOf(error), this.#endBefore(period));
+        warn(`using an earlier snapshot, because ${causeOf(error)}`);
       } finally {
         progress.end();
       }
@@ -189,7 +196,7 @@ export class Archive {
         await use(next.segment, await this.#open(next.segment, next.chunks));
       } catch (error) {
         if (!isUnusable(error)) throw error;
-        failure = messageOf(error);
+        failure = causeOf(error);
         unusable.add(next.segment.name);
         const current = (await timelinesIn(this.#storage)).find(
           (each) => each.timeline === timeline.timeline,
@@ -232,7 +239,7 @@ export class Archive {
           .then(read)
           .catch((error: unknown) => {
             throw isUnusable(error) && snapshot === period.start
-              ? unrestorable(messageOf(error), this.#endBefore(period))
+              ? unrestorable(causeOf(error), this.#endBefore(period))
               : error;
           });
       }
