@@ -98,7 +98,7 @@ export class DamagedCluster {
       const others = fs.existsSync(files) ? fs.readdirSync(files).map((name) => join(files, name)) : [];
       const data = join(this.stateOf(id), 'data.mdb');
       const isSaved = offsetsOf(data, 'padding').length > 0;
-      return isSaved && (value === SMALL ? [data] : others).find((path) => offsetsOf(path, value).length > 0);
+      return isSaved && (value === SMALL ? [data] : others).find((path) => contains(path, value));
     });
   }
 
@@ -183,5 +183,15 @@ export class DamagedCluster {
   async [Symbol.asyncDispose](): Promise<void> {
     await (this.#views ?? this.servers)[Symbol.asyncDispose]();
     fs.rmSync(dirname(this.#ca), { recursive: true });
+  }
+}
+
+/** A running server can remove a file right after it was listed. */
+function contains(path: string, value: string): boolean {
+  try {
+    return offsetsOf(path, value).length > 0;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    throw error;
   }
 }

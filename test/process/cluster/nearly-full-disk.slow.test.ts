@@ -57,7 +57,7 @@ test('data that has filled the disk can be removed, and its space is used again'
   await cluster.leader();
   await using client = await clientOf(cluster, 0);
   using redis = new RawRedis(RedisPort);
-  const lease = await client.lease({ ttl: 600 });
+  const lease = await client.lease({ ttl: 600_000 });
   const mebibyte = 'v'.repeat(MIB);
   const [large, small] = [mebibyte.slice(0, MIB / 64), mebibyte.slice(0, 512)];
   const each = (count: number, command: (name: string) => string[]) => (step: number) =>
@@ -142,7 +142,7 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
   assert.deepEqual((await status()).match(/^warning: .*/gm), [
     'warning: the disk of server 0 is nearly full',
   ]);
-  const lease = await client.lease({ ttl: 600 });
+  const lease = await client.lease({ ttl: 600_000 });
   await client.put('leased', 'v', { lease });
   for (const key of ['rpc', 'text', 'memcached', 'http', 'etcd/1', 'etcd/2', 'range/1', 'stays'])
     await client.put(key, 'v');
