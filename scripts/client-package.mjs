@@ -70,13 +70,14 @@ export function buildClientPackage() {
     join(folder, 'dist', 'library'),
   );
   const commands = bundle({ main: './dist/cli/client/main.js' }, join(folder, 'dist', 'commands'), {
-    // Replaying a continuous backup needs the server's native store.
     external: [...Object.keys(manifest.peerDependencies), './replay.js'],
     // Bundled CommonJS packages need `require`.
     banner: {
       js: `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`,
     },
   });
+  // Replaying a continuous backup needs the server's native store, so the commands find an empty module instead.
+  writeFileSync(join(folder, 'dist', 'commands', 'replay.js'), 'export {};\n');
   copyTypes(entries.map(([, { types }]) => join(root, types)));
 
   const { version, license, type, engines, keywords, peerDependencies, peerDependenciesMeta } = manifest;

@@ -115,11 +115,12 @@ export class Archive {
   }
 
   async #run(plan: Plan, options: ReplayOptions, finder?: DeletionFinder): Promise<Replay> {
-    const module = await import('./replay.ts').catch((cause: unknown) => {
-      if (codeOf(cause) !== 'ERR_MODULE_NOT_FOUND') throw cause;
-      const message = 'reading a continuous backup needs the kvraft package, instead of kvraft-client';
-      throw new KvraftError('INVALID_CONFIG', message, { cause });
-    });
+    const module: { readonly Replay?: typeof Replay } = await import('./replay.ts');
+    if (module.Replay === undefined)
+      throw new KvraftError(
+        'INVALID_CONFIG',
+        'reading a continuous backup needs the kvraft package, instead of kvraft-client',
+      );
     const state = new module.Replay(plan, this.#storage.prefix, this.#signal, finder);
     try {
       await this.#install(state, plan, options);

@@ -1,4 +1,4 @@
-/** Rebuilds one state of a continuous backup in a temporary store. Import this module on demand: kvraft-client does not have it. */
+/** Rebuilds one state of a continuous backup in a temporary store. Import this module on demand: in kvraft-client, it is empty. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
