@@ -80,8 +80,11 @@ async function stopWithCrashingPage(cluster: DamagedCluster, id: number): Promis
   await cluster.servers.kill('SIGTERM', id);
   const path = join(cluster.stateOf(id), 'data.mdb');
   const bytes = fs.readFileSync(path);
+  // The key can also be in a branch page, where LMDB would report this damage instead of crashing.
+  const isInLeaf = (at: number): boolean => bytes.readUInt16LE(at - (at % 4_096) + 18) === 2;
   // The header's size now points far beyond the end of the file.
-  for (const at of offsetsOf(path, 'vheader')) bytes.writeUInt32LE(1 << 24, at - NODE.key + NODE.valueBytes);
+  for (const at of offsetsOf(path, 'vheader').filter(isInLeaf))
+    bytes.writeUInt32LE(1 << 24, at - NODE.key + NODE.valueBytes);
   fs.writeFileSync(path, bytes);
 }
 
