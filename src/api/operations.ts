@@ -369,9 +369,13 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {
   if (clusterRelease >= newestRelease) return null;
   const newer = ops.map(needOf).find(({ release }) => release > clusterRelease);
-  if (newer === undefined) return null;
+  return newer === undefined ? null : upgradeRequired(newer.name, newer.release, clusterRelease);
+}
+
+/** The error for something that needs a later release than the cluster version. */
+export function upgradeRequired(name: string, release: number, clusterRelease: number): KvraftError {
   const message =
-    `the cluster version is ${clusterRelease}, but ${newer.name} requires version ${newer.release}: ` +
-    `once every server runs kvraft ${versionFor(newer.release)} or newer, run kvraft upgrade --finish`;
+    `the cluster version is ${clusterRelease}, but ${name} requires version ${release}: ` +
+    `once every server runs kvraft ${versionFor(release)} or newer, run kvraft upgrade --finish`;
   return new KvraftError('UNSUPPORTED_VERSION', message);
 }

@@ -1,4 +1,5 @@
 /** A row of the table of Redis commands. */
+import type { Feature } from '../../base/releases.ts';
 import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
@@ -34,6 +35,8 @@ export interface Command {
   readonly run: (db: Database, args: Args) => Reply;
   /** True if it may call `Database.block`. */
   readonly isBlocking: boolean;
+  /** The state machine does not know the command until the cluster version has this feature. */
+  readonly feature: Feature;
 }
 
 const rowWith =
@@ -45,6 +48,7 @@ const rowWith =
     keys,
     run,
     isBlocking,
+    feature: 'redis',
   });
 
 export const read = rowWith('read');
@@ -52,6 +56,10 @@ export const write = rowWith('write');
 export const logged = rowWith('logged');
 export const blockingRead = rowWith('read', true);
 export const blockingWrite = rowWith('write', true);
+
+/** Marks commands that a later release has added. All subcommands of a container must have the same feature. */
+export const since = (feature: Feature, rows: readonly Command[]): readonly Command[] =>
+  rows.map((row) => ({ ...row, feature }));
 
 export const keysAt = (first: number, last: number, step = 1): KeySpec => ({ first, last, step });
 

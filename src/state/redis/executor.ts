@@ -44,7 +44,7 @@ import {
   type WatchedKey,
 } from '../../api/redis/request.ts';
 import type { RedisState } from './state.ts';
-import { findCommand, unknownCommand } from './table.ts';
+import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
 import { Aborted, COST, LimitExceeded, Work } from './work.ts';
 
 const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
@@ -210,6 +210,8 @@ export class RedisExecutor {
     stopsIfLong = false,
   ): RedisAnswer {
     const { state, clock, txn } = this.#parts;
+    const refusal = tooNewCommand(request, this.#parts.release());
+    if (refusal !== null) throw refusal;
     const past = request.at === undefined ? null : this.#pastAt(request.at);
     let isLong = false;
     const work = this.#newWork(() => {
@@ -413,7 +415,7 @@ function execute(
 
 function attempt(db: Database, args: readonly string[]): Reply {
   try {
-    const command = findCommand(args) ?? unknownCommand(args);
+    const command = findCommandAt(db.context.release, args) ?? unknownCommand(args);
     if (command instanceof RedisError) throw command;
     return runCommand(db, command, args);
   } catch (error) {

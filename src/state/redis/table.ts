@@ -1,4 +1,7 @@
 /** The table of the Redis commands that the state machine runs. The protocol has its own for those that concern a connection. */
+import type { KvraftError } from '../../base/errors.ts';
+import { RELEASE, releaseOf, supports } from '../../base/releases.ts';
+import { upgradeRequired } from '../../api/operations.ts';
 import { arityError, option } from './arguments.ts';
 import { hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
@@ -32,7 +35,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   'sorted-set': [...sortedSetCommands, ...sortedSetAlgebraCommands],
   stream: [...streamCommands, ...streamGroupCommands, ...streamInfoCommands],
   pubsub: pubsubCommands,
-  scripting: scriptCommands(findCommand),
+  scripting: scriptCommands(findCommandAt),
 };
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();
@@ -64,6 +67,32 @@ export function findCommand(args: readonly string[]): Command | RedisError | nul
     if (command === undefined) return unknownSubcommand(container, args[1]);
   }
   return hasArity(command, args) ? command : arityError(command.name);
+}
+
+/** The features of the commands and containers that were added after the first release with Redis commands. */
+const laterFeatures = new Map(
+  commands.filter(({ feature }) => feature !== 'redis').map((row) => [row.name.split('|')[0], row.feature]),
+);
+
+/** The release that a command needs, or null if the cluster version has it or no release does. */
+function missingRelease([name]: readonly string[], release: number): number | null {
+  const feature = laterFeatures.get(option(name));
+  return feature === undefined || supports(release, feature) ? null : releaseOf(feature);
+}
+
+/** Like `findCommand`, for the state machine: a command of a later release is unknown, as it is to the servers that run this one. */
+export function findCommandAt(release: number, args: readonly string[]): Command | RedisError | null {
+  return release === RELEASE || missingRelease(args, release) === null ? findCommand(args) : null;
+}
+
+/** Returns the error for a request with a command that the cluster version does not have yet, or null. */
+export function tooNewCommand({ commands }: RedisRequest, release: number): KvraftError | null {
+  if (release === RELEASE) return null;
+  for (const args of commands) {
+    const needed = missingRelease(args, release);
+    if (needed !== null) return upgradeRequired(option(args[0]).toUpperCase(), needed, release);
+  }
+  return null;
 }
 
 export function unknownSubcommand(container: string, name: string | undefined): RedisError {

@@ -7,7 +7,7 @@ import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
 import { isKeyOp, SHARED_OWNER, type LeaseOp, type Op, type StateOp } from '../../../api/ops.ts';
 import { prefixEnd, onlyKeyOf, touchedBy, type TransactionRequest } from '../../../api/transaction.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
-import { namedKeys, scannedPrefixes, usesScripts } from '../../../state/redis/table.ts';
+import { namedKeys, scannedPrefixes, tooNewCommand, usesScripts } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
 import { describeOp, describeRedis, type Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
@@ -88,7 +88,9 @@ export class Policy {
   denial(principal: Principal, request: AccessRequest): KvraftError | null {
     const { machine, self } = this.#setup;
     if (request.type === 'write') {
-      const invalid = tooNew(request.ops, machine.release) ?? oversizedKey(request, machine.release);
+      const { release } = machine;
+      const invalid =
+        tooNew(request.ops, release) ?? tooNewRedis(request.ops, release) ?? oversizedKey(request, release);
       if (invalid !== null || request.terms?.isGranted === true) return invalid;
     }
     if (principal === self) return null;
@@ -323,6 +325,14 @@ function* countedByRedis(
     const range = { start, end: prefixEnd(start) };
     yield permissions?.partsOf('read', range) ?? [range];
   }
+}
+
+function tooNewRedis(ops: readonly Op[], release: number): KvraftError | null {
+  for (const op of ops) {
+    const refusal = op.op === 'redis' && op.request !== null ? tooNewCommand(op.request, release) : null;
+    if (refusal !== null) return refusal;
+  }
+  return null;
 }
 
 const runsScript = (request: AccessRequest): boolean =>

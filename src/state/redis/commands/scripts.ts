@@ -10,7 +10,7 @@ import * as store from '../lua/script-store.ts';
 import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
 import { COST, costOfBytes } from '../work.ts';
 
-type FindCommand = (args: readonly string[]) => Command | RedisError | null;
+type FindCommand = (release: number, args: readonly string[]) => Command | RedisError | null;
 
 const { MODE } = store;
 /** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
@@ -81,7 +81,7 @@ function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHos
   return {
     call(args, resp) {
       try {
-        const command = find(args);
+        const command = find(db.context.release, args);
         if (command === null || command instanceof RedisError || isScripting(command)) refuse(args, command);
         if (isReadOnly && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');
@@ -96,7 +96,7 @@ function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHos
     },
     isAllowed(args) {
       db.work.charge(COST.error);
-      const command = find(args);
+      const command = find(db.context.release, args);
       if (command === null) return NOT_IN_SCRIPTS.has(option(args[0])) ? true : null;
       if (command instanceof RedisError) return null;
       const { permissions } = db.context;
