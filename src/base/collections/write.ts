@@ -42,6 +42,17 @@ export function commandsFor(type: CollectionType, key: string, rows: readonly Ro
   return [[ADD[type], key].concat(rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row)))];
 }
 
+let partialPrefix: string | undefined;
+let partialCount = 0;
+
+/** Returns a unique temporary key. With the final key as its prefix, it is subject to the same permissions and quotas. */
+export function partialName(name: string): string {
+  partialPrefix ??= Array.from(crypto.getRandomValues(new Uint32Array(2)), (number) =>
+    number.toString(36),
+  ).join('');
+  return `${name.slice(0, limits.keyBytesCeilingOfRelease3 - 64)}:kvraft-partial:${partialPrefix}${partialCount++}`;
+}
+
 /** Builds the collection under a temporary key and then renames it, so that clients see all of it or nothing. */
 export class CollectionWriter {
   readonly #send: Send;
@@ -54,9 +65,7 @@ export class CollectionWriter {
     this.#send = send;
     this.#key = key;
     this.#type = type;
-    // With the key as its prefix, the temporary key is subject to the same permissions and quotas.
-    const unique = Array.from(crypto.getRandomValues(new Uint32Array(2)), (number) => number.toString(36));
-    this.#partial = `${key.name.slice(0, limits.keyBytesCeilingOfRelease3 - 64)}:kvraft-partial:${unique.join('')}`;
+    this.#partial = partialName(key.name);
   }
 
   async add(rows: readonly Row[]): Promise<void> {

@@ -74,7 +74,7 @@ export async function digestOf(source: Source): Promise<string> {
   return hash.update(sum.toString(16)).digest('hex');
 }
 
-function comparable(type: Source['type'], row: Row): Row {
+export function comparable(type: Source['type'], row: Row): Row {
   // Versions of Redis print the same score with different digits.
   if (type === 'zset') return row.with(1, String(Number(row[1]?.replace('inf', 'Infinity'))));
   return type === 'stream' && row[0] === 'pending' ? row.with(4, '') : row;

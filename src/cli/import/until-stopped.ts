@@ -1,3 +1,4 @@
+import { timerDelay } from '../../base/node-clock.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
 
 /** How long a copy can continue after a stop signal, to reach a clean end. */
@@ -10,6 +11,8 @@ export interface Stoppable {
   close(): void;
   /** What the user has to do after an interruption. */
   readonly advice: string;
+  /** Replaces `GRACE_MS`, for a copy whose last step takes longer. */
+  readonly graceMs?: number;
 }
 
 /**
@@ -26,7 +29,7 @@ export async function untilStopped(copy: Stoppable): Promise<void> {
   const stopListening = onSignals(STOP_SIGNALS, (signal) => {
     stopListening();
     stopped.abort(signal);
-    setTimeout(cutOff, GRACE_MS).unref();
+    setTimeout(cutOff, timerDelay(copy.graceMs ?? GRACE_MS)).unref();
   });
   try {
     await copy.run(stopped.signal);

@@ -1,172 +1,345 @@
-/** Copies the keys of Redis databases, and compares the two sides afterwards. */
+/** Copies and compares the keys of Redis databases. Either side can be Redis or kvraft. */
+import { databasePrefix } from '../../../api/redis/request.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import {
   call,
   collectionTypes,
   ReplyError,
-  type RedisKey,
-  type Send,
+  type CollectionType,
+  type Commands,
 } from '../../../base/collections/commands.ts';
-import { isOvertaken, START } from '../../../base/collections/read.ts';
+import { isOvertaken, type Row } from '../../../base/collections/read.ts';
+import { commandsFor, partialName } from '../../../base/collections/write.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
-import { databasePrefix } from '../../../api/redis/request.ts';
-import { copyCollection, digestOf, type RedisAccess } from '../../client/collections.ts';
+import { comparable, copyCollection, digestOf } from '../../client/collections.ts';
+import { createProgress } from '../../client/progress.ts';
 import { KeyNames } from '../key-names.ts';
+import {
+  clockShiftMs,
+  describeKeys,
+  inBatches,
+  readContents,
+  scanKeys,
+  timeOn,
+  type KeyState,
+  type Side,
+} from './key-reader.ts';
 
-/** About this many keys are copied or compared concurrently. */
-const SCAN_COUNT = '100';
-/** The expiry times of the two sides differ by the time that their requests took. */
-const EXPIRY_TOLERANCE_MS = 5_000;
+/** How far expiry times can differ if they had to be converted between clocks. */
+const EXPIRY_TOLERANCE_MS = 2_000;
+/** The number of large keys of one page that are copied or compared concurrently. */
+const LARGE_KEYS_IN_FLIGHT = 8;
 
-interface Found {
-  /** `none` if the key does not exist. */
-  readonly type: string;
-  /** By `performance.now`, so the clocks of the servers need not agree. Infinity if the key does not expire. */
-  readonly expiresAtMs: number;
-  /** The size of a string. */
-  readonly bytes: number;
+export type OnKeys = (count: number) => void;
+
+/** Runs a step for each database, and shows the progress towards `total` keys. */
+export async function inDatabases(
+  what: string,
+  databases: readonly number[],
+  total: number,
+  step: (database: number, onKeys: OnKeys) => Promise<void>,
+): Promise<void> {
+  const progress = createProgress(what, 'keys');
+  let done = 0;
+  const onKeys: OnKeys = (count) => progress.update((done += count), Math.max(done, total));
+  try {
+    for (const database of databases) await step(database, onKeys);
+  } finally {
+    progress.end();
+  }
 }
 
-async function find(send: Send, { database, name }: RedisKey): Promise<Found> {
-  const [type, ttlMs, bytes] = await send(
-    database,
-    ['TYPE', 'PTTL', 'STRLEN'].map((command) => [command, name]),
-  );
-  for (const answer of [type, ttlMs]) if (answer instanceof ReplyError) throw answer;
-  const expiresAtMs = ttlMs === -1 ? Infinity : performance.now() + Number(ttlMs);
-  return {
-    type: ttlMs === -2 ? 'none' : (type as string),
-    expiresAtMs,
-    bytes: typeof bytes === 'number' ? bytes : 0,
-  };
+/** A key on both sides. */
+interface Pair {
+  readonly from: KeyState;
+  readonly to: KeyState;
 }
 
-const collectionOf = ({ type }: Found) => collectionTypes.find((each) => each === type);
-
-async function contentOf(send: Send, key: RedisKey, found: Found): Promise<unknown> {
-  const type = collectionOf(found);
-  return type === undefined
-    ? (await call(send, key.database, ['GET', key.name]))[0]
-    : digestOf({ ...key, type, send });
-}
-
-const storeKey = ({ database, name }: RedisKey): string => databasePrefix(database) + name;
-
+/** One pass over the data, with its counts. */
 export class RedisCopy {
   copied = 0;
-  /** The keys that kvraft already had, and that were not replaced. */
+  /** The keys that needed no replacing. */
+  same = 0;
+  /** The keys that the destination already had, and that were not to be replaced. */
   kept = 0;
   verified = 0;
   /** The keys that could not be copied, by the reason. */
   readonly refused = new Map<string, KeyNames>();
   readonly different = new KeyNames();
-  /** The keys that only kvraft has. */
+  /** The keys that only the destination has. */
   readonly others = new KeyNames();
-  readonly hyperLogLogs = new KeyNames();
   readonly #refusedKeys = new Set<string>();
-  readonly #source: Send;
-  readonly #target: RedisAccess;
+  readonly #from: Side;
+  readonly #to: Side;
   readonly #signal: AbortSignal;
+  readonly #shiftMs: number;
+  readonly #toleranceMs: number;
 
-  constructor(source: Send, target: RedisAccess, signal: AbortSignal) {
-    this.#source = source;
-    this.#target = target;
+  constructor(from: Side, to: Side, signal: AbortSignal) {
+    this.#from = from;
+    this.#to = to;
     this.#signal = signal;
+    this.#shiftMs = clockShiftMs(from, to);
+    this.#toleranceMs =
+      this.#shiftMs === 0 && from.hasExpiryTimes && to.hasExpiryTimes ? 0 : EXPIRY_TOLERANCE_MS;
   }
 
-  copy(database: number, replaces: boolean, onKey: () => void): Promise<void> {
-    return this.#scan(this.#source, database, async (key) => {
-      await this.#copyKey(key, replaces).catch((error: unknown) => this.#refuse(key, error));
-      onKey();
+  /** Writes the keys that are missing and, with `replaces`, those that differ. */
+  copy(database: number, replaces: boolean, onKeys: OnKeys): Promise<void> {
+    return scanKeys(this.#from, database, this.#signal, async (names) => {
+      await this.copyKeys(database, names, replaces);
+      onKeys(names.length);
     });
   }
 
-  /** Reads every key from both sides again. */
-  async verify(database: number, deletesOthers: boolean, onKey: () => void): Promise<void> {
-    await this.#scan(this.#source, database, async (key) => {
-      if (!this.#refusedKeys.has(storeKey(key))) {
-        const isSame = await this.#isSame(key).catch((error: unknown) => {
-          if (error instanceof ReplyError) return false;
-          throw error;
-        });
-        if (isSame) this.verified++;
-        else this.different.add(bytesOf(storeKey(key)));
+  async copyKeys(database: number, names: readonly string[], replaces: boolean): Promise<void> {
+    const fitting = names.filter((name) => this.#fits(database, name));
+    const pairs = (await this.#describe(database, fitting)).filter(({ from }) => from.type !== 'none');
+    const wanted = replaces
+      ? await this.#unequal(database, pairs)
+      : pairs.filter(({ to }) => to.type === 'none');
+    this[replaces ? 'same' : 'kept'] += pairs.length - wanted.length;
+    const keys = wanted.map(({ from }) => from);
+    await readContents(this.#from, database, keys.filter(isUnread));
+    for (const batch of inBatches(keys.filter(({ rows }) => rows !== null)))
+      await this.#write(database, batch, replaces);
+    await this.#forEach(keys.filter(isUnread), (key) =>
+      this.#copyLarge(database, key, replaces).catch((error: unknown) =>
+        this.#refuse(database, key.name, error),
+      ),
+    );
+  }
+
+  /** Reads every key of the source from both sides again. */
+  verify(database: number, onKeys: OnKeys): Promise<void> {
+    return scanKeys(this.#from, database, this.#signal, async (page) => {
+      const names = page.filter((name) => this.#fits(database, name) && !this.#isRefused(database, name));
+      const differing = await this.differing(database, names);
+      for (const name of differing) this.different.add(storeKey(database, name));
+      this.verified += names.length - differing.length;
+      onKeys(page.length);
+    });
+  }
+
+  /** Returns the keys that differ. A key that is about to expire can already be gone on one side. */
+  async differing(database: number, names: readonly string[]): Promise<string[]> {
+    const isExpiring = ({ from, to }: Pair): boolean =>
+      (from.type === 'none' && isEnding(this.#to, to)) || (to.type === 'none' && isEnding(this.#from, from));
+    const pairs = await this.#unequal(database, await this.#describe(database, names));
+    return pairs.filter((pair) => !isExpiring(pair)).map(({ from }) => from.name);
+  }
+
+  findOthers(database: number, deletes: boolean): Promise<void> {
+    return scanKeys(this.#to, database, this.#signal, async (names) => {
+      const missing = await this.#missingInSource(database, names);
+      for (const key of await describeKeys(this.#to, database, missing))
+        if (!isEnding(this.#to, key)) this.others.add(storeKey(database, key.name));
+      if (deletes && missing.length > 0) await call(this.#to.write, database, ['DEL', ...missing]);
+    });
+  }
+
+  async #missingInSource(database: number, names: readonly string[]): Promise<readonly string[]> {
+    const { send } = this.#from;
+    const fitting = names.filter((name) => isWithinKeyLimit(database, name));
+    try {
+      if (
+        fitting.length === names.length &&
+        (await send(database, [['EXISTS', ...names]]))[0] === names.length
+      )
+        return [];
+    } catch (error) {
+      if (error instanceof ReplyError && error.message.includes('DB index is out of range')) return names;
+      throw error;
+    }
+    // A key that the source refuses to show is not known to be missing.
+    const replies = await send(
+      database,
+      fitting.map((name) => ['EXISTS', name]),
+    );
+    const present = new Set(fitting.filter((_, at) => replies[at] !== 0));
+    return names.filter((name) => !present.has(name));
+  }
+
+  async #describe(database: number, names: readonly string[]): Promise<Pair[]> {
+    const [sources, targets] = await Promise.all([
+      describeKeys(this.#from, database, names),
+      describeKeys(this.#to, database, names),
+    ]);
+    return sources.map((from, at) => ({ from, to: targets[at] as KeyState }));
+  }
+
+  /** Reads the contents only of keys whose types and expiry times match. */
+  async #unequal(database: number, pairs: readonly Pair[]): Promise<Pair[]> {
+    const alike: Pair[] = [];
+    const large: Pair[] = [];
+    const unequal: Pair[] = [];
+    for (const pair of pairs) (this.#isAlike(pair) ? alike : unequal).push(pair);
+    await Promise.all([
+      readContents(
+        this.#from,
+        database,
+        alike.map(({ from }) => from),
+      ),
+      readContents(
+        this.#to,
+        database,
+        alike.map(({ to }) => to),
+      ),
+    ]);
+    for (const pair of alike) {
+      const { from, to } = pair;
+      if (from.rows === null || to.rows === null) large.push(pair);
+      else if (!areSameRows(from.type, from.rows, to.rows)) unequal.push(pair);
+    }
+    await this.#forEach(large, async (pair) => {
+      const [a, b] = await Promise.all([
+        contentOf(this.#from, database, pair.from),
+        contentOf(this.#to, database, pair.to),
+      ]);
+      if (a !== b) unequal.push(pair);
+    });
+    return unequal;
+  }
+
+  #isAlike({ from, to }: Pair): boolean {
+    if (from.type !== to.type || from.type === 'none' || from.fault !== null) return false;
+    const atMs = this.#expiryOf(from);
+    return atMs === to.expiresAtMs || Math.abs(atMs - to.expiresAtMs) <= this.#toleranceMs;
+  }
+
+  /** The expiry time of a source key by the destination's clock. */
+  #expiryOf({ expiresAtMs }: KeyState): number {
+    return expiresAtMs === Infinity
+      ? Infinity
+      : Math.min(expiresAtMs + this.#shiftMs, Number.MAX_SAFE_INTEGER);
+  }
+
+  /** Writes keys whose contents have been read. If the block is refused, halving it finds the key at fault. */
+  async #write(database: number, keys: readonly KeyState[], replaces: boolean): Promise<void> {
+    const groups = keys.map((key) => writeCommands(key, this.#expiryOf(key), replaces));
+    try {
+      const replies = await this.#to.write(database, groups.flat());
+      let at = 0;
+      for (const [index, { length }] of groups.entries()) {
+        const own = replies.slice(at, (at += length));
+        const error = own.find((reply) => reply instanceof ReplyError);
+        if (error !== undefined) this.#refuse(database, (keys[index] as KeyState).name, error);
+        else if (replaces || own.at(-2) === 1) this.copied++;
+        else this.kept++;
       }
-      onKey();
-    });
-    await this.#scan(this.#target.send, database, async (key) => {
-      // A key that Redis refuses to show is not known to be missing.
-      const [exists] = await this.#source(database, [['EXISTS', key.name]]);
-      if (exists !== 0 || isEnding(await find(this.#target.send, key))) return;
-      this.others.add(bytesOf(storeKey(key)));
-      if (deletesOthers) await call(this.#target.write, database, ['DEL', key.name]);
-    });
+    } catch (error) {
+      if (keys.length === 1 || !concernsOneKey(error))
+        return this.#refuse(database, (keys[0] as KeyState).name, error);
+      await this.#write(database, keys.slice(0, keys.length >> 1), replaces);
+      await this.#write(database, keys.slice(keys.length >> 1), replaces);
+    }
   }
 
-  async #scan(send: Send, database: number, visit: (key: RedisKey) => Promise<void>): Promise<void> {
-    let cursor = START;
-    do {
-      this.#signal.throwIfAborted();
-      const [page] = await call(send, database, ['SCAN', cursor, 'COUNT', SCAN_COUNT]);
-      const [next, names] = page as [string, string[]];
-      await Promise.all(names.map((name) => visit({ database, name })));
-      cursor = next;
-    } while (cursor !== START);
-  }
-
-  async #copyKey(key: RedisKey, replaces: boolean): Promise<void> {
-    const { database, name } = key;
-    if (storeKey(key).length > limits.keyBytesCeiling)
-      throw new ReplyError(`the key exceeds ${limits.keyBytesCeiling} bytes with its prefix`);
-    const found = await find(this.#source, key);
-    if (found.type === 'none') return;
-    const { send, write } = this.#target;
-    if (!replaces && (await call(send, database, ['EXISTS', name]))[0] !== 0) return void this.kept++;
-    const ttlMs = (): number | null =>
-      found.expiresAtMs === Infinity ? null : Math.max(1, Math.round(found.expiresAtMs - performance.now()));
-    const type = collectionOf(found);
-    if (type !== undefined) {
-      if (await copyCollection({ ...key, type, send: this.#source }, { ...key, write, replaces, ttlMs }))
-        this.copied++;
+  async #copyLarge(database: number, key: KeyState, replaces: boolean): Promise<void> {
+    if (key.fault !== null) throw key.fault;
+    const [{ name }, { send }, { write }] = [key, this.#from, this.#to];
+    if (key.type === 'string') {
+      if (Number((await call(send, database, ['STRLEN', name]))[0]) > limits.valueBytesCeiling)
+        throw new ReplyError(`the value exceeds ${limits.valueBytesCeiling} bytes`);
+      const [value] = await call(send, database, ['GET', name]);
+      if (typeof value === 'string') await this.#write(database, [{ ...key, rows: [[value]] }], replaces);
       return;
     }
-    if (found.type !== 'string') throw new ReplyError(`kvraft does not have the type ${found.type}`);
-    if (found.bytes > limits.valueBytesCeiling)
-      throw new ReplyError(`the value exceeds ${limits.valueBytesCeiling} bytes`);
-    const [value] = await call(this.#source, database, ['GET', name]);
-    if (typeof value !== 'string') return;
-    const ttl = ttlMs();
-    const options = [...(replaces ? [] : ['NX']), ...(ttl === null ? [] : ['PX', String(ttl)])];
-    if ((await call(write, database, ['SET', name, value, ...options]))[0] !== null) this.copied++;
-    if (value.startsWith('HYLL')) this.hyperLogLogs.add(bytesOf(storeKey(key)));
+    const type = collectionOf(key);
+    if (type === undefined) throw new ReplyError(`kvraft does not have the type ${key.type}`);
+    const atMs = this.#expiryOf(key);
+    const ttlMs = (): number | null => (atMs === Infinity ? null : atMs - timeOn(this.#to));
+    if (!(await copyCollection({ database, name, type, send }, { database, name, write, replaces, ttlMs })))
+      return;
+    if (atMs !== Infinity) await call(write, database, ['PEXPIREAT', name, String(atMs)]);
+    this.copied++;
+  }
+
+  async #forEach<T>(items: readonly T[], visit: (item: T) => Promise<void>): Promise<void> {
+    for (let at = 0; at < items.length; at += LARGE_KEYS_IN_FLIGHT) {
+      this.#signal.throwIfAborted();
+      await Promise.all(items.slice(at, at + LARGE_KEYS_IN_FLIGHT).map(visit));
+    }
+  }
+
+  /** Refuses the key if its name is too long for kvraft. */
+  #fits(database: number, name: string): boolean {
+    if (isWithinKeyLimit(database, name)) return true;
+    this.#refuse(
+      database,
+      name,
+      new ReplyError(`the key exceeds ${limits.keyBytesCeiling} bytes with its prefix`),
+    );
+    return false;
+  }
+
+  #isRefused(database: number, name: string): boolean {
+    return this.#refusedKeys.size > 0 && this.#refusedKeys.has(databasePrefix(database) + name);
   }
 
   /** Throws unless the error concerns only this key. The verification reports a key that has changed. */
-  #refuse(key: RedisKey, error: unknown): void {
-    if (isOvertaken(error)) return;
-    if (!(error instanceof ReplyError || (error instanceof KvraftError && error.code === 'TOO_LARGE')))
-      throw error;
+  #refuse(database: number, name: string, error: unknown): void {
+    if (!concernsOneKey(error)) throw error;
+    if (isOvertaken(error) || this.#isRefused(database, name)) return;
     // Without sizes and names, one reason covers many keys.
-    const reason = error.message.replace(/^ERR | of \d+ bytes(?= exceeds)| '.*'/gs, '');
+    const reason = error.message.replace(/^ERR | of \d+ bytes(?= exceeds)| '.*'(?= key)/gs, '');
     if (!this.refused.has(reason)) this.refused.set(reason, new KeyNames());
-    this.refused.get(reason)?.add(bytesOf(storeKey(key)));
-    this.#refusedKeys.add(storeKey(key));
-  }
-
-  async #isSame(key: RedisKey): Promise<boolean> {
-    const [source, target] = [this.#source, this.#target.send];
-    const [theirs, ours] = await Promise.all([find(source, key), find(target, key)]);
-    if (isEnding(theirs) && isEnding(ours)) return true;
-    const isSameExpiry =
-      theirs.expiresAtMs === ours.expiresAtMs ||
-      Math.abs(theirs.expiresAtMs - ours.expiresAtMs) <= EXPIRY_TOLERANCE_MS;
-    if (theirs.type !== ours.type || theirs.bytes !== ours.bytes || !isSameExpiry) return false;
-    const [a, b] = await Promise.all([contentOf(source, key, theirs), contentOf(target, key, ours)]);
-    return a === b;
+    this.refused.get(reason)?.add(storeKey(database, name));
+    this.#refusedKeys.add(databasePrefix(database) + name);
   }
 }
 
-/** A key that is about to expire can already be gone on one side. */
-const isEnding = ({ type, expiresAtMs }: Found): boolean =>
-  type === 'none' || expiresAtMs - performance.now() <= EXPIRY_TOLERANCE_MS;
+export const storeKey = (database: number, name: string): Uint8Array =>
+  bytesOf(databasePrefix(database) + name);
+
+export const isWithinKeyLimit = (database: number, name: string): boolean =>
+  databasePrefix(database).length + name.length <= limits.keyBytesCeiling;
+
+export const collectionOf = ({ type }: KeyState): CollectionType | undefined =>
+  collectionTypes.find((each) => each === type);
+
+const isUnread = ({ type, rows }: KeyState): boolean => type !== 'none' && rows === null;
+
+const isEnding = (side: Side, { type, expiresAtMs }: KeyState): boolean =>
+  type === 'none' || expiresAtMs - timeOn(side) <= EXPIRY_TOLERANCE_MS;
+
+const concernsOneKey = (error: unknown): error is KvraftError =>
+  error instanceof ReplyError
+    ? !/^(READONLY|OOM|LOADING|MISCONF|NOREPLICAS|MASTERDOWN|BUSY) /.test(error.message)
+    : error instanceof KvraftError && error.code === 'TOO_LARGE';
+
+/** A key that must not replace another is built under a temporary name, because a client may create it at any time. */
+function writeCommands(key: KeyState, expiresAtMs: number, replaces: boolean): Commands {
+  const name = replaces ? key.name : partialName(key.name);
+  const [type, rows] = [collectionOf(key), key.rows ?? []];
+  const commands =
+    type === undefined
+      ? [['SET', name, rows[0]?.[0] as string]]
+      : [['DEL', name], ...commandsFor(type, name, rows)];
+  if (expiresAtMs !== Infinity) commands.push(['PEXPIREAT', name, String(expiresAtMs)]);
+  if (!replaces) commands.push(['RENAMENX', name, key.name], ['DEL', name]);
+  return commands;
+}
+
+function areSameRows(type: string, a: readonly Row[], b: readonly Row[]): boolean {
+  if (a.length !== b.length) return false;
+  const areSame = (x: readonly Row[], y: readonly Row[]): boolean =>
+    x.every((row, at) => row[0] === y[at]?.[0] && row[1] === y[at]?.[1]);
+  if (areSame(a, b)) return true;
+  const normalized = (rows: readonly Row[]): Row[] =>
+    type === 'zset'
+      ? rows.map((row) => comparable(type, row))
+      : rows.toSorted(([x = ''], [y = '']) => (x < y ? -1 : 1));
+  return type !== 'list' && areSame(normalized(a), normalized(b));
+}
+
+/** Returns a string or the digest of a collection. An error reply is returned too, and is equal to nothing. */
+async function contentOf({ send }: Side, database: number, key: KeyState): Promise<unknown> {
+  const [{ name }, type] = [key, collectionOf(key)];
+  if (type === undefined) return (await send(database, [['GET', name]]))[0];
+  return digestOf({ database, name, type, send }).catch((error: unknown) => {
+    if (error instanceof ReplyError) return error;
+    throw error;
+  });
+}

@@ -1,0 +1,21 @@
+/** The options that the import and the export share. */
+import { Option } from 'commander';
+import { trimWord } from '../../../base/input/words.ts';
+import { parseDatabase } from '../../client/redis-command.ts';
+
+export interface RedisOptions {
+  readonly timeout: number;
+  readonly db?: readonly number[];
+  readonly redisCa?: string;
+  readonly redisCert?: string;
+  readonly redisKey?: string;
+}
+
+export const redisOptions = (): Option[] => [
+  new Option('--db <number,…>', 'databases to copy (default: the one in the URL, or all)').argParser(
+    (text) => [...new Set(text.split(',').map(trimWord).map(parseDatabase))],
+  ),
+  new Option('--redis-ca <file>', 'CA certificate for TLS connections to Redis'),
+  new Option('--redis-cert <file>', 'client certificate for Redis'),
+  new Option('--redis-key <file>', 'private key of the Redis client certificate'),
+];
