@@ -9,6 +9,7 @@
  *               "group", name, last delivered id, entries read or -1
  *               "consumer", group, name
  *               "pending", group, consumer, id, idle time in ms, deliveries
+ *               "delivered", the same with the time of the delivery, if the source has it
  *               "deleted", id
  *               "trim", length
  *               "stream", last id, entries added, highest deleted id
@@ -49,6 +50,10 @@ const PAGE_BYTES = 512 * 1_024;
 /** A part fits in one write of any protocol. It has at least one row. */
 const PART = { rows: 500, bytes: 128 * 1_024 } as const;
 
+/** Whether a part with this many rows must end before a row that would bring it to `bytes`. */
+export const isPartFull = (rows: number, bytes: number): boolean =>
+  rows === PART.rows || (rows > 0 && bytes > PART.bytes);
+
 export const rowBytes = (row: Row): number => row.reduce((bytes, { length }) => bytes + length + 4, 0);
 
 const ask = async <T extends RedisReply>(
@@ -59,12 +64,19 @@ const ask = async <T extends RedisReply>(
 export const pairsOf = <T>(items: readonly T[]): [T, T][] =>
   Array.from({ length: items.length >> 1 }, (_, at) => [items[2 * at] as T, items[2 * at + 1] as T]);
 
-const idOf = (id: string): bigint => id.split('-').reduce((high, part) => (high << 64n) | BigInt(part), 0n);
+export const scoreOf = (text: string): number => Number(text.replace('inf', 'Infinity'));
+
+export const scoreText = (score: number): string => String(score).replace('Infinity', 'inf');
+
+export const formatId = (id: bigint): string => `${id >> 64n}-${BigInt.asUintN(64, id)}`;
+
+export const idOf = (id: string): bigint =>
+  id.split('-').reduce((high, part) => (high << 64n) | BigInt(part), 0n);
 
 /** The cursor after a page of stream ids. Exclusive ranges would require Redis 6.2. */
 function cursorAfter(rows: readonly Row[], count: number): string | null {
   const next = rows.length < count ? 0n : BigInt.asUintN(128, idOf(rows.at(-1)?.[0] as string) + 1n);
-  return next === 0n ? null : `${next >> 64n}-${BigInt.asUintN(64, next)}`;
+  return next === 0n ? null : formatId(next);
 }
 
 /** Reads about `count` elements. For a list or a sorted set, the cursor is an index. */
@@ -141,9 +153,30 @@ async function readGroups(source: Source): Promise<Row[]> {
 }
 
 async function* readStream(source: Source): AsyncGenerator<readonly Row[], undefined> {
-  const groups = await readGroups(source);
+  async function* entries(): AsyncGenerator<readonly Row[], undefined> {
+    for await (const page of readPages(source)) yield page.map((entry) => ['entry'].concat(entry));
+  }
+  yield* withPlaceholders(entries(), await readGroups(source), async (length, lastDeleted) => {
+    const info = infoOf(await ask<RedisReply[]>(source, 'XINFO', 'STREAM', source.name));
+    const added = Math.max(length, Number(info['entries-added'] ?? 0));
+    return ['stream', info['last-generated-id'], added, info['max-deleted-entry-id'] ?? lastDeleted].map(
+      String,
+    );
+  });
+}
+
+/** Yields all rows of a stream, given those of its entries and of its groups. `countersOf` returns its "stream" row. */
+export async function* withPlaceholders(
+  pages: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
+  groups: readonly Row[],
+  countersOf: (length: number, lastDeleted: string) => Promise<Row> | Row,
+): AsyncGenerator<readonly Row[], undefined> {
   // In descending order, so that the next one is the last.
-  const pending = [...new Set(groups.flatMap(([kind, , , id]) => (kind === 'pending' ? [id as string] : [])))]
+  const pending = [
+    ...new Set(
+      groups.flatMap(([kind, , , id]) => (kind === 'pending' || kind === 'delivered' ? [id as string] : [])),
+    ),
+  ]
     .map((text) => ({ text, id: idOf(text) }))
     .sort((a, b) => Number(b.id - a.id));
   const deleted: Row[] = [];
@@ -159,22 +192,20 @@ async function* readStream(source: Source): AsyncGenerator<readonly Row[], undef
       else deleted.push(['deleted', next.text]);
     }
   };
-  for await (const entries of readPages(source)) {
+  for await (const entries of pages) {
     const rows: Row[] = [];
     for (const entry of entries) {
-      if (pending.length > 0) addMissing(rows, idOf(entry[0] as string));
-      rows.push(['entry'].concat(entry));
+      if (pending.length > 0) addMissing(rows, idOf(entry[1] as string));
+      rows.push(entry);
       length++;
     }
     yield rows;
   }
   const rest: Row[] = [];
   addMissing(rest, 1n << 128n);
-  const info = infoOf(await ask<RedisReply[]>(source, 'XINFO', 'STREAM', source.name));
-  const added = Math.max(length, Number(info['entries-added'] ?? 0));
-  const lastDeleted = info['max-deleted-entry-id'] ?? deleted.at(-1)?.[1] ?? '0-0';
+  const counters = await countersOf(length, deleted.at(-1)?.[1] ?? '0-0');
   yield rest.concat(groups, deleted, isTrimmed ? [['trim', String(length)]] : []);
-  yield [['stream', info['last-generated-id'], added, lastDeleted].map(String)];
+  yield [counters];
 }
 
 export interface Part {
@@ -183,13 +214,16 @@ export interface Part {
 }
 
 /** Reads all rows. There is no part if the key does not exist. */
-export async function* readParts(source: Source): AsyncGenerator<Part, undefined> {
+export const readParts = (source: Source): AsyncGenerator<Part, undefined> =>
+  inParts(source.type === 'stream' ? readStream(source) : readPages(source));
+
+export async function* inParts(pages: AsyncIterable<readonly Row[]>): AsyncGenerator<Part, undefined> {
   let rows: Row[] = [];
   let bytes = 0;
-  for await (const page of source.type === 'stream' ? readStream(source) : readPages(source)) {
+  for await (const page of pages) {
     for (const row of page) {
       const size = rowBytes(row);
-      if (rows.length === PART.rows || (rows.length > 0 && bytes + size > PART.bytes)) {
+      if (isPartFull(rows.length, bytes + size)) {
         yield { rows, hasMore: true };
         [rows, bytes] = [[], 0];
       }

@@ -7,18 +7,20 @@ import type { Row } from './read.ts';
 /** The temporary key of an interrupted write expires after this time. */
 const PARTIAL_TTL_MS = 600_000;
 
+const claimWith =
+  (option: 'IDLE' | 'TIME') =>
+  (key: string, [group, consumer, id, ms, deliveries]: Row): unknown[] => [
+    ...['XCLAIM', key, group, consumer, '0', id],
+    ...[option, ms, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID'],
+  ];
+
 /** For each kind of row of a stream: the number of its arguments, and its command. */
 const streamRows: Readonly<Record<string, readonly [number, (key: string, args: Row) => unknown[]]>> = {
   entry: [1, (key, args) => ['XADD', key].concat(args, args.length === 1 ? ['', ''] : [])],
   group: [3, (key, [name, id, read]) => ['XGROUP', 'CREATE', key, name, id, 'ENTRIESREAD', read]],
   consumer: [2, (key, args) => ['XGROUP', 'CREATECONSUMER', key, ...args]],
-  pending: [
-    5,
-    (key, [group, consumer, id, idleMs, deliveries]) => [
-      ...['XCLAIM', key, group, consumer, '0', id],
-      ...['IDLE', idleMs, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID'],
-    ],
-  ],
+  pending: [5, claimWith('IDLE')],
+  delivered: [5, claimWith('TIME')],
   deleted: [1, (key, [id]) => ['XDEL', key, id]],
   trim: [1, (key, [length]) => ['XTRIM', key, 'MAXLEN', length]],
   stream: [
@@ -91,6 +93,19 @@ export class CollectionWriter {
     return this.#rename([], ttlMs, replaces);
   }
 
+  /** Replaces the key, and sets the wall-clock time at which it expires. */
+  async finishAt(expiresAtMs: number | null): Promise<void> {
+    const { name } = this.#key;
+    // A time in the past deletes the key, so it is set after the rename.
+    const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', name, String(expiresAtMs)]];
+    await this.#call(['PERSIST', this.#partial], ['RENAME', this.#partial, name], ...expiry);
+  }
+
+  /** Tries to delete the temporary key, which otherwise expires. */
+  async discard(): Promise<void> {
+    await this.#send(this.#key.database, [['DEL', this.#partial]]).catch(() => undefined);
+  }
+
   /** Like `add` followed by `finish`, but a small collection takes only one request. */
   async finishWith(rows: readonly Row[], ttlMs: () => number | null, replaces: boolean): Promise<boolean> {
     // A block continues after an error, so the rename can share it only with a single command that creates the whole key.
@@ -118,7 +133,7 @@ export class CollectionWriter {
     } catch (error) {
       // The cluster has answered, so the temporary key can stop counting against quotas now.
       if (error instanceof KvraftError && error.outcome === 'not-applied' && !error.retryable)
-        await this.#send(database, [['DEL', this.#partial]]).catch(() => undefined);
+        await this.discard();
       throw error;
     }
   }

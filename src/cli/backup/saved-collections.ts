@@ -2,11 +2,12 @@
 import { randomUUID } from 'node:crypto';
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync, ftruncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseAnswer, ReplyError, type Send } from '../../base/collections/commands.ts';
+import { parseAnswer, ReplyError, type CollectionType, type Send } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { RELEASE } from '../../base/releases.ts';
 import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import type { Args } from '../../state/redis/arguments.ts';
+import { Collection } from '../../state/redis/collection.ts';
 import type { Command } from '../../state/redis/command.ts';
 import { hashCommands } from '../../state/redis/commands/hashes.ts';
 import { listCommands } from '../../state/redis/commands/lists.ts';
@@ -16,6 +17,7 @@ import { streamInfoCommands } from '../../state/redis/commands/stream-info.ts';
 import { streamCommands } from '../../state/redis/commands/streams.ts';
 import { NO_OFFSETS } from '../../state/keys/records.ts';
 import { Database } from '../../state/redis/database.ts';
+import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import { Malformed } from '../../api/redis/encoding.ts';
 import { encodeReply, type Reply } from '../../api/redis/reply.ts';
 import { RedisState } from '../../state/redis/state.ts';
@@ -38,6 +40,13 @@ const byName = new Map(rows.map((row) => [row.name.toUpperCase(), row]));
 
 const run = (db: Database, args: readonly string[]): Reply =>
   ((byName.get(args[0] ?? '') ?? byName.get(`${args[0]}|${args[1]}`)) as Command).run(db, args as Args);
+
+const UNLIMITED = {
+  ...DEFAULT_SETTINGS,
+  redisWorkMsBase: Infinity,
+  redisWorkMsMax: Infinity,
+  redisReplyBytesMax: Infinity,
+};
 
 /** The pages of one batch of collections at a time. They are in a temporary file, because a collection can be larger than memory. */
 export class SavedCollections implements Disposable {
@@ -74,6 +83,13 @@ export class SavedCollections implements Disposable {
     if (this.#file !== null) ftruncateSync(this.#file);
     this.#pages.clear();
     this.#bytes = 0;
+  }
+
+  /** Decodes a record for reading without the limits of a request. Its pages must not have been dropped. */
+  open(type: CollectionType, record: Uint8Array): Collection {
+    const work = new Work(() => undefined);
+    work.begin(UNLIMITED, []);
+    return new Collection(type, this.#state.pages, work, record);
   }
 
   /** Runs commands on a record, whatever key they name. Its pages must not have been dropped. */

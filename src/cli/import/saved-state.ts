@@ -70,9 +70,14 @@ export class SavedState implements AsyncDisposable {
     }
   }
 
+  /** Starts a pass over the backup. */
+  open(): Promise<BackupFile> {
+    return BackupFile.open(this.#chunks(), 'the snapshot');
+  }
+
   /** Yields the keys in order, in chunks. The progress records of loads and imports are omitted. */
   async *keys(): AsyncGenerator<SavedKey[], undefined> {
-    const backup = await BackupFile.open(this.#chunks(), 'the snapshot');
+    const backup = await this.open();
     const { version, logTimeMs } = backup.head;
     const settings: SavedSettings = { users: new Map(), roles: new Map(), quotas: [] };
     this.version = version;

@@ -9,6 +9,7 @@
  *
  * `meta` holds the last id, the highest deleted id, the number of entries ever added, and the last number of a group or consumer.
  */
+import { formatId } from '../../base/collections/read.ts';
 import { fail } from './arguments.ts';
 import type { Collection } from './collection.ts';
 import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from '../../api/redis/encoding.ts';
@@ -46,7 +47,7 @@ export function boundId(text: string | undefined, end: 'start' | 'end'): StreamI
   return id < 0n || id > ID_MAX ? fail(`invalid ${end} ID for the interval`) : id;
 }
 
-export const formatId = (id: StreamId): string => `${id >> 64n}-${id & PART_MAX}`;
+export { formatId };
 
 /** Examining this many entries in order takes about as long as looking up one. */
 const FILTERED_PER_LOOKUP = 16;

@@ -1,0 +1,96 @@
+/**
+ * The contents of RDB data, independent of their encoding. A string has one row with its value, and other types have the rows of
+ * `base/collections/read.ts`. Only a stream differs, because it has exact times and needs no placeholders. Its rows are, in order:
+ *
+ *     "entry", id, fields and values                              for each entry
+ *     "stream", last id, entries added, highest deleted id
+ *     "group", name, last delivered id, entries read or -1        for each group, followed by its consumers
+ *     "consumer", group, name, time seen, time active or -1       followed by its pending entries
+ *     "delivered", group, consumer, id, time, deliveries
+ */
+import { DATABASES, type CollectionType, type RedisKey } from '../../../base/collections/commands.ts';
+import type { Part, Row } from '../../../base/collections/read.ts';
+
+export type ValueType = CollectionType | 'string';
+
+/** A row of a stream, typed so that its columns can be destructured. */
+export type StreamRow = readonly [kind: string, string, string, string, string, string];
+
+/** A key with some of its rows. The parts of one key are consecutive. */
+export interface KeyPart extends RedisKey, Part {
+  readonly kind: 'key';
+  readonly type: ValueType;
+  /** Wall-clock time. */
+  readonly expiresAtMs: number | null;
+  readonly isFirst: boolean;
+}
+
+/** What a writer must know about a value before its first row. */
+export interface Outline {
+  readonly type: ValueType;
+  /** The number of elements or entries, and their approximate size. */
+  readonly length: number;
+  readonly bytes: number;
+  /** The oldest RDB version that loses nothing of the value. */
+  readonly version: number;
+}
+
+/** Metadata of a file, such as `redis-ver`. */
+export interface AuxField {
+  readonly kind: 'aux';
+  readonly name: string;
+  readonly value: string;
+}
+
+/** What kvraft cannot represent, as messages call it. */
+export const LOSSES = {
+  moduleValue: 'values of modules',
+  array: 'sparse arrays',
+  database: `keys in databases above ${DATABASES - 1}`,
+  longKey: 'keys with names above 8 KiB',
+  largeValue: 'keys with a string, element or entry above 16 MiB',
+  fieldTtl: 'expiry times of hash fields',
+  producers: 'idempotent producers of streams',
+  releasedEntries: 'pending entries without a consumer',
+  keyMetadata: 'metadata that modules attach to keys',
+  functions: 'function libraries',
+  moduleData: 'global data of modules',
+  slotImport: 'unfinished slot migrations',
+} as const;
+
+export type LossKind = keyof typeof LOSSES;
+
+export interface Loss {
+  readonly kind: 'loss';
+  readonly what: LossKind;
+  /** The name of a key or, without a database, of a library, module or migration. */
+  readonly name: string;
+  readonly database: number | null;
+  /** The module's name for the type of the key. */
+  readonly moduleType?: string;
+  /** True if the whole key is left out. Its earlier parts, if any, must be discarded. */
+  readonly isSkipped: boolean;
+}
+
+export type RdbItem = KeyPart | AuxField | Loss;
+
+/** Receives one value from a reader. */
+export interface ValueSink {
+  /** Hash fields that have expired by this time are left out. */
+  readonly nowMs: number;
+  /** The field names of each hash template in the file. */
+  readonly templates?: ReadonlyMap<number, Row>;
+  /** Called for each decoded item that does not become a row at once, so that its work and memory can be limited. */
+  readonly step?: () => void;
+  add(row: Row): void;
+  /** Reports something that the rows lack. */
+  lose(what: LossKind): void;
+  /** Reports that the whole value cannot be represented. */
+  skip(what: LossKind, moduleType?: string): void;
+}
+
+/** The size that the limit for values applies to: that of the largest column, or of all fields and values of an entry. */
+export const limitedBytes = (type: ValueType, row: Row): number =>
+  type === 'stream' && row[0] === 'entry'
+    ? row.reduce((sum, { length }, at) => (at < 2 ? 0 : sum + length), 0)
+    : row.reduce((most, { length }) => Math.max(most, length), 0);

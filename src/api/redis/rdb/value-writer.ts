@@ -1,0 +1,133 @@
+/** Encodes rows (`items.ts`) in the plain encodings, which every version reads and converts to those that its settings select. */
+import { idOf, scoreOf, type Row } from '../../../base/collections/read.ts';
+import { ENTRY_FLAG, TYPE, VERSION } from './format.ts';
+import type { Outline, StreamRow } from './items.ts';
+import type { Output } from './output.ts';
+
+/** The default size of a stream's nodes in Redis. */
+const NODE = { entries: 100, bytes: 4_096 } as const;
+
+export interface ValueWriter {
+  add(row: Row): void;
+  end?(): void;
+}
+
+export function typeCodeOf({ type, version }: Outline): number {
+  if (type !== 'stream') return TYPE[type];
+  if (version >= VERSION.activeTimes) return TYPE.stream3;
+  return version >= VERSION.streamCounters ? TYPE.stream2 : TYPE.stream1;
+}
+
+/** Starts a value, after its type and key. */
+export function beginValue(output: Output, outline: Outline): ValueWriter {
+  const { type, length } = outline;
+  if (type === 'stream') return new StreamWriter(output, outline);
+  if (type !== 'string') output.length(length);
+  if (type === 'zset')
+    return { add: ([member = '', score = '']) => output.string(member).double(scoreOf(score)) };
+  return { add: (row) => row.forEach((column) => output.string(column)) };
+}
+
+interface Delivery {
+  readonly id: bigint;
+  readonly atMs: string;
+  readonly count: string;
+}
+
+interface Group {
+  readonly row: StreamRow;
+  readonly consumers: { readonly row: StreamRow; readonly pending: Delivery[] }[];
+}
+
+const low = (id: bigint): bigint => BigInt.asUintN(64, id);
+
+/** `stream-reader.ts` describes the format. Groups are written last, because each count precedes its items. */
+class StreamWriter implements ValueWriter {
+  readonly #output: Output;
+  readonly #outline: Outline;
+  /** The number of nodes precedes them, so all but the last have the same number of entries. */
+  readonly #nodeEntries: number;
+  readonly #node: Row[] = [];
+  readonly #groups: Group[] = [];
+  #firstId = 0n;
+
+  constructor(output: Output, outline: Outline) {
+    this.#output = output;
+    this.#outline = outline;
+    const fitting = Math.floor((NODE.bytes * outline.length) / (outline.bytes + 1));
+    this.#nodeEntries = Math.max(1, Math.min(NODE.entries, fitting));
+    output.length(Math.ceil(outline.length / this.#nodeEntries));
+  }
+
+  add(row: StreamRow): void {
+    const [kind] = row;
+    const consumers = this.#groups.at(-1)?.consumers;
+    if (kind === 'stream') this.#writeCounters(row);
+    else if (kind === 'group') this.#groups.push({ row, consumers: [] });
+    else if (kind === 'consumer') consumers?.push({ row, pending: [] });
+    else if (kind === 'delivered')
+      consumers?.at(-1)?.pending.push({ id: idOf(row[3]), atMs: row[4], count: row[5] });
+    else if (this.#node.push(row) === this.#nodeEntries) this.#writeNode();
+  }
+
+  end(): void {
+    this.#output.length(this.#groups.length);
+    for (const group of this.#groups) this.#writeGroup(group);
+  }
+
+  #writeNode(): void {
+    const rows = this.#node.splice(0) as StreamRow[];
+    const [first] = rows;
+    if (first === undefined) return;
+    const base = idOf(first[1]);
+    this.#firstId ||= base;
+    const shared = first.filter((_, at) => at >= 2 && at % 2 === 0);
+    const elements: (string | number | bigint)[] = [rows.length, 0, shared.length, ...shared, 0];
+    for (const row of rows) {
+      const [id, start] = [idOf(row[1]), elements.length];
+      const isSame = row.length === first.length && shared.every((field, at) => field === row[2 + 2 * at]);
+      elements.push(isSame ? ENTRY_FLAG.sameFields : 0);
+      elements.push(BigInt.asIntN(64, (id >> 64n) - (base >> 64n)), BigInt.asIntN(64, id - base));
+      if (!isSame) elements.push(row.length / 2 - 1);
+      for (let at = 2; at < row.length; at++) if (!isSame || at % 2 === 1) elements.push(row[at] as string);
+      elements.push(elements.length - start);
+    }
+    this.#output.length(16);
+    this.#rawId(base).listpack(elements);
+  }
+
+  #writeCounters([, lastId, added, maxDeletedId]: StreamRow): void {
+    this.#writeNode();
+    this.#output.length(this.#outline.length);
+    this.#id(idOf(lastId));
+    if (this.#outline.version < VERSION.streamCounters) return;
+    this.#id(this.#firstId);
+    this.#id(idOf(maxDeletedId)).length(BigInt(added));
+  }
+
+  #writeGroup({ row: [, name, lastId, read], consumers }: Group): void {
+    const { version } = this.#outline;
+    const output = this.#output.string(name);
+    this.#id(idOf(lastId));
+    if (version >= VERSION.streamCounters) output.length(low(BigInt(read)));
+    const all = consumers.flatMap(({ pending }) => pending).sort((a, b) => (a.id < b.id ? -1 : 1));
+    output.length(all.length);
+    for (const { id, atMs, count } of all) this.#rawId(id).int64(BigInt(atMs)).length(Number(count));
+    output.length(consumers.length);
+    for (const { row, pending } of consumers) {
+      const [, , consumer, seenMs, activeMs] = row;
+      output.string(consumer).int64(BigInt(seenMs));
+      if (version >= VERSION.activeTimes) output.int64(BigInt(activeMs));
+      output.length(pending.length);
+      for (const { id } of pending) this.#rawId(id);
+    }
+  }
+
+  #id(id: bigint): Output {
+    return this.#output.length(id >> 64n).length(low(id));
+  }
+
+  #rawId(id: bigint): Output {
+    return this.#output.bigEndian(id >> 64n).bigEndian(low(id));
+  }
+}

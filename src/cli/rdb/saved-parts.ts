@@ -1,0 +1,104 @@
+/** Reads the Redis keys of a backup in the form that an RDB file is parsed into. */
+import type { OutlinedPart } from '../../api/redis/rdb/file-writer.ts';
+import { textOf } from '../../base/byte-strings.ts';
+import { redisKeyOf, type RedisKey } from '../../base/collections/commands.ts';
+import { isPartFull, rowBytes, type Row } from '../../base/collections/read.ts';
+import type { BackupEntry } from '../../state/backup/backup-block.ts';
+import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
+import { collectionType, rawValue, storedExpiryMs } from '../../state/keys/records.ts';
+import { namespaces } from '../../state/namespaces.ts';
+import type { Collection } from '../../state/redis/collection.ts';
+import { outlineOf, rowsOf } from '../../state/redis/value-rows.ts';
+import type { BackupFile } from '../backup/reader.ts';
+import { SavedCollections } from '../backup/saved-collections.ts';
+
+export type SavedPart = OutlinedPart;
+
+const BATCH_BYTES = 256 * 1024;
+
+export interface SavedValue extends RedisKey {
+  readonly expiresAtMs: number | null;
+  /** A collection can be read only until the next value is requested. */
+  readonly value: string | Collection;
+}
+
+/** Yields the Redis keys of each block. `prefix` is a byte string that selects keys by their names in the store. */
+export async function* savedValues(
+  file: BackupFile,
+  prefix: string,
+): AsyncGenerator<Iterable<SavedValue>, void> {
+  using collections = new SavedCollections(file.head);
+  const selected = namespaces.record + prefix;
+  function* valuesIn(entries: readonly BackupEntry[]): Generator<SavedValue, void> {
+    for (const [stored, record] of entries) {
+      // The pages of a collection precede its record.
+      if (stored.startsWith(namespaces.page)) {
+        collections.addPage([stored, record]);
+        continue;
+      }
+      const key = stored.startsWith(selected) ? redisKeyOf(stored.slice(1)) : null;
+      if (key !== null) {
+        const type = collectionType(record);
+        const value = type === undefined ? textOf(rawValue(record)) : collections.open(type, record);
+        yield { database: key.database, name: key.name, expiresAtMs: expiryOf(record, file.head), value };
+      }
+      if (collections.bytes > 0) collections.dropPages();
+    }
+  }
+  for await (const { entries } of file.blocks()) yield valuesIn(entries);
+}
+
+function expiryOf(record: Uint8Array, head: BackupHead): number | null {
+  const atMs = storedExpiryMs(record);
+  return atMs === 0
+    ? null
+    : Math.min(Math.round(atMs - head.logTimeMs + wallTimeOf(head)), Number.MAX_SAFE_INTEGER);
+}
+
+/** Like `savedValues`, in batches of parts that stay valid. */
+export async function* savedParts(file: BackupFile, prefix = ''): AsyncGenerator<SavedPart[], void> {
+  const batch: SavedPart[] = [];
+  let batchBytes = 0;
+  for await (const values of savedValues(file, prefix))
+    for (const value of values)
+      for (const [part, bytes] of partsOf(value)) {
+        batch.push(part);
+        if ((batchBytes += part.name.length + bytes) < BATCH_BYTES) continue;
+        yield batch.splice(0);
+        batchBytes = 0;
+      }
+  if (batch.length > 0) yield batch;
+}
+
+function* partsOf({
+  database,
+  name,
+  expiresAtMs,
+  value,
+}: SavedValue): Generator<readonly [SavedPart, bytes: number], void> {
+  const outline = outlineOf(value);
+  let rows: Row[] = [];
+  let [bytes, isFirst] = [0, true];
+  const part = (hasMore: boolean): SavedPart => ({
+    kind: 'key',
+    database,
+    name,
+    type: outline.type,
+    expiresAtMs,
+    outline,
+    rows,
+    isFirst,
+    hasMore,
+  });
+  for (const row of rowsOf(value)) {
+    const size = rowBytes(row);
+    if (isPartFull(rows.length, bytes + size)) {
+      yield [part(true), bytes];
+      [rows, bytes, isFirst] = [[], 0, false];
+      (value as Collection).dropUnchanged();
+    }
+    rows.push(row);
+    bytes += size;
+  }
+  yield [part(false), bytes];
+}
