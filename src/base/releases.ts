@@ -81,6 +81,8 @@ const FEATURES = {
   quotaWaivers: 4,
   /** `identity.json` can record an unfinished recovery. A finished one needs no particular release. */
   recovery: 4,
+  /** The Redis commands DUMP and RESTORE. */
+  serializedValues: 4,
   /** Replicated settings can be changed, and are part of a backup. */
   replicatedSettings: 4,
   /** A role can have the permission to take backups. */

@@ -140,3 +140,7 @@ export interface KeyAccess {
   readonly isPrefix: boolean;
   readonly isAllowed: boolean;
 }
+
+/** Whether an argument is the payload of RESTORE. It holds a whole collection, so the limit for a command applies, not that for a value. */
+export const isPayload = (args: readonly string[], at: number): boolean =>
+  at === 3 && /^restore$/i.test(args[0] as string);

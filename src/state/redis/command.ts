@@ -1,9 +1,11 @@
 /** A row of the table of Redis commands. */
+import { limits } from '../../base/limits.ts';
 import type { Feature } from '../../base/releases.ts';
 import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
 import type { Reply } from '../../api/redis/reply.ts';
+import { isPayload } from '../../api/redis/request.ts';
 import { COST, costOfBytes } from './work.ts';
 import { quotaRuleOf } from './quota-rules.ts';
 
@@ -94,8 +96,10 @@ export function oversizedValue(
   bytesMax: number,
 ): number | undefined {
   let keys: ReadonlySet<string> | undefined;
-  return args.find((arg) => arg.length > bytesMax && !(keys ??= new Set(keysOf(command, args))).has(arg))
-    ?.length;
+  return args.find(
+    (arg, at) =>
+      arg.length > bytesMax && !isPayload(args, at) && !(keys ??= new Set(keysOf(command, args))).has(arg),
+  )?.length;
 }
 
 /** The permission that a command needs on the key at this position among its keys. */
@@ -105,13 +109,22 @@ export const rightOf = ({ access, keys }: Command, position: number): 'read' | '
 export const hasArity = ({ arity }: Pick<Command, 'arity'>, args: readonly string[]): boolean =>
   arity < 0 ? args.length >= -arity : args.length === arity;
 
+function checkSizes(db: Database, args: readonly string[]): void {
+  for (let at = 0; at < args.length; at++) {
+    const { length } = args[at] as string;
+    const isExempt =
+      length > db.context.valueBytesMax && length <= limits.redisLoggedBytesMax && isPayload(args, at);
+    db.checkSize(isExempt ? 0 : length, length);
+  }
+}
+
 /** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
 export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
   db.work.charge(COST.command + args.length);
   let position = 0;
   for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
   // Checked up front, so that a command never fails after it has stored some of its arguments.
-  if (command.access === 'write') for (const { length } of args) db.checkSize(length);
+  if (command.access === 'write') checkSizes(db, args);
   // A script drops each reply before its next command, while a block keeps them all.
   if (db.isInScript) db.work.collected = 0;
   if (command.access === 'write') db.quota.write(command.name);

@@ -5,6 +5,7 @@ import { upgradeRequired } from '../../api/operations.ts';
 import { arityError, option } from './arguments.ts';
 import { hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
+import { dumpCommands } from './commands/dump.ts';
 import { hashCommands } from './commands/hashes.ts';
 import { keyCommands } from './commands/keys.ts';
 import { listCommands } from './commands/lists.ts';
@@ -26,7 +27,7 @@ import { literalPrefix } from './glob.ts';
 
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
-  generic: [...keyCommands, ...sortCommands],
+  generic: [...keyCommands, ...sortCommands, ...dumpCommands],
   string: stringCommands,
   bitmap: bitCommands,
   hash: hashCommands,

@@ -5,7 +5,7 @@
  *     header    live entries, deleted entries, number of shared fields, their names, 0
  *     entry     flags, both parts of the id relative to the base, the values of the shared fields or a count and pairs, its element count
  */
-import { hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { formatId } from '../../../base/collections/read.ts';
 import { parseInt64, parseInteger } from '../numbers.ts';
 import { damaged, ENTRY_FLAG, REDIS_TYPE, TYPE } from './format.ts';
@@ -180,7 +180,8 @@ class StreamReader {
 const PLAIN_NAME_BYTES_MAX = 1_024;
 
 function unique(names: Set<string>, name: string): string {
-  const key = name.length > PLAIN_NAME_BYTES_MAX ? `\u0100${hash('sha256', name)}` : name;
+  const key =
+    name.length > PLAIN_NAME_BYTES_MAX ? `\u0100${createHash('sha256').update(name).digest('hex')}` : name;
   if (names.has(key)) inconsistent();
   names.add(key);
   return name;

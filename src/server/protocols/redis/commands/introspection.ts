@@ -20,7 +20,7 @@ const reasons = new Map(
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
     'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof lastsave',
-    'the RDB format is not supported': 'dump restore restore-asking migrate',
+    'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
     'use kvraft user and kvraft role': 'acl',
     'use kvraft slow-requests or the metrics': 'slowlog latency',
     'change the configuration file':

@@ -1,4 +1,5 @@
 /** Parses the commands of a Redis client: RESP arrays of bulk strings, and inline commands. */
+import { isPayload } from '../../../../api/redis/request.ts';
 import { RingQueue } from '../../../../base/ring-queue.ts';
 import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
 import { isForeignLine } from '../../../../api/wire/foreign-line.ts';
@@ -179,7 +180,8 @@ export class RespParser {
 
   #reserve(length: number): void {
     this.#argsBytes += length + ARGUMENT_OVERHEAD_BYTES;
-    this.#excess = this.#excessOf(length, this.#argsBytes, this.#args);
+    const isExempt = length > this.#limits.argumentBytesMax && isPayload(this.#args, this.#args.length);
+    this.#excess = this.#excessOf(isExempt ? 0 : length, this.#argsBytes, this.#args);
     if (this.#excess === null) return;
     this.#args = [];
     this.#argsBytes = 0;

@@ -1,0 +1,179 @@
+/** DUMP and RESTORE, which exchange values with Redis and Valkey in the RDB format. */
+import { damaged, RdbError } from '../../../api/redis/rdb/format.ts';
+import { limitedBytes, LOSSES, type LossKind, type StreamRow } from '../../../api/redis/rdb/items.ts';
+import { decodePayload, encodePayload, type Payload } from '../../../api/redis/rdb/payload.ts';
+import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
+import { bytesOf } from '../../../base/byte-strings.ts';
+import { idOf, rowBytes, scoreOf, type Row } from '../../../base/collections/read.ts';
+import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { fillDictionary, fillSortedSet } from '../bulk.ts';
+import { appendAll, Collection } from '../collection.ts';
+import { KEY, read, since, write, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { Dictionary } from '../dictionary.ts';
+import { Stream, type Consumer, type Group } from '../stream.ts';
+import { outlineOf, rowsOf } from '../value-rows.ts';
+import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
+
+export const dumpCommands: readonly Command[] = since('serializedValues', [
+  read('dump', 2, KEY, dump),
+  write('restore', -4, KEY, restore),
+]);
+
+/** The work of converting one row. Scores and stream ids pass through text. */
+const ROW_COST = { string: 30, list: 30, set: 30, hash: 40, zset: 100, stream: 300 } as const;
+
+/** A function that passes each row of a value to `add`. */
+type Rows = (add: (row: Row) => void) => void;
+
+function dump(db: Database, [, key]: Args): Reply {
+  const { work } = db;
+  const stored = db.value(key);
+  if (stored === undefined) return null;
+  const value = stored instanceof Collection ? stored : (db.string(key) as string);
+  const outline = outlineOf(value);
+  function* chargedRows(): Generator<Row, void> {
+    for (const row of rowsOf(value)) {
+      work.charge(ROW_COST[outline.type] + 2 * costOfBytes(rowBytes(row)));
+      yield row;
+    }
+  }
+  const { collected } = work;
+  // Only the payload counts towards the reply, not the entries that a stream has decoded for it.
+  const count = (bytes: number): void => {
+    work.collected = collected;
+    work.collect(bytes);
+  };
+  const payload = encodePayload(outline, chargedRows(), (bytes) => {
+    count(bytes);
+    work.pulse();
+  });
+  count(payload.length);
+  return payload;
+}
+
+function restore(db: Database, args: Args): Reply {
+  const [, key, ttl, payload] = args;
+  const options = restoreOptions(args);
+  if (db.typeOf(key) !== null && !options.has('replace'))
+    throw new RedisError('BUSYKEY Target key name already exists.');
+  const ttlMs = integer(ttl);
+  if (ttlMs < 0) fail('Invalid TTL value, must be >= 0');
+  const value = decode(db, payload);
+  const isAbsolute = options.has('absttl');
+  const isExpired = isAbsolute && ttlMs > 0 && ttlMs <= db.nowMs;
+  db.delete(key, isExpired ? 'del' : null);
+  if (isExpired) return OK;
+  db.set(key, value);
+  if (ttlMs > 0) db.setExpiry(key, isAbsolute ? ttlMs : db.nowMs + ttlMs, isAbsolute);
+  db.notify('g', 'restore', key);
+  return OK;
+}
+
+/** IDLETIME and FREQ only matter for eviction, so their values are checked and dropped. */
+function restoreOptions(args: Args): ReadonlySet<string> {
+  const options = new Set<string>();
+  for (let at = 4; at < args.length; at++) {
+    const name = option(args[at]);
+    if (name === 'idletime' && !options.has('freq')) {
+      if (integer(args[++at]) < 0) fail('Invalid IDLETIME value, must be >= 0');
+    } else if (name === 'freq' && !options.has('idletime')) {
+      const frequency = integer(args[++at]);
+      if (frequency < 0 || frequency > 255) fail('Invalid FREQ value, must be >= 0 and <= 255');
+    } else if (name !== 'replace' && name !== 'absttl') syntaxError();
+    options.add(name);
+  }
+  return options;
+}
+
+/** No key refers to the result yet, so a payload that turns out to be invalid changes nothing. */
+function decode(db: Database, text: string): string | Collection {
+  try {
+    const payload = decodePayload(bytesOf(text)) ?? fail('DUMP payload version or checksum are wrong');
+    const rows = chargedRowsOf(db, payload, text.length);
+    if (payload.type !== 'string') return fill(db.newCollection(payload.type), rows);
+    let value = '';
+    rows((row) => (value = row[0] as string));
+    return value;
+  } catch (error) {
+    if (error instanceof RdbError) fail('Bad data format');
+    throw error;
+  }
+}
+
+const unsupported = (what: LossKind): never => fail(`Bad data format: ${LOSSES[what]} are not supported`);
+
+/**
+ * Each row earns work like an argument, but at most one for each byte of the payload, so that compression cannot multiply the budget. In
+ * a script, which could restore one payload forever, rows earn nothing.
+ */
+function chargedRowsOf(db: Database, payload: Payload, bytes: number): Rows {
+  const { work } = db;
+  let earning = db.isInScript ? 0 : bytes;
+  const step = (): void => {
+    work.charge(COST.element);
+    work.hold(OVERHEAD_BYTES.element);
+  };
+  return (visit) => {
+    const add = (row: Row): void => {
+      if (earning-- > 0) work.earnData(1, 0);
+      work.charge(ROW_COST[payload.type]);
+      db.checkSize(limitedBytes(payload.type, row), rowBytes(row));
+      visit(row);
+    };
+    const sink = { nowMs: 0, step, add, lose: unsupported, skip: unsupported };
+    payload.read(sink, (expanded) => work.charge(COST.element + costOfBytes(expanded)));
+  };
+}
+
+function fill(collection: Collection, rows: Rows): Collection {
+  const { type, trees } = collection;
+  if (type === 'stream') fillStream(new Stream(collection), rows);
+  else if (type === 'list') appendAll(trees[0], (add) => rows(([element = '']) => add('', element)));
+  else fillDistinct(collection, rows);
+  return collection.length > 0 || type === 'stream' ? collection : damaged('a collection is empty');
+}
+
+function fillDistinct(collection: Collection, rows: Rows): void {
+  let count = 0;
+  const each = (add: (key: string, value: string) => void): void =>
+    rows(([key = '', value = '']) => {
+      count++;
+      add(key, value);
+    });
+  if (collection.type === 'zset')
+    fillSortedSet(collection, (add) => each((member, score) => add(member, scoreOf(score))));
+  else fillDictionary(collection, each);
+  // A small dictionary has merged equal keys, and a large one has them side by side.
+  let previous: string | undefined;
+  new Dictionary(collection).scan(0, collection.length, (key) => {
+    if (key !== previous) count--;
+    previous = key;
+  });
+  if (count > 0) damaged('a member or field is repeated');
+}
+
+function fillStream(stream: Stream, rows: Rows): void {
+  let group: Group;
+  let consumer: Consumer;
+  const handlers: Readonly<Record<string, (row: StreamRow) => void>> = {
+    entry: (row) => stream.add(idOf(row[1]), row.slice(2)),
+    stream([, lastId, added, maxDeletedId]) {
+      stream.lastId = idOf(lastId);
+      stream.entriesAdded = Number(added);
+      stream.maxDeletedId = idOf(maxDeletedId);
+      stream.save();
+    },
+    group([, name, lastId, entriesRead]) {
+      group = { name, number: stream.nextNumber(), lastId: idOf(lastId), entriesRead: Number(entriesRead) };
+      stream.saveGroup(group);
+    },
+    consumer([, , name, seenMs, activeMs]) {
+      consumer = { name, number: stream.nextNumber(), seenMs: Number(seenMs), activeMs: Number(activeMs) };
+      stream.saveConsumer(group, consumer);
+    },
+    delivered: ([, , , id, atMs, count]) =>
+      stream.deliver(group, consumer, idOf(id), Number(atMs), Number(count)),
+  };
+  rows((row) => handlers[row[0] as string]?.(row as StreamRow));
+}
