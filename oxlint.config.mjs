@@ -67,7 +67,7 @@ const takeAClock = ['setTimeout', 'setInterval', 'setImmediate', 'Date', 'perfor
 
 export default {
   plugins: ['typescript', 'import', 'unicorn', 'node'],
-  jsPlugins: ['./scripts/layers-plugin.mjs'],
+  jsPlugins: ['./scripts/layers-plugin.mjs', './scripts/exact-math-plugin.mjs'],
   categories: { correctness: 'error', suspicious: 'error', perf: 'error' },
   options: { typeAware: true },
   ignorePatterns: ['dist/**', '.build/**', 'data/**', 'test/released/**/*.d.ts'],
@@ -96,6 +96,7 @@ export default {
   },
   overrides: [
     { files: ['src/**'], rules: { 'layers/direction': 'error' } },
+    { files: ['src/{state,api}/**'], rules: { 'exact-math/only': 'error' } },
     ...Object.entries(mayUse).map(wrappedImports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
     { files: wrappers.time, rules: { 'no-restricted-imports': 'off', 'no-restricted-globals': 'off' } },
@@ -108,6 +109,7 @@ export default {
       files: tests,
       rules: {
         'layers/direction': 'off',
+        'exact-math/only': 'off',
         'no-restricted-imports': 'off',
         'no-restricted-globals': 'off',
         'typescript/no-floating-promises': 'off',

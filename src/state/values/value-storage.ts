@@ -344,7 +344,8 @@ export class ValueStorage implements StateStorage {
   }
 
   #isFull({ bytes }: ValueFile): boolean {
-    const growth = Math.min(Math.max(1, this.#files.size / SMALL_FILES_MAX) ** 2, FILE_GROWTH_MAX);
+    const excess = Math.max(1, this.#files.size / SMALL_FILES_MAX);
+    const growth = Math.min(excess * excess, FILE_GROWTH_MAX);
     return bytes >= growth * this.#options.valueFileBytesMin;
   }
 

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
 const importers = [
@@ -28,21 +28,24 @@ const refused = [
   'server/service/new-module.ts',
 ];
 
-test('the linter keeps protocols and listeners away from the state machine, the replica and the internals of the service', async (t) => {
+/** Lints source files, given by their paths and lines, with the project's own rules. */
+async function lint(
+  t: TestContext,
+  files: Record<string, string[]>,
+): Promise<{ stdout: string; stderr: string }> {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-lint-'));
   t.after(() => rmSync(directory, { recursive: true }));
-  const { overrides } = (await import(pathToFileURL('oxlint.config.mjs').href)).default;
-  const rules = { plugins: ['typescript'], jsPlugins: [resolve('scripts/layers-plugin.mjs')], overrides };
+  const { overrides, jsPlugins } = (await import(pathToFileURL('oxlint.config.mjs').href)).default;
+  const rules = {
+    plugins: ['typescript'],
+    jsPlugins: jsPlugins.map((path: string) => resolve(path)),
+    overrides,
+  };
   writeFileSync(join(directory, 'rules.json'), JSON.stringify(rules));
-  for (const importer of importers) {
-    const allowed = ['api/ops.ts', ...(importer.includes('/wire/') ? [] : ['server/service/kv-service.ts'])];
-    const lines = [...refused, ...allowed].map((target, at) => {
-      const path = relative(dirname(importer), target).replaceAll('\\', '/');
-      return `import type { T${at} } from '${path}';\n`;
-    });
-    const file = join(directory, 'src', importer);
+  for (const [path, lines] of Object.entries(files)) {
+    const file = join(directory, 'src', path);
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, lines.join(''));
+    writeFileSync(file, lines.join('\n'));
   }
   const linter = [
     resolve('node_modules/oxlint/bin/oxlint'),
@@ -52,11 +55,39 @@ test('the linter keeps protocols and listeners away from the state machine, the 
     'unix',
     'src',
   ];
-  const { stdout, stderr } = spawnSync(process.execPath, linter, { cwd: directory, encoding: 'utf8' });
+  return spawnSync(process.execPath, linter, { cwd: directory, encoding: 'utf8' });
+}
+
+test('the linter keeps protocols and listeners away from the state machine, the replica and the internals of the service', async (t) => {
+  const files: Record<string, string[]> = {};
+  for (const importer of importers) {
+    const allowed = ['api/ops.ts', ...(importer.includes('/wire/') ? [] : ['server/service/kv-service.ts'])];
+    files[importer] = [...refused, ...allowed].map((target, at) => {
+      const path = relative(dirname(importer), target).replaceAll('\\', '/');
+      return `import type { T${at} } from '${path}';`;
+    });
+  }
+  const { stdout, stderr } = await lint(t, files);
   const found = [...stdout.matchAll(/^src[\\/](.*?):(\d+):.*layers\(direction\)/gm)].map(
     ([, file = '', line]) =>
       `${file.replaceAll('\\', '/')} ${refused[Number(line) - 1] ?? 'an allowed module'}`,
   );
   const expected = importers.flatMap((importer) => refused.map((target) => `${importer} ${target}`));
   assert.deepEqual([...new Set(found)].toSorted(), expected.toSorted(), stderr);
+});
+
+test('the linter keeps inexact arithmetic out of the state machine', async (t) => {
+  const inexact = [
+    'Math.sin(x);',
+    "Math['pow'](x, 2);",
+    'const { log } = Math;',
+    'x ** 2;',
+    '2 ** x;',
+    '10 ** 23;',
+    'x **= 2;',
+  ];
+  const lines = [...inexact, 'Math.sqrt(x);', '2 ** 32;', '10n ** x;'];
+  const { stdout, stderr } = await lint(t, { 'state/redis/new.ts': lines });
+  const found = [...stdout.matchAll(/\.ts:(\d+):.*exact-math/g)].map(([, line]) => lines[Number(line) - 1]);
+  assert.deepEqual(found.toSorted(), inexact.toSorted(), stderr);
 });

@@ -11,7 +11,10 @@ const TOO_MANY = 'stack overflow (too many return values at once; use unpack_one
 /** Appends a tag and a big-endian integer of `size` bytes. */
 function appendTagged(lua: Lua, tag: number, value: number, size: number): void {
   lua.appendByte(tag);
-  for (let i = size - 1; i >= 0; i--) lua.appendByte(Math.floor(value / 2 ** (8 * i)) & 0xff);
+  for (let i = size - 1; i >= 0; i--) {
+    const word = i < 4 ? value : Math.floor(value / 2 ** 32);
+    lua.appendByte((word >>> (8 * (i % 4))) & 0xff);
+  }
 }
 
 function appendNumber(lua: Lua, value: number): void {
