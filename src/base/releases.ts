@@ -73,6 +73,12 @@ const FEATURES = {
   longKeys: 4,
   /** A large Redis string that a command changes in part is stored in pages. */
   pagedStrings: 4,
+  /** The Redis commands PFADD, PFCOUNT and PFMERGE. */
+  hyperLogLogs: 4,
+  /** The geospatial Redis commands. */
+  geoCommands: 4,
+  /** The Redis command OBJECT. */
+  objectCommands: 4,
   /** A Redis request is not charged for values that it does not use, and the history keeps the headers of records in value files. */
   unreadValues: 4,
   /** Hidden records count towards no limit of a Redis request or a transaction's conditions, so scans can skip them. */

@@ -61,6 +61,16 @@ export function formatDouble(value: number): string {
   return `${sign}${digits.slice(0, exponent + 1)}.${digits.slice(exponent + 1)}`;
 }
 
+/** Follows C's `%.*f`, for up to 29 decimals. Unlike `toFixed`, it rounds a tie to even and never uses an exponent. */
+export function formatFixed(value: number, decimals: number): string {
+  if (!Number.isFinite(value)) return formatDouble(value);
+  if (value < 0 || Object.is(value, -0)) return `-${formatFixed(-value, decimals)}`;
+  if (value >= 1e21) return String(BigInt(value)) + (0).toFixed(decimals).slice(1);
+  const text = value.toFixed(decimals);
+  const isTie = (value * (2 << decimals)) % 2 === 1;
+  return isTie ? text.slice(0, -1) + String(Number(text.at(-1)) & ~1) : text;
+}
+
 /**
  * A number with a 64-bit significand: C's `long double` on x86, in which Redis computes INCRBYFLOAT. With doubles, 0.1 + 0.2 would
  * not print as 0.3. The value is `significand` × 2^`exponent`.

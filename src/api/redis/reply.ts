@@ -12,7 +12,8 @@ export type Reply = null | number | bigint | string | readonly Reply[] | TypedRe
 export type TypedReply =
   | RedisError
   | { readonly type: 'status'; readonly text: string }
-  | { readonly type: 'double'; readonly value: number }
+  /** Without `printed`, the number gets its shortest digits. */
+  | { readonly type: 'double'; readonly value: number; readonly printed?: string }
   /** The items of a map are its keys and values in turn. */
   | { readonly type: 'map' | 'set' | 'push'; readonly items: readonly Reply[] }
   | { readonly type: 'null-array' }
@@ -43,8 +44,10 @@ export function encodeReply(reply: Reply, resp: RespVersion, onProgress?: () => 
       return `+${oneLine(reply.text)}\r\n`;
     case 'error':
       return `-${oneLine(reply.message)}\r\n`;
-    case 'double':
-      return resp === 3 ? `,${formatDouble(reply.value)}\r\n` : encodeReply(formatDouble(reply.value), resp);
+    case 'double': {
+      const text = reply.printed ?? formatDouble(reply.value);
+      return resp === 3 ? `,${text}\r\n` : encodeReply(text, resp);
+    }
     case 'map':
     case 'set':
     case 'push': {

@@ -1,7 +1,7 @@
 /** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { oversizedValue, type Command } from '../../state/redis/command.ts';
+import { needsLog, oversizedValue, type Command } from '../../state/redis/command.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
 import { findCommand, namedKeys } from '../../state/redis/table.ts';
@@ -45,5 +45,5 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
 }
 
 /** The block must have no fault. */
-export const isReadOnly = ({ commands }: RedisRequest): boolean =>
-  commands.every((args) => (findCommand(args) as Command).access === 'read');
+export const isReadOnly = ({ commands, at }: RedisRequest): boolean =>
+  at !== undefined || !commands.some((args) => needsLog(findCommand(args) as Command, args));

@@ -20,10 +20,12 @@ const PAGE = { limit: 100, bytesMax: Infinity };
 /** A store with the keys `app/1`, `config/1` and `secret/1`. Its clock is frozen, so rate quotas do not refill. */
 class Bench {
   readonly clock = new ManualClock();
-  readonly store = new GuardedStore(this.clock);
-  readonly service = this.store.service;
+  readonly store: GuardedStore;
+  readonly service: GuardedStore['service'];
 
-  constructor() {
+  constructor(release?: number) {
+    this.store = new GuardedStore(this.clock, {}, release);
+    this.service = this.store.service;
     this.write(this.service.self, set('app/1', 'a'), set('config/1', 'c'), set('secret/1', 's'));
   }
 
@@ -340,4 +342,19 @@ test('the audit log records what a change grants, and no hash', () => {
     'ada did set-user bob {"roles":["r"],"password":"set"}',
     'ada did add-token bob {"token":"t1","ttlMs":5}',
   ]);
+});
+
+test('a Redis block with a command of a later release is refused until the upgrade', () => {
+  const bench = new Bench(3);
+  const commands = [
+    ['set', 'a', '1'],
+    ['pfadd', 'b'],
+  ];
+  const op = { op: 'redis', request: { database: 0, resp: 2, commands, watched: [] } } as const;
+  assert.equal(bench.write(bench.as('ada'), op), 'UNSUPPORTED_VERSION');
+  assert.equal(bench.batch(bench.as('ada'), op), 'UNSUPPORTED_VERSION');
+  const { machine } = bench.store;
+  assert.equal(machine.get('redis/0/a'), undefined);
+  machine.upgrade(4, machine.stampMs);
+  assert.equal(bench.write(bench.as('ada'), op), 'ok');
 });

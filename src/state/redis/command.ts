@@ -37,6 +37,8 @@ export interface Command {
   readonly run: (db: Database, args: Args) => Reply;
   /** True if it may call `Database.block`. */
   readonly isBlocking: boolean;
+  /** If present, this decides instead of `access` whether the command goes through the log. */
+  readonly mayWrite: ((args: readonly string[]) => boolean) | undefined;
   /** The state machine does not know the command until the cluster version has this feature. */
   readonly feature: Feature;
 }
@@ -50,6 +52,7 @@ const rowWith =
     keys,
     run,
     isBlocking,
+    mayWrite: undefined,
     feature: 'redis',
   });
 
@@ -105,6 +108,10 @@ export function oversizedValue(
 /** The permission that a command needs on the key at this position among its keys. */
 export const rightOf = ({ access, keys }: Command, position: number): 'read' | 'write' =>
   access === 'write' && (keys.destination ?? position) === position ? 'write' : 'read';
+
+/** False if any server can answer the command behind a read barrier. */
+export const needsLog = ({ access, mayWrite }: Command, args: readonly string[]): boolean =>
+  mayWrite?.(args) ?? access !== 'read';
 
 export const hasArity = ({ arity }: Pick<Command, 'arity'>, args: readonly string[]): boolean =>
   arity < 0 ? args.length >= -arity : args.length === arity;

@@ -131,6 +131,8 @@ export class Database {
   exceeded: ExceededLimit | undefined = undefined;
   /** True while a script runs. */
   isInScript = false;
+  /** True while a script runs that is not allowed to write. */
+  isInReadOnlyScript = false;
   readonly #known: KnownSlots;
   #prng: Prng | undefined;
   /**
@@ -198,6 +200,12 @@ export class Database {
     const isAllowed = permissions?.mayRange(right, start, end) !== false;
     this.accesses?.push({ right, key: start, isPrefix: true, isAllowed });
     if (!isAllowed) throw this.denial(`all keys of database ${this.index}`);
+  }
+
+  /** Whether a command that only needs to read the key can also update it. */
+  canWrite(key: string): boolean {
+    const { isLocal = false, permissions } = this.context;
+    return !isLocal && !this.isInReadOnlyScript && permissions?.may('write', this.prefix + key) !== false;
   }
 
   /** Fails the command because of a limit. */

@@ -88,6 +88,13 @@ export class SortedSet {
     });
   }
 
+  /** Visits the members with a score from `min` up to but not including `max`, until `visit` returns false. */
+  scanScores(min: number, max: number, visit: (member: string, score: number) => boolean): void {
+    this.#order.scan(this.countBelow(min, false), this.countBelow(max, false), false, (key) =>
+      visit(key.slice(SCORE_BYTES), decodeScore(key)),
+    );
+  }
+
   /** The members with these ranks, for a reply. */
   range(from: number, to: number, isReverse = false): Scored[] {
     const found: Scored[] = [];

@@ -6,9 +6,12 @@ import { arityError, option } from './arguments.ts';
 import { hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
 import { dumpCommands } from './commands/dump.ts';
+import { geoCommands } from './commands/geo.ts';
 import { hashCommands } from './commands/hashes.ts';
+import { hyperLogLogCommands } from './commands/hyperloglogs.ts';
 import { keyCommands } from './commands/keys.ts';
 import { listCommands } from './commands/lists.ts';
+import { objectCommands } from './commands/objects.ts';
 import { pubsubCommands } from './commands/pubsub.ts';
 import { scriptCommands } from './commands/scripts.ts';
 import { setCommands } from './commands/sets.ts';
@@ -27,7 +30,7 @@ import { literalPrefix } from './glob.ts';
 
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
-  generic: [...keyCommands, ...sortCommands, ...dumpCommands],
+  generic: [...keyCommands, ...sortCommands, ...dumpCommands, ...objectCommands],
   string: stringCommands,
   bitmap: bitCommands,
   hash: hashCommands,
@@ -35,6 +38,8 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   set: setCommands,
   'sorted-set': [...sortedSetCommands, ...sortedSetAlgebraCommands],
   stream: [...streamCommands, ...streamGroupCommands, ...streamInfoCommands],
+  hyperloglog: hyperLogLogCommands,
+  geo: geoCommands,
   pubsub: pubsubCommands,
   scripting: scriptCommands(findCommandAt),
 };

@@ -5,6 +5,7 @@ import { checkSaved } from '#test/support/state/kv.js';
 import type { Op } from '../../api/ops.ts';
 import { assertSameInBatches, Redis, replyOf } from '#test/support/state/redis/redis.js';
 import { RedisError } from '../../api/redis/reply.ts';
+import { needsLog } from '../../state/redis/command.ts';
 import { commands, findCommand } from '../../state/redis/table.ts';
 import { RedisCommands } from './redis-commands.ts';
 import { redisSyntax } from './redis-syntax.ts';
@@ -31,9 +32,9 @@ test('no Redis command throws, and one that fails or only reads changes nothing'
       const reply = replyOf(redis.send({ commands: [args] }));
       if (reply instanceof Error) assert.doesNotMatch(reply.message, /internal error/, about);
       const command = findCommand(args);
-      const access = command instanceof RedisError ? undefined : command?.access;
+      const row = command instanceof RedisError ? null : command;
       // A script keeps the writes before its error.
-      if (access === 'read' || (reply instanceof Error && access !== 'logged'))
+      if (row === null || !needsLog(row, args) || (reply instanceof Error && row.access !== 'logged'))
         assert.deepEqual([machine.version, redis.pageCount], [version, pages], about);
     }
     checkSaved(redis.opened);

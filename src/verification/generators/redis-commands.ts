@@ -39,11 +39,22 @@ const GROWING: Readonly<Record<string, readonly string[]>> = {
   set: ['sadd'],
   'sorted-set': ['zadd'],
   stream: ['xadd', 'xadd', 'xgroup|create', 'xreadgroup'],
+  hyperloglog: ['pfadd'],
+  geo: ['geoadd'],
 };
 /** These undo the work of many other commands. */
 const RARE = new Set(['flushdb', 'flushall', 'select', 'script|flush']);
 
-const KEY_LETTERS = { string: 's', hash: 'h', list: 'l', set: 'e', 'sorted-set': 'z', stream: 'x' } as const;
+const KEY_LETTERS = {
+  string: 's',
+  hash: 'h',
+  list: 'l',
+  set: 'e',
+  'sorted-set': 'z',
+  stream: 'x',
+  hyperloglog: 'p',
+  geo: 'g',
+} as const;
 
 const words = (text: string): string[] => text.split(' ');
 
@@ -170,6 +181,8 @@ export class RedisCommands {
     zset: () => this.#key('sorted-set'),
     lexset: () => (this.#prng.chance(0.9) ? 'z2' : this.#key('sorted-set')),
     stream: () => this.#key('stream'),
+    sketch: () => this.#key('hyperloglog'),
+    geo: () => this.#key('geo'),
     numkeys: () => (this.#count = 1 + this.#prng.below(3)),
     streams: () => {
       this.#count = this.#pick([1, 1, 2]);
@@ -185,6 +198,11 @@ export class RedisCommands {
     integer: () => this.#sometimes(0.25, INTEGERS) ?? this.#prng.below(41) - 20,
     float: () => this.#sometimes(0.5, FLOATS) ?? (this.#prng.below(2_001) - 1_000) / 100,
     score: () => this.#score(),
+    unique: () => this.#prng.uint32(),
+    longitude: () => this.#degrees(180),
+    latitude: () => this.#degrees(85.051_128_78),
+    distance: () =>
+      this.#sometimes(0.05, FLOATS) ?? this.#prng.float() * this.#pick([10, 300, 3_000, 30_000]),
     min: () => this.#sometimes(0.3, ['-inf']) ?? this.#pick(['', '(']) + this.#score(),
     max: () => this.#sometimes(0.3, ['+inf']) ?? this.#pick(['', '(']) + this.#score(),
     lexmin: () => this.#sometimes(0.3, ['-', '-', '+']) ?? this.#pick(['[', '(']) + this.#member(),
@@ -255,6 +273,13 @@ export class RedisCommands {
     const prng = this.#prng;
     if (prng.chance(0.03)) return String((prng.float() - 0.5) * Number(`1e${prng.below(50) - 25}`));
     return this.#sometimes(0.08, FLOATS) ?? String((prng.below(this.profile.members) - 2) / 2);
+  }
+
+  /** Half of the coordinates are close to the middle or an edge of the map, so that small areas contain some. */
+  #degrees(limit: number): number {
+    const prng = this.#prng;
+    const offset = prng.chance(0.02) ? 0 : prng.float() * this.#pick([0.01, 3, limit, limit]);
+    return this.#pick([offset, -offset, limit - offset, offset - limit]);
   }
 
   #length(): number {

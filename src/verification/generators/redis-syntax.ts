@@ -19,6 +19,12 @@ const COMBINE = 'WEIGHTS score# | AGGREGATE (SUM | MIN | MAX)';
 const TRIM =
   '(MAXLEN (exactly? length | about length (LIMIT length)?) | MINID (exactly? id | about id (LIMIT length)?))';
 const READ = '(COUNT count | BLOCK count)*';
+const UNIT = '(M | KM | KM | FT | MI)';
+const NEAREST = '(ASC | DESC)? (COUNT (size | length) ANY?)?';
+const DETAILS = '(WITHDIST | WITHHASH | WITHCOORD)*';
+const AROUND_POINT = `geo longitude latitude distance ${UNIT} ${NEAREST}`;
+const AROUND_MEMBER = `geo member distance ${UNIT} ${NEAREST}`;
+const AREA = `geo (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS | BYBOX distance) distance ${UNIT} ${NEAREST}`;
 
 /** Several names can share one pattern. */
 // prettier-ignore
@@ -33,6 +39,7 @@ const patterns: Readonly<Record<string, string>> = {
   expireat: `key date ${CONDITION}`,
   pexpireat: `key datems ${CONDITION}`,
   'memory|usage': 'key (SAMPLES count)?',
+  'object|encoding object|refcount object|idletime object|freq': 'key',
   keys: 'pattern',
   scan: `0 ${SCAN} (TYPE type)?`,
   'randomkey dbsize time': '',
@@ -150,6 +157,19 @@ const patterns: Readonly<Record<string, string>> = {
   xpending: 'stream group ((IDLE idle)? first last length consumer?)?',
   'xinfo|stream': 'stream (FULL (COUNT count)?)?',
   'xinfo|groups': 'stream',
+
+  pfadd: 'sketch (member* | unique~ | (unique unique unique unique unique)~)',
+  'pfcount pfmerge': 'sketch+',
+
+  geoadd: 'geo (NX | XX | CH)* (longitude latitude member)~',
+  'geopos geohash': 'geo (member* | member~)',
+  geodist: `geo member member ${UNIT}?`,
+  geosearch: `${AREA} ${DETAILS}`,
+  geosearchstore: `(geo | zset) ${AREA} STOREDIST?`,
+  georadius: `${AROUND_POINT} (${DETAILS} | (STORE geo | STOREDIST zset)+)`,
+  georadius_ro: `${AROUND_POINT} ${DETAILS}`,
+  georadiusbymember: `${AROUND_MEMBER} (${DETAILS} | (STORE geo | STOREDIST zset)+)`,
+  georadiusbymember_ro: `${AROUND_MEMBER} ${DETAILS}`,
 
   'publish spublish': 'member value',
 

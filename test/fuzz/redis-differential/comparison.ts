@@ -1,5 +1,6 @@
 /** Sends commands to Redis and to kvraft, and compares the replies as exactly as each command's contract allows. */
 import { option } from '#dist/state/redis/arguments.js';
+import { keysOf, type Command } from '#dist/state/redis/command.js';
 import { differences, relativeTtls, withoutFields } from './differences.ts';
 import { rowOf, type Args, type Endpoint, type Step } from './endpoints.ts';
 import { isError, isNull, mapScalars, rowsOf, show } from './frames.ts';
@@ -147,6 +148,8 @@ export class Comparison {
     if (name.includes('lex') || has(args, 'bylex')) return () => this.#compareLexRange(name, args);
     if ((name === 'xadd' || name === 'xtrim') && args.includes('~'))
       return () => this.#compareTrim(name, args);
+    if (/^geo(radius|search)/.test(name) && (has(args, 'count') || has(args, 'storedist')))
+      return () => this.#compareSearch(name, args);
     if (name === 'xreadgroup' && has(args, 'block')) return () => this.#compareWaitingRead(args);
     return null;
   }
@@ -286,6 +289,32 @@ export class Comparison {
     return this.#compareBy(args, ({ items }) => rowsOf(items, 1).sort().join(' '));
   }
 
+  /** COUNT leaves the order open for members at the same distance. */
+  async #compareSearch(name: string, args: Args): Promise<void> {
+    if (has(args, 'count') && !has(args, 'any')) {
+      const { items } = await this.#ask([...withoutStore(name, args), 'withdist', 'count', '1000000']);
+      if (new Set(items.map((match) => match.items[1]?.text)).size < items.length) return;
+    }
+    const [[reply]] = (await this.#compare([[args]])) as [Pair];
+    if (reply.type !== ':' || !has(args, 'storedist')) return;
+    const row = rowOf(args) as Command;
+    await this.#compareDistances(keysOf(row, args)[row.keys.destination ?? 0] ?? '');
+  }
+
+  /** Stored distances can differ in their last digits. The key is then deleted, so that later commands see equal data. */
+  async #compareDistances(key: string): Promise<void> {
+    const members = (await this.#ask(['zrange', key, '0', '-1'])).items.map(({ text }) => text);
+    const [pair] = (await this.#send([[['zmscore', key, ...members]]])) as [Pair];
+    const [expected = [], actual = []] = pair.map(({ items }) =>
+      items.map(({ text }) => Number.parseFloat(text)),
+    );
+    // Near the antipode, the arcsine magnifies a difference in the last bit.
+    const isClose = (at: number): boolean =>
+      Math.abs(Number(expected[at]) - Number(actual[at])) <= 1e-10 * Number(expected[at]);
+    expectSame('stored distances', '', members.filter((_, at) => !isClose(at)).join(' '));
+    if (expected.join() !== actual.join()) await this.#compare([[['del', key]]]);
+  }
+
   /** Such a range is defined only if all scores are equal. */
   async #compareLexRange(name: string, args: Args): Promise<void> {
     const members = await this.#ask([
@@ -317,6 +346,13 @@ export class Comparison {
     await this.#compare([[['xlen', key]]]);
     await Promise.all([this.#redis.takeEvents(), this.#kvraft.takeEvents()]);
   }
+}
+
+/** The form of a geospatial search that returns its matches. */
+function withoutStore(name: string, args: Args): Args {
+  const isStore = (arg: string | undefined): boolean => /^store(dist)?$/.test(option(arg));
+  if (name === 'geosearchstore') return ['geosearch', ...args.slice(2).filter((arg) => !isStore(arg))];
+  return args.filter((arg, at) => !isStore(arg) && !isStore(args[at - 1]));
 }
 
 const shapeOf = (reply: Frame): string => show(mapScalars(reply, () => ''));

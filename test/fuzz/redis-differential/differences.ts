@@ -7,7 +7,7 @@ import { option } from '#dist/state/redis/arguments.js';
 import { keysOf, NO_KEYS } from '#dist/state/redis/command.js';
 import { formatDouble, parseInt64 } from '#dist/api/redis/numbers.js';
 import { rowOf, type Args } from './endpoints.ts';
-import { isError, mapScalars } from './frames.ts';
+import { isError, isNull, mapScalars } from './frames.ts';
 import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 export interface Difference {
@@ -80,7 +80,7 @@ export const differences: Readonly<Record<string, Difference>> = {
       /^b?z/.test(name) && ((reply) => mapScalars(reply, (text) => (text === '-0' ? '0' : text))),
   },
   'The digits of a score': {
-    text: 'A score is printed with the shortest and closest digits. Redis sometimes prints other digits for the same number, and 17 in ZSCAN.',
+    text: 'A score is printed with the shortest and closest digits. Redis sometimes prints other digits for the same number, and 17 in ZSCAN. The last digits of a distance from STOREDIST can differ, as they do between the platforms of Redis.',
     masks(name) {
       const digits = name === 'zscan' ? /^-?\d/ : /^-?[\d.]{16,}/;
       const shortest = (text: string): string =>
@@ -101,7 +101,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Order of elements': {
-    text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT keeps equal elements in their order.',
+    text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT, and a geospatial search with COUNT, keep equal elements in their order.',
   },
   Cursors: {
     text: 'The cursors of SCAN and its relatives, and the sizes of their pages, differ. SCAN refuses a cursor that it did not return.',
@@ -114,9 +114,11 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'XADD and XTRIM with `~` remove small entries in nodes of 100, whatever `stream-node-max-entries` is. If 100 entries exceed 4 KiB, the excess that remains is less than 4 KiB and less than a tenth of the threshold.',
   },
   'Later options': {
-    text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8. Redis 7.2 refuses them.',
+    text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8, and a read-only script can call PFCOUNT. Redis 7.2 refuses them.',
     avoids: (name, args) =>
-      (name === 'xread' && args.includes('+')) || hasOption(args, 'novalues', 'noscores'),
+      (name === 'xread' && args.includes('+')) ||
+      (/^eval.*_ro$/.test(name) && hasOption(args, 'pfcount')) ||
+      hasOption(args, 'novalues', 'noscores'),
   },
   'Blocked clients': {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
@@ -132,7 +134,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'Reading, acknowledging or claiming entries changes the key of a stream, so it makes a transaction that watches the key fail.',
   },
   'Internal details': {
-    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM estimates `radix-tree-keys` and reports 0 for `radix-tree-nodes`, and help texts are kvraft's own.",
+    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM estimates `radix-tree-keys` and reports 0 for `radix-tree-nodes`, and help texts are kvraft's own. OBJECT ENCODING depends only on the current contents, REFCOUNT is 1, and IDLETIME and FREQ return an error, because reads are not recorded. PFCOUNT caches its result in the value only if it is allowed to write the key.",
     avoids: (name, args) =>
       name.endsWith('|help') ||
       // Redis allocates memory for this many ids, and can fail.
@@ -140,7 +142,9 @@ export const differences: Readonly<Record<string, Difference>> = {
     masks: (name) =>
       name === 'memory|usage'
         ? (reply) => (isError(reply) ? reply : { ...reply, text: '' })
-        : name === 'xinfo|stream' && withoutFields(/^radix-tree-/),
+        : name.startsWith('object|')
+          ? (reply) => (isNull(reply) ? reply : { ...reply, type: '', text: '' })
+          : name === 'xinfo|stream' && withoutFields(/^radix-tree-/),
   },
   'Zero bytes in errors': {
     text: 'An error message quotes an argument in full, where Redis stops at a zero byte.',

@@ -8,7 +8,7 @@ import { checkState } from '#dist/state/check-state.js';
 import { encodeCommand } from '#dist/state/commands.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';
-import type { Command } from '#dist/state/redis/command.js';
+import { needsLog, type Command } from '#dist/state/redis/command.js';
 import { eventsCommand } from '#dist/state/redis/commands/pubsub.js';
 import { encodeReply, RedisError, status, type RespVersion } from '#dist/api/redis/reply.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
@@ -214,7 +214,7 @@ export class MachineEndpoint implements Endpoint {
       return commands
         .map(findCommand)
         .map((found) => frameOf(encodeReply(found instanceof RedisError ? found : status('QUEUED'), 2)));
-    const isRead = rows.every((row) => row?.access === 'read');
+    const isRead = rows.every((row, at) => row !== null && !needsLog(row, commands[at] ?? []));
     const reply = frameOf(this.#execute({ commands, watched: isBlock ? [] : undefined }, isRead));
     const replies = isBlock && !isError(reply) ? reply.items : commands.map(() => reply);
     for (const [at, row] of rows.entries())

@@ -1,7 +1,7 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../base/limits.ts';
 import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
-import { hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
+import { hasArity, needsLog, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
 import { databasePrefix, requestBytes, type RedisRequest } from '../../../api/redis/request.ts';
 import {
@@ -151,7 +151,7 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   const [request, bytes, isRead] = [
     { database, resp, commands },
     commandBytes(args),
-    command.access === 'read',
+    !needsLog(command, args),
   ];
   const excess = isRead ? null : logExcess(client, request, bytes);
   if (excess !== null) return excess;
@@ -260,7 +260,7 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
     const command = lookUp(args, true) as Command | PortCommand;
     needsFinish ||= isPortCommand(command) || command.name === 'select' || command.name === 'scan';
     if (isPortCommand(command)) continue;
-    isRead &&= command.access === 'read';
+    isRead &&= !needsLog(command, args);
     commands.push(command.name === 'scan' ? setup.cursors.expand(principal.user, args) : args);
   }
   const request = { database, resp, commands, watched };

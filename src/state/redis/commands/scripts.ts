@@ -77,13 +77,13 @@ function refuse(args: readonly string[], found: ReturnType<FindCommand>): never 
   fail('Unknown Redis command called from script');
 }
 
-function hostOf(db: Database, find: FindCommand, isReadOnly: boolean): ScriptHost {
+function hostOf(db: Database, find: FindCommand): ScriptHost {
   return {
     call(args, resp) {
       try {
         const command = find(db.context.release, args);
         if (command === null || command instanceof RedisError || isScripting(command)) refuse(args, command);
-        if (isReadOnly && command.access !== 'read')
+        if (db.isInReadOnlyScript && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');
         db.resp = resp;
         return runCommand(db, command, args);
@@ -132,6 +132,7 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
+  db.isInReadOnlyScript = isReadOnly || script.mode === MODE.noWrites;
   db.quota.beginScript(
     script.mode === MODE.plain ? null : script.mode === MODE.writes ? 'enforced' : 'waived',
   );
@@ -139,9 +140,9 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
     { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
     args.slice(3, 3 + keyCount),
     args.slice(3 + keyCount),
-    hostOf(db, find, isReadOnly || script.mode === MODE.noWrites),
+    hostOf(db, find),
   );
-  db.isInScript = false;
+  db.isInScript = db.isInReadOnlyScript = false;
   db.quota.endScript();
   // SELECT lasts until the end of the script, and a blocking command returns at once.
   db.index = index;

@@ -68,17 +68,31 @@ export function storeSorted(db: Database, key: string, members: Source<number>, 
 
 const ZADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'];
 
+type AddOptions = Readonly<Record<'nx' | 'xx' | 'gt' | 'lt' | 'ch' | 'incr', boolean | undefined>>;
+
+export function addOptionsOf(flags: ReadonlySet<string>): AddOptions {
+  const [nx, xx, gt, lt, ch, incr] = ZADD_OPTIONS.map((name) => flags.has(name));
+  return { nx, xx, gt, lt, ch, incr };
+}
+
 function zadd(db: Database, args: Args, flags: Set<string>): Reply {
   let at = 2;
   while (ZADD_OPTIONS.includes(option(args[at]))) flags.add(option(args[at++]));
-  const [nx, xx, gt, lt, ch, incr] = ZADD_OPTIONS.map((name) => flags.has(name));
+  const options = addOptionsOf(flags);
+  const { nx, xx, gt, lt, incr } = options;
   if (at === args.length || (args.length - at) % 2 === 1) syntaxError();
   if (nx && xx) fail('XX and NX options at the same time are not compatible');
   if ((nx && (gt || lt)) || (gt && lt)) fail('GT, LT, and/or NX options at the same time are not compatible');
   if (incr && args.length > at + 2) fail('INCR option supports a single increment-element pair');
   const given: Scored[] = [];
   for (; at < args.length; at += 2) given.push([args[at + 1] as string, float(args[at])]);
-  const sorted = sortedSetAt(db, args[1]);
+  return addScored(db, args[1], given, options);
+}
+
+/** Runs ZADD with valid options. */
+export function addScored(db: Database, key: string, given: readonly Scored[], options: AddOptions): Reply {
+  const { nx, xx, gt, lt, ch, incr } = options;
+  const sorted = sortedSetAt(db, key);
   const before = sorted.size;
   let changes = 0;
   let last: Reply = null;
@@ -97,7 +111,7 @@ function zadd(db: Database, args: Args, flags: Set<string>): Reply {
       changes++;
     },
   );
-  if (changes > 0) db.changed(args[1], incr ? 'zincr' : 'zadd');
+  if (changes > 0) db.changed(key, incr ? 'zincr' : 'zadd');
   return incr ? last : ch ? changes : sorted.size - before;
 }
 

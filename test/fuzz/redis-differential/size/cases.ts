@@ -69,7 +69,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
   'list of 10 KB elements': {
     fill: (size) => batches('RPUSH k', size / 10, (at) => [element(at % 2).padEnd(10_000, '.')], 100),
     probe: 'LLEN k',
-    constant: lines('LINDEX k 50; LPUSH k x; LTRIM k 0 99'),
+    constant: lines('LINDEX k 50; OBJECT ENCODING k; LPUSH k x; LTRIM k 0 99'),
     linear: lines(
       'LPOS k missing; LREM k 0 missing; COPY k out; SORT k ALPHA STORE out; SORT_RO k ALPHA LIMIT 0 10',
     ),
@@ -106,11 +106,38 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       ZADD k 5 x; ZINCRBY k $h x; ZREM k x; ZCARD k; ZSCORE k $e; ZMSCORE k $e x; ZRANK k $e; ZREVRANK k $e; ZCOUNT k 1 $h
       ZLEXCOUNT other - [$e; ZREVRANGE k 0 99; ZRANGEBYSCORE k $h +inf LIMIT 0 100; ZREVRANGEBYSCORE k $h 0 LIMIT 0 100
       ZRANGEBYLEX other [$e + LIMIT 0 100; ZREVRANGEBYLEX other [$e - LIMIT 0 100; ZPOPMIN k; ZPOPMAX k 10; BZPOPMIN k 1
-      BZPOPMAX k 1; ZMPOP 1 k MIN; BZMPOP 1 1 k MAX; ZRANDMEMBER k 10; ZSCAN k 0 COUNT 100; ZREMRANGEBYRANK k 100 109`),
+      BZPOPMAX k 1; ZMPOP 1 k MIN; BZMPOP 1 1 k MAX; ZRANDMEMBER k 10; ZSCAN k 0 COUNT 100; ZREMRANGEBYRANK k 100 109
+      OBJECT ENCODING k; OBJECT REFCOUNT k; OBJECT IDLETIME missing; OBJECT FREQ missing`),
     linear: lines(`
       ZRANGE k 0 -1 WITHSCORES; ZRANGESTORE out k 0 -1; ZUNION 2 k other; ZINTER 2 k other; ZDIFF 2 k other; ZINTERCARD 2 k other
       ZUNIONSTORE out 2 k other; ZINTERSTORE out 2 k other; ZDIFFSTORE out 2 k other; COPY k out; ZREMRANGEBYLEX other - [$e
       ZMSCORE k $many; ZREM other $many; ZREMRANGEBYSCORE k 10 $h; ZPOPMIN k $h`),
+  },
+  HyperLogLog: {
+    *fill(size) {
+      yield* batches('PFADD k', size, (at) => [element(at)]);
+      for (let at = 0; at < size; at += 100) yield ['PFADD', element(at), String(at)];
+    },
+    probe: 'PFCOUNT k',
+    constant: lines('PFADD k a b c d e f g h; PFCOUNT k; PFCOUNT k $e; PFMERGE k $e'),
+    linear: lines('PFADD k $many; PFCOUNT $many; PFMERGE out k $many'),
+  },
+  'geospatial index': {
+    // The density does not depend on the size, so a small area has the same members at each size.
+    fill: (size) =>
+      batches('GEOADD k', size, (at) => [
+        String(10 + ((at * Math.SQRT2) % 1)),
+        String(at / 50_000),
+        element(at),
+      ]),
+    probe: 'ZCARD k',
+    constant: lines(`
+      GEOADD k 10.5 0.02 x; GEOPOS k $e x; GEOHASH k $e x; GEODIST k $e x; GEOSEARCH k FROMMEMBER x BYBOX 2 2 km ASC WITHDIST
+      GEORADIUS k 10.5 0.02 1 km WITHCOORD; GEORADIUS_RO k 10 0 9000 km COUNT 10 ANY; GEORADIUSBYMEMBER k x 1 km STORE out
+      GEORADIUSBYMEMBER_RO k x 1 km DESC`),
+    linear: lines(`
+      GEOSEARCH k FROMLONLAT 9 0 BYRADIUS 9000 km ASC WITHDIST; GEOSEARCH k FROMLONLAT 9 0 BYBOX 9000 9000 km COUNT 10
+      GEOSEARCHSTORE out k FROMMEMBER $e BYRADIUS 9000 km DESC STOREDIST; GEOPOS k $many`),
   },
   stream: {
     *fill(size) {

@@ -119,7 +119,7 @@ export function assertError(reply: Parsed | undefined, pattern: RegExp): void {
 export type Exchange = readonly [command: string, reply: Parsed];
 
 /** Splits a command into words. `3*(f# v#)` repeats the words in parentheses, with `#` counting from 0. */
-function wordsOf(command: string): string[] {
+export function wordsOf(command: string): string[] {
   const repeat = (_: string, count: string, words: string): string =>
     Array.from({ length: Number(count) }, (_, at) => words.replaceAll('#', String(at))).join(' ');
   return command.replaceAll(/(\d+)\*\((.*?)\)/g, repeat).split(' ');

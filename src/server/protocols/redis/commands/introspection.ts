@@ -12,9 +12,7 @@ const reasons = new Map(
     'modules are not supported': 'module',
     'functions are not supported: use EVAL': 'function fcall fcall_ro',
     'kvraft manages replication itself': 'replicaof slaveof replconf sync psync failover',
-    'geospatial indexes are not supported':
-      'geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore',
-    'HyperLogLog is not supported': 'pfadd pfcount pfmerge pfdebug pfselftest',
+    'it tests the internals of Redis': 'pfdebug pfselftest',
     'client-side caching is not supported':
       'client|tracking client|trackinginfo client|caching client|getredir',
     'hash fields cannot expire':
@@ -27,7 +25,7 @@ const reasons = new Map(
       'config|rewrite sentinel|set sentinel|monitor sentinel|remove sentinel|config',
     'use kvraft member': 'sentinel|failover',
     'kvraft has no equivalent':
-      'debug monitor shutdown swapdb lolwut object client|pause client|unpause command|getkeysandflags ' +
+      'debug monitor shutdown swapdb lolwut client|pause client|unpause command|getkeysandflags ' +
       'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
