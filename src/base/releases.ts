@@ -79,6 +79,8 @@ const FEATURES = {
   geoCommands: 4,
   /** The Redis command OBJECT. */
   objectCommands: 4,
+  /** RANDOMKEY can choose keys after the first 1,000. */
+  randomKeysAnywhere: 4,
   /** A Redis request is not charged for values that it does not use, and the history keeps the headers of records in value files. */
   unreadValues: 4,
   /** Hidden records count towards no limit of a Redis request or a transaction's conditions, so scans can skip them. */

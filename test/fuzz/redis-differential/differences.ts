@@ -126,7 +126,6 @@ export const differences: Readonly<Record<string, Difference>> = {
   'Server commands in scripts': {
     text: 'A script can call only the data commands, PUBLISH, PING, ECHO, SELECT and TIME. It cannot call INFO, PUBSUB or WAIT, for example.',
   },
-  'Key miss events': { text: 'The class `m` of `notify-keyspace-events` has no events.' },
   'Waiting consumers': {
     text: 'While XREADGROUP finds nothing and blocks, the idle time of its consumer can be up to 5 seconds too high.',
   },

@@ -15,13 +15,12 @@ import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } f
 import type { Database } from '../database.ts';
 import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
 import { literalPrefix } from '../glob.ts';
+import { randomKey } from '../random-key.ts';
 import { INT64_MAX, INT64_MIN } from '../../../api/redis/numbers.ts';
 import { OK, status, type Reply } from '../../../api/redis/reply.ts';
 import { DATABASES } from '../../../api/redis/request.ts';
 import { matches, scanOptions } from './scanning.ts';
 
-/** RANDOMKEY chooses among this many of the first keys, because the store cannot find a key by its position. */
-const RANDOM_KEY_CANDIDATES = 1_000;
 /** The approximate size of a record's header, for MEMORY USAGE. */
 const RECORD_BYTES = 56;
 
@@ -236,12 +235,6 @@ function scan(db: Database, args: Args): Reply {
   };
   db.scan(literalPrefix(pattern), from, visit, resumeAt);
   return [next, keys];
-}
-
-function randomKey(db: Database): Reply {
-  const keys: string[] = [];
-  db.scan('', '', (key) => keys.push(key) < RANDOM_KEY_CANDIDATES);
-  return keys.length === 0 ? null : (keys[db.random.below(keys.length)] as string);
 }
 
 function flush(db: Database, args: Args, indexes: readonly number[]): Reply {
