@@ -71,7 +71,7 @@ const openToProtocols = {
   'server/service': [
     ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
     ...['watch/watch', 'watch/pages', 'watch/read-scope', 'watch/transaction-reader'],
-    ...['redis/clients', 'redis/subscriptions', 'redis/waiters'],
+    ...['redis/clients', 'redis/subscriptions', 'redis/tracker', 'redis/waiters'],
   ],
 };
 

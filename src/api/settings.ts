@@ -6,7 +6,7 @@
 const MIB = 1024 * 1024;
 
 export interface SettingDefinition {
-  readonly unit: 'ms' | 'bytes';
+  readonly unit: 'ms' | 'bytes' | 'keys';
   readonly default: number;
   readonly min: number;
   readonly max: number;
@@ -57,6 +57,13 @@ export const SETTINGS = {
     // A reply is built as one string, and V8 limits those to just under 512 MiB.
     max: 384 * MIB,
     description: 'the reply to one Redis request',
+  },
+  redisTrackedKeysMax: {
+    unit: 'keys',
+    default: 1_000_000,
+    min: 0,
+    max: 1_000_000_000,
+    description: 'the keys that a server tracks for client-side caching; 0 for as many as fit',
   },
 } as const satisfies Readonly<Record<string, SettingDefinition>>;
 

@@ -102,6 +102,11 @@ export const limits = {
   /** The distinct patterns that the clients of a server subscribe to, and the size of all distinct channel names and patterns. */
   redisPatternsMax: 1_024,
   redisTopicBytesMax: 4 * MIB,
+  /** A server's memory for the keys that its Redis clients may have cached, and the prefixes that one client can track. */
+  redisTrackedBytesMax: 128 * MIB,
+  redisTrackedPrefixesMax: 1_024,
+  /** A server's memory for the positions of SCAN cursors. */
+  redisCursorBytesMax: 32 * MIB,
   /** The history from which watches can resume. A few large values may take several times this size. */
   changeLogBytesMax: 16 * MIB,
   /** The size and age of the retained key history. Older versions are compacted. */

@@ -97,6 +97,10 @@ const FEATURES = {
   backupPermission: 4,
   /** A server notifies its peers while a long entry or read stalls it. */
   stallNotices: 4,
+  /** A Redis request in the log can have a tag, which client-side caching needs. */
+  requestTags: 4,
+  /** Servers send each other the positions of SCAN cursors through the log. */
+  sharedCursors: 4,
   /** The stored size of a collection, which quotas count, is at least one byte for each element. */
   emptyElementsCounted: 4,
   /** Servers report their disk space to each other, and writes that add data are refused while it is nearly used up. */

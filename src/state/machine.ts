@@ -22,6 +22,7 @@ import { Revisions } from './history/revisions.ts';
 import { type HistoryScope, scopeOf, scopeOfKey } from './history/shares.ts';
 import type { FileSpace } from './file-space.ts';
 import { Listings } from './listings.ts';
+import type { KeyObserver } from './keys/key-observer.ts';
 import type { KeySpace } from './keys/key-space.ts';
 import type { Lease } from './leases/leases.ts';
 import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader } from './state-header.ts';
@@ -108,7 +109,13 @@ export class KvStateMachine implements StateMachine<Reply> {
     const command = decodeCommand(bytes, this.#release);
     const reply: Reply = command === null ? { status: 'malformed' } : this.#execute(command, stampMs);
     if (this.version !== version) this.onChange();
+    this.#parts.redis.observer?.applied();
     return reply;
+  }
+
+  /** Sets or removes the only observer. */
+  observeKeys(observer: KeyObserver | null): void {
+    this.#parts.redis.observer = observer;
   }
 
   upgrade(release: number, stampMs: number): void {
@@ -420,6 +427,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.settings.load();
     this.#parts.nearlyFull.load();
     this.#parts.redis.load();
+    this.#parts.redis.observer?.loaded();
     this.onChange();
   }
 

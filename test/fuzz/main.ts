@@ -6,6 +6,7 @@ import { nodeClock } from '#dist/base/node-clock.js';
 import { DifferentialTester } from './differential/tester.ts';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';
 import { protocols as inProcess } from './protocols.ts';
+import { ConnectionsTester } from './redis-differential/connections/tester.ts';
 import { RedisTester } from './redis-differential/tester.ts';
 import { ServerFuzzer } from './server/server-fuzzer.ts';
 
@@ -15,6 +16,7 @@ const protocols: readonly FuzzProtocol[] = [
   new DifferentialTester(),
   new RedisTester('machine'),
   new RedisTester('port'),
+  new ConnectionsTester(),
 ];
 
 const hangMsMax = 20_000;

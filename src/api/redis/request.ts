@@ -38,6 +38,8 @@ export interface RedisRequest {
   readonly watched?: readonly WatchedKey[] | undefined;
   /** The earlier version at which a read of named keys runs. It is not encoded, because no command in the log reads the history. */
   readonly at?: number | undefined;
+  /** Lets the client's server recognize the request when it executes it (`KeyObserver`). It does not affect the result. */
+  readonly tag?: string | undefined;
   /** Filled in by the service. */
   readonly origin?: RequestOrigin | undefined;
 }
@@ -52,12 +54,13 @@ export interface RequestOrigin {
 
 export const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
-const FLAG = { resp3: 1, isBlock: 2, isLeader: 4 } as const;
+const FLAG = { resp3: 1, isBlock: 2, isLeader: 4, hasTag: 8 } as const;
 
-export function encodeRequest({ database, resp, commands, watched, origin }: RedisRequest): Uint8Array {
+export function encodeRequest({ database, resp, commands, watched, origin, tag }: RedisRequest): Uint8Array {
   const flags =
     (resp === 3 ? FLAG.resp3 : 0) |
     (watched === undefined ? 0 : FLAG.isBlock) |
+    (tag === undefined ? 0 : FLAG.hasTag) |
     (origin?.isLeader === true ? FLAG.isLeader : 0);
   const user = origin?.user ? encodeUtf8(origin.user) : '';
   const writer = new Writer();
@@ -76,6 +79,7 @@ export function encodeRequest({ database, resp, commands, watched, origin }: Red
     writer.number(version);
     writer.number(Number(existed));
   }
+  if (tag !== undefined) writer.text(tag);
   return Buffer.from(writer.written());
 }
 
@@ -97,9 +101,12 @@ export function decodeRequest(bytes: Uint8Array): RedisRequest | null {
       (flags & FLAG.isBlock) === 0
         ? undefined
         : reader.list(() => ({ key: text(), version: reader.number(), existed: reader.number() === 1 }));
+    const tag = (flags & FLAG.hasTag) === 0 ? undefined : text();
     if (!reader.isAtEnd || database >= DATABASES || (watched === undefined && commands.length !== 1))
       return null;
-    return { database, resp: (flags & FLAG.resp3) === 0 ? 2 : 3, commands, watched, origin };
+    const resp = (flags & FLAG.resp3) === 0 ? 2 : 3;
+    const request: RedisRequest = { database, resp, commands, watched, origin };
+    return tag === undefined ? request : { ...request, tag };
   } catch (error) {
     if (error instanceof Malformed) return null;
     throw error;

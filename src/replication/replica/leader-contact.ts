@@ -16,11 +16,15 @@ export type LeaderView = Omit<LeaderContact, 'pass'>;
  * cluster has no majority. It then learns of no changes, which a waiting client cannot distinguish from an idle store.
  */
 export class LeaderContact {
+  /** Called at each tick without a known leader, with the number of election timeouts since the first such tick. */
+  onLeaderless: (timeouts: number) => void = () => undefined;
   readonly #node: { readonly hearsLeader: boolean };
   readonly #ticksMax: number;
   readonly #waiting = new Set<() => void>();
   /** Counted in ticks, so that a pause of this process does not count as a loss. */
   #leaderlessTicks = 0;
+  /** The ticks that passed together with the first leaderless one, as they do on an idle server. */
+  #firstTicks = 0;
 
   constructor(
     node: { readonly hearsLeader: boolean },
@@ -52,7 +56,10 @@ export class LeaderContact {
 
   /** Called with the number of ticks that have passed. */
   pass(ticks: number): void {
+    if (this.#leaderlessTicks === 0) this.#firstTicks = ticks;
     this.#leaderlessTicks = this.isKnown ? 0 : this.#leaderlessTicks + ticks;
+    if (!this.isKnown)
+      this.onLeaderless((LOST_AFTER_TIMEOUTS * (this.#leaderlessTicks - this.#firstTicks)) / this.#ticksMax);
     if (!this.isLost) return;
     // A callback can add or cancel others.
     for (const notify of Array.from(this.#waiting)) if (this.#waiting.delete(notify)) notify();

@@ -40,9 +40,15 @@ export class SocketStream implements ClientStream {
   }
 
   get peer(): Peer {
-    const { remoteAddress: address = '', remotePort: port = 0 } = this.#socket;
-    if (!('encrypted' in this.#socket)) return { address, port, certificate: null };
-    return { address, port, certificate: certificateName(this.#socket as TLSSocket), isEncrypted: true };
+    const { remoteAddress: address = '', remotePort: port = 0, localAddress } = this.#socket;
+    if (!('encrypted' in this.#socket)) return { address, port, localAddress, certificate: null };
+    return {
+      address,
+      port,
+      localAddress,
+      certificate: certificateName(this.#socket as TLSSocket),
+      isEncrypted: true,
+    };
   }
 
   get unsentBytes(): number {

@@ -117,6 +117,7 @@ export class Service {
     const writeAlone: WriteAlone = (op, deadlineMs, done) =>
       this.write([op], deadlineMs, done, this.self, {});
     this.redis = new RedisService(hub, clock, setup.serverId ?? 0, writeAlone);
+    this.leader.onLeaderless = (timeouts) => this.redis.tracking.leaderless(timeouts);
     this.#requestClock = new RequestClock(replica, machine, clock, writeAlone);
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);
@@ -504,7 +505,10 @@ export class Service {
     const { quotas, redis } = this.#machine;
     // Rate quotas need to learn which keys a script uses.
     if (!quotas.isEmpty && usesScripts(op.request)) redis.reportAccesses();
-    return { op: 'redis', request: { database, resp, commands, watched, origin: this.#originOf(principal) } };
+    // Clients of other protocols encode their own requests, and must not pose as a Redis client.
+    const tag = principal.protocol === 'redis' ? op.request.tag : undefined;
+    const origin = this.#originOf(principal);
+    return { op: 'redis', request: { database, resp, commands, watched, origin, tag } };
   }
 
   /** Authentication can start while a call waits, and a connection with a certificate then becomes a user. */

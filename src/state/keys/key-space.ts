@@ -404,6 +404,7 @@ export class KeySpace {
       range === null ? undefined : Buffer.from(JSON.stringify({ start: range.start, end: range.end }));
     this.#history.append('announcement', '', value);
     this.#onChange(this.#version, range === null ? NO_KEY : ANY_KEY);
+    if (range !== null) this.#redis.observer?.hidden(range);
   }
 
   /** Removes all keys. Their records stay until they are purged. */
@@ -416,6 +417,7 @@ export class KeySpace {
     this.hasNewDeadlines = true;
     this.#quotas.flushed();
     this.#redis.flushed(this.#version);
+    this.#redis.observer?.hidden(rangeOf(''));
   }
 
   /** Hides the keys that have expired by `stampMs`. Their records stay until they are removed. */
@@ -475,6 +477,7 @@ export class KeySpace {
   #remove(key: string, old: Uint8Array, type: Exclude<KeyChangeType, 'put' | 'flush'>): void {
     this.#change(type, key, null, old);
     if (type === 'expire' || type === 'announcedExpire') this.#redis.expired(key);
+    if (type === 'delete' || type === 'expire') this.#redis.observer?.changed(key, type === 'expire');
     this.#count--;
     if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, undefined);
     this.#replace(key, old, undefined);
@@ -517,6 +520,7 @@ export class KeySpace {
     if (record === undefined) this.#storage.delete(this.#recordKey(key));
     else {
       this.#hidden.written(key);
+      this.#redis.observer?.changed(key, false);
       this.#storage.put(this.#recordKey(key), record);
     }
   }

@@ -130,6 +130,9 @@ export function runCommand(db: Database, command: Command, args: readonly string
   db.work.charge(COST.command + args.length);
   let position = 0;
   for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
+  const { observer } = db.context.state;
+  if (observer !== null && command.access === 'read')
+    for (const key of keysOf(command, args)) observer.read(db.prefix, key);
   // Checked up front, so that a command never fails after it has stored some of its arguments.
   if (command.access === 'write') checkSizes(db, args);
   // A script drops each reply before its next command, while a block keeps them all.

@@ -318,6 +318,7 @@ export class Database {
   /** Deletes all keys of the selected database. */
   flush(): void {
     const { prefix, size } = this;
+    this.context.state.observer?.hidden(rangeOf(prefix));
     const keys: string[] = [];
     if (size > FLUSHED_SINGLY_MAX || (size > 0 && this.context.mayHaveDeletedIn(rangeOf(prefix)))) {
       if (!this.flushed.includes(prefix)) this.flushed.push(prefix);

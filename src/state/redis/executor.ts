@@ -134,6 +134,8 @@ export class RedisExecutor {
    */
   run(request: RedisRequest): OpResult {
     const { txn, keys, state, clock, access } = this.#parts;
+    if (request.tag !== undefined && state.observer !== null)
+      return state.observer.executing(request.tag, () => this.run({ ...request, tag: undefined }));
     const work = this.#work;
     if (work.isEntryFull) return failed('deferred');
     keys.turnOnRedis();
@@ -239,7 +241,10 @@ export class RedisExecutor {
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
-    const outcome = execute(db, request, this.#abortRead);
+    const outcome =
+      request.tag === undefined || state.observer === null
+        ? execute(db, request, this.#abortRead)
+        : state.observer.executing(request.tag, () => execute(db, request, this.#abortRead));
     const isAborted = outcome instanceof Aborted;
     const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
     const encoded = encodeReply(reply, request.resp, this.#pulse);

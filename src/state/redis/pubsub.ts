@@ -53,11 +53,16 @@ interface ServerCounts {
 const SETTING_KEY = namespaces.pubsub;
 
 /** What the service uses. Only log entries change the state. */
-export type PubSubView = Pick<PubSub, 'onMessage' | 'onLoad' | 'events' | 'subscribers' | 'names'>;
+export type PubSubView = Pick<
+  PubSub,
+  'onMessage' | 'onCursors' | 'onLoad' | 'events' | 'subscribers' | 'names'
+>;
 
 export class PubSub {
   /** Called in the middle of applying an entry. */
   onMessage: (message: Message) => void = () => undefined;
+  /** Like `onMessage`, for the SCAN cursors that a server publishes to all servers. */
+  onCursors: (fields: readonly string[]) => void = () => undefined;
   /** Called when a snapshot has replaced the state, so that messages may have been skipped. */
   onLoad: () => void = () => undefined;
   readonly #storage: StateStorage;

@@ -9,6 +9,7 @@ import { rangeOf } from '../access/permissions.ts';
 import { epochOfRequest } from '../legacy/request-clock.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
+import type { KeyObserver } from '../keys/key-observer.ts';
 import type { StateHash } from '../state-hash.ts';
 import { encodeNumber, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
@@ -41,6 +42,8 @@ export class RedisState {
   readonly pubsub: PubSub;
   /** True if this server has an audit log, and needs to know the keys that each request used. */
   isAudited = false;
+  /** Null unless a client of this server uses client-side caching. */
+  observer: KeyObserver | null = null;
 
   constructor(storage: PageStorage, hash: StateHash, options?: PageOptions) {
     this.#storage = storage;

@@ -7,7 +7,6 @@ import { SocketPort } from '../../server/listeners/socket-port.ts';
 import { announceFailovers } from '../../server/protocols/redis/commands/sentinel.ts';
 import type { RedisAddress, RedisSetup } from '../../server/protocols/redis/redis-client.ts';
 import { RedisConnection } from '../../server/protocols/redis/redis-connection.ts';
-import { ScanCursors } from '../../server/protocols/redis/scan-cursors.ts';
 import type { Service } from '../../server/service/service.ts';
 import type { SimProcess } from '../sim/process.ts';
 import type { SimServer } from '../sim/sim-server.ts';
@@ -80,7 +79,6 @@ export class RedisPorts {
         service,
         clock,
         admission: new Admission({ clock }),
-        cursors: new ScanCursors(),
         masters: new Map(),
       },
       ...{ requestTimeoutMs: this.#requestTimeoutMs, valueBytesMax: limits.valueBytesCeiling },

@@ -104,7 +104,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT, and a geospatial search with COUNT, keep equal elements in their order.',
   },
   Cursors: {
-    text: 'The cursors of SCAN and its relatives, and the sizes of their pages, differ. SCAN refuses a cursor that it did not return.',
+    text: 'The cursors of SCAN and its relatives, and the sizes of their pages, differ. SCAN refuses most numbers that it did not return. In a script, its cursors can exceed 64 bits, and it refuses those from outside scripts.',
     avoids(name, args) {
       const cursor = args[name === 'scan' ? 1 : 2] ?? '';
       return name.endsWith('scan') && cursor !== '0' && /^[+-]?\d*$/.test(cursor);

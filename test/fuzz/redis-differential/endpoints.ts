@@ -44,7 +44,7 @@ export function rowOf(args: Args): Command | null {
   return found instanceof RedisError ? null : found;
 }
 
-class Connection {
+export class Connection {
   readonly #socket: Socket;
   #input = '';
   #at = 0;

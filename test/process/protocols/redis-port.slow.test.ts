@@ -36,6 +36,13 @@ async function useTwoServers([first = 0, second = 0]: readonly number[], masterN
   );
   await redis.expect(['CLIENT KILL TYPE pubsub', ':1']);
   assert.equal(await subscriber.next(), CLOSED);
+  await worker.expect(['HELLO 3', /^%/], ['CLIENT TRACKING ON', '+OK'], ['GET a', '$1 1']);
+  await redis.call('MSET a 2 another-key 2');
+  assert.equal(await worker.next(), '>2 $10 invalidate *1 $1 a');
+  const [, , cursor] = (await redis.call('SCAN 0 COUNT 1')).split(' ');
+  await worker.expect([`SCAN ${cursor}`, '*2 $1 0 *1 $11 another-key']);
+  await redis.expect([`CLIENT KILL LADDR 127.0.0.1:${second} FLAGS t`, ':1']);
+  assert.equal(await worker.next(), CLOSED);
 }
 
 test('two Raft servers with client threads share their Redis clients, channels and keys', async () => {

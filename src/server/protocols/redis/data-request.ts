@@ -1,5 +1,6 @@
 import type { Timer } from '../../../base/clock.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
+import type { TrackedRequest } from '../../service/redis/tracker.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
 import type { ResultOrTask } from './redis-client.ts';
 
@@ -11,8 +12,6 @@ export interface Wait extends Waiter {
   isRetrying: boolean;
   /** True if the last attempt was an early one (see `Waiter.retry`). */
   isEarly: boolean;
-  /** The reply if that attempt finds nothing, because the wait has ended in the meantime. */
-  lastReply: string | null;
 }
 
 /** A command or MULTI block that the state machine executes. */
@@ -20,9 +19,17 @@ export class DataRequest {
   request: RedisRequest;
   /** The approximate memory of the commands. */
   readonly bytes: number;
-  /** True if a read barrier is enough to answer it. */
+  /** True if its commands are all read-only. */
   readonly isRead: boolean;
   mayBlock = false;
+  /** How the command ends if its attempt in flight finds nothing, because its wait has ended in the meantime. */
+  unblockedBy: 'timeout' | 'error' | null = null;
+  /** True if the client may cache what the request reads. */
+  isCached = false;
+  /** Present while a request of a tracking client is in flight. */
+  tracked: TrackedRequest | null = null;
+  /** Work that must complete before the request is submitted. It calls back later, through the connection's guard. */
+  prepare: ((done: () => void) => void) | null = null;
   /** Turns the state machine's encoded reply into the client's, if they differ. */
   finish: ((reply: string) => ResultOrTask) | null = null;
 
@@ -35,6 +42,23 @@ export class DataRequest {
   /** True if later commands must not be parsed before this one has completed. */
   get endsGroup(): boolean {
     return this.mayBlock || this.finish !== null;
+  }
+
+  /** True if the command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */
+  get wouldWait(): boolean {
+    if (!this.mayBlock) return false;
+    return (
+      this.waitsFor.type !== 'stream' ||
+      this.request.commands[0]?.some((arg) => /^block$/i.test(arg)) === true
+    );
+  }
+
+  /**
+   * True unless a read barrier can answer the request. The log also decides where the `$` of a waiting XREAD is, because an XADD
+   * that arrives later could overtake a barrier, and the reader would then miss its entry.
+   */
+  get needsLog(): boolean {
+    return !this.isRead || (this.wouldWait && this.request.commands[0]?.includes('$') === true);
   }
 
   /** What a blocking command waits for. */

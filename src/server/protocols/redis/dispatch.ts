@@ -11,12 +11,15 @@ import {
   unknownCommand,
   unknownSubcommand,
 } from '../../../state/redis/table.ts';
+import { clientsCommands } from './commands/clients.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
 import { sentinelCommands } from './commands/sentinel.ts';
 import { serverCommands } from './commands/server.ts';
 import { subscribeCommands } from './commands/subscribe.ts';
+import { trackingCommands } from './commands/tracking.ts';
 import { DataRequest } from './data-request.ts';
+import { EagerStep } from './eager-step.ts';
 import {
   NO_LOGIN,
   type ResultOrTask,
@@ -25,12 +28,13 @@ import {
   type Result,
   type MultiBlock,
 } from './redis-client.ts';
+import { expandCursors, replyWithCursors, shortenCursor } from './scan-cursors.ts';
 import { commandBytes, RespFault } from './wire/resp-parser.ts';
 import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
 import { describeRedis } from '../../service/kv-service.ts';
 
-/** An encoded reply, a request for the state machine, or a port command that runs once all earlier steps have completed. */
-export type Step = string | DataRequest | (() => ResultOrTask);
+/** An encoded reply, a request for the state machine, or a port command. A function runs once all earlier steps have completed. */
+export type Step = string | DataRequest | EagerStep | (() => ResultOrTask);
 
 type Args = readonly string[];
 
@@ -53,7 +57,7 @@ const basicCommands: readonly PortCommand[] = [
 
 /** By the group names of the Redis documentation. */
 export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>> = {
-  connection: [...basicCommands.slice(0, 3), ...connectionCommands],
+  connection: [...basicCommands.slice(0, 3), ...connectionCommands, ...clientsCommands, ...trackingCommands],
   transactions: basicCommands.slice(3),
   pubsub: subscribeCommands,
   sentinel: sentinelCommands,
@@ -92,6 +96,16 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
 export function plan(client: RedisClient, args: Args | RespFault): Step {
   client.planned = null;
   if (args instanceof RespFault) return planFault(client, args);
+  const step = planCommand(client, args);
+  const { tracker } = client;
+  if (tracker === null) return step;
+  if (step instanceof DataRequest) step.isCached ||= tracker.cachesNext;
+  // As in Redis, CLIENT CACHING outlasts other CLIENT commands, and covers a whole block.
+  if (client.transaction === null && option(args[0]) !== 'client') tracker.hasException = false;
+  return step;
+}
+
+function planCommand(client: RedisClient, args: Args): Step {
   const { transaction } = client;
   const command = lookUp(args, transaction !== null);
   if (command instanceof RedisError) return reject(client, args, command);
@@ -111,6 +125,7 @@ export function plan(client: RedisClient, args: Args | RespFault): Step {
   if (transaction !== null && own?.inMulti !== 'runs')
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
   if (!isPortCommand(command)) return planData(client, command, args);
+  if (command.isEager === true) return new EagerStep(() => command.run(client, args), commandBytes(args));
   if (command.isInstant !== true) return () => command.run(client, args);
   return encodeReply(command.run(client, args) as Reply, client.resp);
 }
@@ -145,19 +160,16 @@ function reject(client: RedisClient, args: Args, refusal: RedisError): string {
 }
 
 function planData(client: RedisClient, command: Command, args: Args): Step {
-  const { db: database, resp, principal, setup } = client;
-  const isScan = command.name === 'scan';
-  const commands = [isScan ? setup.cursors.expand(principal.user, args) : args];
-  const [request, bytes, isRead] = [
-    { database, resp, commands },
-    commandBytes(args),
-    !needsLog(command, args),
-  ];
+  const request = { database: client.db, resp: client.resp, commands: [args] };
+  const bytes = commandBytes(args);
+  const isRead = !needsLog(command, args);
   const excess = isRead ? null : logExcess(client, request, bytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
   step.mayBlock = command.isBlocking;
-  if (isScan) step.finish = (reply) => new Encoded(setup.cursors.shorten(principal.user, reply));
+  if (command.name !== 'scan') return step;
+  expandCursors(client, step);
+  step.finish = (reply) => (done) => replyWithCursors(client, shortenCursor(client, args, reply), done);
   return step;
 }
 
@@ -249,7 +261,7 @@ function enqueue(client: RedisClient, transaction: MultiBlock, own: PortCommand 
 }
 
 function exec(client: RedisClient, { commands: queued, bytes, isAborted }: MultiBlock): Step {
-  const { db: database, resp, principal, setup, watchedBytes } = client;
+  const { db: database, resp, watchedBytes } = client;
   const watched = [...(client.watched?.values() ?? [])];
   endTransaction(client);
   if (isAborted) return '-EXECABORT Transaction discarded because of previous errors.\r\n';
@@ -261,15 +273,27 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
     needsFinish ||= isPortCommand(command) || command.name === 'select' || command.name === 'scan';
     if (isPortCommand(command)) continue;
     isRead &&= !needsLog(command, args);
-    commands.push(command.name === 'scan' ? setup.cursors.expand(principal.user, args) : args);
+    commands.push(args);
   }
   const request = { database, resp, commands, watched };
   const excess = isRead ? null : logExcess(client, request, bytes + watchedBytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes + watchedBytes, isRead);
-  if (needsFinish)
-    step.finish = (reply) =>
-      /^\*\d/.test(reply) ? (done) => merge(client, queued, reply, done) : new Encoded(reply);
+  if (!needsFinish) return step;
+  expandCursors(client, step);
+  // Port commands run after the data commands, which is too late for those that decide whether reads are tracked.
+  const has = (name: string): boolean => queued.some((args) => lookUp(args, true).name === name);
+  step.isCached = client.tracker?.options.mode === 'optin' && has('client|caching');
+  const mayMissReads = commands.length > 0 && has('client|tracking');
+  step.finish = (reply) => (done) => {
+    if (!/^\*\d/.test(reply)) return done(new Encoded(reply));
+    merge(client, queued, reply, (result) => {
+      const { tracker } = client;
+      if (tracker !== null) tracker.hasException = false;
+      done(result);
+      if (tracker !== null && mayMissReads) client.setup.service.redis.tracking.clear(tracker);
+    });
+  };
   return step;
 }
 
@@ -301,9 +325,9 @@ function merge(
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));
       if (command.name === 'select') select(client, args);
-      text += command.name === 'scan' ? client.setup.cursors.shorten(client.principal.user, reply) : reply;
+      text += command.name === 'scan' ? shortenCursor(client, args, reply) : reply;
     }
-    done(new Encoded(text));
+    replyWithCursors(client, text, done);
   };
   continueFrom(0);
 }

@@ -8,12 +8,14 @@ import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../service/kv-service.ts';
-import type { ClientsRequest } from '../../service/redis/clients.ts';
+import type { ClientsRequest, ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
-import type { ScanCursors } from './scan-cursors.ts';
+import type { Tracker } from '../../service/redis/tracker.ts';
 import { Encoded, error } from './wire/resp-replies.ts';
 
 export const REDIS_VERSION = '7.2.0';
+/** The user that a client means if it sends only a password. */
+export const DEFAULT_USER = 'default';
 export const NO_LOGIN = error('NOAUTH Authentication required.');
 
 /** A server with a Redis port. */
@@ -47,13 +49,13 @@ export interface RedisSetup extends Pick<
   'service' | 'clock' | 'admission' | 'requestTimeoutMs' | 'valueBytesMax'
 > {
   readonly cluster: RedisCluster;
-  readonly cursors: ScanCursors;
   /** The servers that Sentinel clients may have been sent to, by id. */
   readonly masters: Map<number, RedisAddress>;
 }
 
 /** A reply, or a function that starts asynchronous work and calls back once, through the connection's guard. */
-export type ResultOrTask = Result | ((done: (result: Result) => void) => void);
+export type ResultOrTask = Result | Task;
+export type Task = (done: (result: Result) => void) => void;
 export type Result = Reply | Encoded | KvraftError;
 
 /** A command that the port executes itself, after all earlier commands of the connection have completed. */
@@ -66,6 +68,8 @@ export interface PortCommand {
   readonly needs?: 'nothing' | 'login';
   /** The command replies at once and depends on no earlier reply, so it need not wait for the writes before it. */
   readonly isInstant?: true;
+  /** The command runs as an `EagerStep`. */
+  readonly isEager?: true;
   /** MULTI queues a command by default. `runs`: it executes at once. */
   readonly inMulti?: 'runs' | 'refused';
   /** A RESP2 client can send the command while it has subscriptions. */
@@ -84,13 +88,12 @@ export interface MultiBlock {
 }
 
 /** The number of distinct server ids. */
-const SERVER_IDS = 65_536;
+export const SERVER_IDS = 65_536;
 
 export class RedisClient {
   readonly setup: RedisSetup;
   readonly principal: Principal;
-  /** The connection, as the receiver of messages. */
-  readonly subscriber: Subscriber;
+  readonly connection: ListedClient & Subscriber;
   readonly id: number;
   readonly sinceMs: number;
   activeMs: number;
@@ -109,16 +112,23 @@ export class RedisClient {
   /** True once the connection has closed. Commands that had arrived can still be executing. */
   isGone = false;
   isBlocked = false;
+  /** True while it is undecided whether a subscription is allowed. Later commands depend on that. */
+  isAuthorizing = false;
+  /** These are only reported, because kvraft evicts nothing and keeps no access times. */
+  isNoEvict = false;
+  isNoTouch = false;
+  /** Null while client-side caching is off. */
+  tracker: Tracker | null = null;
   transaction: MultiBlock | null = null;
   watched: Map<string, WatchedKey> | null = null;
   watchedBytes = 0;
   /** The subscribed channels and patterns, including those that are not yet confirmed. */
   topics: Record<TopicKind, Set<string>> | null = null;
 
-  constructor(setup: RedisSetup, principal: Principal, subscriber: Subscriber) {
+  constructor(setup: RedisSetup, principal: Principal, connection: ListedClient & Subscriber) {
     this.setup = setup;
     this.principal = principal;
-    this.subscriber = subscriber;
+    this.connection = connection;
     this.id = ++setup.service.redis.clients.accepted * SERVER_IDS + setup.cluster.own().id;
     this.sinceMs = this.activeMs = setup.clock.monotonicMs();
   }
@@ -138,8 +148,22 @@ export class RedisClient {
 
   get address(): string {
     const { address, port = 0 } = this.principal.peer;
-    const host = address.replace(/^::ffff:(?=\d+\.)/, '');
-    return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+    return endpoint(address, port);
+  }
+
+  get localAddress(): string {
+    const { host, port } = this.setup.cluster.own();
+    return endpoint(this.principal.peer.localAddress ?? host, port);
+  }
+
+  /** The user's name as a byte string. */
+  get userName(): string {
+    return encodeUtf8(this.principal.user || DEFAULT_USER);
+  }
+
+  /** Also true while authentication is off. */
+  get isAdministrator(): boolean {
+    return this.principal.enforcedPermissions?.mayAll('manage') !== false;
   }
 
   /** The deadline of a request that starts now. */
@@ -152,7 +176,7 @@ export class RedisClient {
   }
 
   /** Builds a reply behind a read barrier. */
-  read(reply: (view: ReadView) => Reply): ResultOrTask {
+  read(reply: (view: ReadView) => Reply): Task {
     return (done) =>
       this.setup.service.read(this.principal, this.deadlineMs, (outcome) => done(readWith(outcome, reply)));
   }
@@ -169,6 +193,11 @@ export class RedisClient {
     this.watched = null;
     this.watchedBytes = 0;
   }
+}
+
+function endpoint(address: string, port: number): string {
+  const host = address.replace(/^::ffff:(?=\d+\.)/, '');
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
 /** Returns the result of `read`, or the reason why the barrier failed or the policy refused the read. */

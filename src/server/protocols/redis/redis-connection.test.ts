@@ -115,23 +115,6 @@ test('EXEC fails if a watched key was changed through another server', async (t)
   }
 });
 
-test('SCAN cursors are safe integers, and an unknown one is refused', async (t) => {
-  const { open } = await redisStage(t, 2);
-  const [redis, other] = [await open(0), await open(1)];
-  const keys = Array.from({ length: 25 }, (_, at) => `a-rather-long-key:${at}`);
-  await redis.call(['MSET', ...keys.flatMap((key) => [key, '1'])]);
-  const found: string[] = [];
-  let cursor = '0';
-  do {
-    const words = (await redis.call(`SCAN ${cursor}`)).split(' ');
-    cursor = words[2] ?? '';
-    assert.ok(Number.isSafeInteger(Number(cursor)));
-    found.push(...words.filter((word) => word.startsWith('a-')));
-    if (cursor !== '0') await other.expect([`SCAN ${cursor}`, '-ERR invalid cursor']);
-  } while (cursor !== '0');
-  assert.deepEqual(found, keys.toSorted());
-});
-
 test('connection and server commands reply as in Redis', async (t) => {
   const redis = await (await redisStage(t)).open();
   await redis.expect(

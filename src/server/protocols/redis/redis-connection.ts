@@ -17,11 +17,14 @@ import {
 } from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
+import type { Tracker } from '../../service/redis/tracker.ts';
 import { RedisReads } from '../redis-reads.ts';
-import { describeClient } from './commands/connection.ts';
+import { describeClient } from './commands/clients.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
+import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
 import { DataRequest, type Wait } from './data-request.ts';
 import { plan, type Step } from './dispatch.ts';
+import { EagerStep } from './eager-step.ts';
 import { readWith, RedisClient, type ResultOrTask, type RedisSetup, type Result } from './redis-client.ts';
 import { RespParser } from './wire/resp-parser.ts';
 import { error, Confirmations, RespOutput } from './wire/resp-replies.ts';
@@ -45,7 +48,8 @@ const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quo
 /**
  * One Redis connection. Commands become steps, which complete strictly in order, and each step gives exactly one reply.
  * Consecutive data commands form a group: one write if any of them writes, and otherwise one read barrier. A port command
- * or a blocking command waits for the group before it, and nothing after it is parsed until it has completed.
+ * or a blocking command waits for the group before it, and nothing after it is parsed until it has completed. Changes of
+ * subscriptions are the exception: the group stays open while they are in flight.
  */
 export class RedisConnection implements ClientConnection, ListedClient, Subscriber {
   readonly principal: Principal;
@@ -64,6 +68,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   /** When the steps were planned, or the blocked one was last woken. */
   #startMs = 0;
   #stepsBytes = 0;
+  /** True if the group has only finished replies and started `EagerStep`s, so that later commands can join it. */
+  #isGroupOpen = true;
   /** The version of the store when the current group was submitted. */
   #submittedAt = 0;
   /** True if blocked clients follow the current group in its batch. They get their results first. */
@@ -142,6 +148,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#setup.service.redis.clients.connected.delete(this);
     this.#unregister?.();
     unsubscribeAll(this.#state, () => undefined);
+    stopTracking(this.#state);
+    for (const step of this.#steps) this.#untrack(step);
     if (this.#wait === null) this.ended();
     else this.#end();
   }
@@ -177,7 +185,12 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   describe(): string {
-    return describeClient(this.#state);
+    const output = this.#stream.unsentBytes;
+    return describeClient(this.#state, {
+      input: this.#parser.bufferedBytes,
+      commands: this.#stepsBytes,
+      output,
+    });
   }
 
   kill(): void {
@@ -188,24 +201,42 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   unblock(withError: boolean): boolean {
     const wait = this.#wait;
-    if (wait === null) return false;
-    const reply = withError ? UNBLOCKED : wait.timeoutReply;
+    const step = this.#next < this.#steps.length && !this.#hasEnded ? this.#steps.at(-1) : undefined;
+    if (!(step instanceof DataRequest) || !step.wouldWait || step.unblockedBy !== null) return false;
     // An attempt in flight may take an element, which the client must then get.
-    if (wait.isRetrying) wait.lastReply ??= reply;
+    if (wait === null || wait.isRetrying) step.unblockedBy = withError ? 'error' : 'timeout';
     else {
       this.#startMs = this.#setup.clock.monotonicMs();
       this.#endWait();
-      this.#answer(reply);
+      this.#answer(withError ? UNBLOCKED : wait.timeoutReply);
       this.#resume();
     }
     return true;
+  }
+
+  // The CacheOwner interface.
+
+  get isOpen(): boolean {
+    return !this.#hasEnded && !this.#flow.isGone;
+  }
+
+  get isBehind(): boolean {
+    return this.#stream.unsentBytes > 0 && !this.#flow.hasCapacity(this.#output.length, 0);
+  }
+
+  invalidate(names: readonly string[] | null, isRedirected: boolean): void {
+    if (this.isOpen) this.#output.add(encodeInvalidation(this.#state, names, isRedirected));
+  }
+
+  reportBrokenRedirect(id: number): void {
+    if (this.isOpen) this.#output.add(encodeBrokenRedirect(this.#state, id));
   }
 
   // The Subscriber interface.
 
   /** As in Redis, a subscriber that falls too far behind is closed. */
   deliver(message: Message, pattern: string | null): void {
-    if (this.#hasEnded || this.#flow.isGone) return;
+    if (!this.isOpen) return;
     const bytes = encodeMessage(this.#state.resp, message, pattern);
     const isBehind = this.#stream.unsentBytes > 0;
     if (isBehind && !this.#flow.hasCapacity(this.#output.length, bytes.length)) return this.kill();
@@ -251,6 +282,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
+      this.#state.tracker?.deliver();
       this.#runSteps();
     } finally {
       this.#isRunning = false;
@@ -265,15 +297,39 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     let endMs = Infinity;
     while (!this.#isBusy && !this.#hasEnded) {
       if (this.#next === this.#steps.length && !this.#planGroup()) return;
-      if (!this.#hasCapacity(0)) return;
       const step = this.#steps[this.#next] as Step;
+      if (step instanceof EagerStep && step.isStarted) {
+        if (step.result !== undefined) this.#answerEager();
+        else if (!this.#isGroupOpen || !this.#planGroup()) return;
+        continue;
+      }
+      if (!this.#hasCapacity(0)) return;
       if (step instanceof DataRequest) return this.#submit();
-      if (typeof step === 'function') {
+      if (step instanceof EagerStep) {
+        this.#isGroupOpen = true;
+        step.start(this.#onEagerResult);
+      } else if (typeof step === 'function') {
         const nowMs = clock.monotonicMs();
         if (nowMs >= endMs) return this.#yield(this.#resume);
         endMs = Math.min(endMs, nowMs + TURN_MS_MAX);
         this.#complete(step());
       } else this.#answer(step);
+    }
+  }
+
+  readonly #onEagerResult = (): void => {
+    if (this.#isRunning) return;
+    this.#answerEager();
+    this.#run();
+  };
+
+  /** Sends the replies that are ready, whatever the capacity, because messages can follow a confirmation at once. */
+  #answerEager(): void {
+    for (;;) {
+      const step = this.#steps[this.#next];
+      if (typeof step === 'string') this.#answer(step);
+      else if (step instanceof EagerStep && step.result !== undefined) this.#complete(step.result);
+      else return;
     }
   }
 
@@ -301,26 +357,42 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     return this.#flow.hasCapacity(0, replyBytes);
   }
 
-  /** Parses the next group of commands. Returns false if there is none. */
+  /** Parses the next group of commands, or more commands of an open group. Returns false if there are none. */
   #planGroup(): boolean {
     const state = this.#state;
     const steps = this.#steps;
-    steps.length = this.#next = this.#stepsBytes = 0;
+    this.#dropAnswered();
+    const known = steps.length;
+    this.#isGroupOpen = true;
     while (!this.#needsInput && steps.length < GROUP_STEPS_MAX && this.#stepsBytes < GROUP_BYTES_MAX) {
+      if (state.isAuthorizing) break;
       const command = this.#parser.next(this.principal.isAuthenticated);
       this.#needsInput = command === null;
       if (command === null) break;
       const step = plan(state, command);
       this.#commands[steps.length] = state.planned;
       steps.push(step);
-      if (typeof step === 'function') break;
-      this.#stepsBytes += typeof step === 'string' ? step.length : step.bytes;
-      if (typeof step !== 'string' && step.endsGroup) break;
+      this.#stepsBytes += bytesOf(step);
+      if (typeof step === 'string') continue;
+      if (step instanceof EagerStep && this.#isGroupOpen) step.start(this.#onEagerResult);
+      else {
+        this.#isGroupOpen = false;
+        if (!(step instanceof DataRequest) || step.endsGroup) break;
+      }
     }
-    if (steps.length === 0) return false;
+    if (steps.length === known) return false;
     state.activeMs = this.#startMs = this.#setup.clock.monotonicMs();
     this.#flow.clientActed();
     return true;
+  }
+
+  #dropAnswered(): void {
+    if (this.#next === this.#steps.length) this.#steps.length = this.#stepsBytes = 0;
+    else {
+      for (const step of this.#steps.splice(0, this.#next)) this.#stepsBytes -= bytesOf(step);
+      this.#commands.splice(0, this.#next);
+    }
+    this.#next = 0;
   }
 
   /** Completes the next step, now or later. */
@@ -338,21 +410,40 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   #answer(reply: string | Uint8Array | null, isPushed = false): void {
     const state = this.#state;
     const { service, clock } = this.#setup;
+    const step = this.#steps[this.#next];
     const command = this.#commands[this.#next++] ?? null;
     if (this.#hasEnded) return;
     if (reply !== null)
       service.redis.statistics.countReply(command, reply, clock.monotonicMs() - this.#startMs);
+    state.tracker?.deliver();
     if (reply !== null && (state.mutedCommands === 0 || isPushed)) this.#output.add(reply);
+    this.#untrack(step);
     if (state.mutedCommands > 0) state.mutedCommands--;
     if (reply === null || state.isQuitting) this.#end();
+  }
+
+  /** Tags a request, so that the invalidations that follow its execution also follow its reply. */
+  #track(step: DataRequest, tracker: Tracker): void {
+    this.#untrack(step);
+    step.tracked = this.#setup.service.redis.tracking.submitting(tracker, step.isCached);
+    step.request = { ...step.request, tag: step.tracked.tag };
+  }
+
+  #untrack(step: Step | undefined): void {
+    if (!(step instanceof DataRequest) || step.tracked === null) return;
+    this.#setup.service.redis.tracking.answered(step.tracked);
+    step.tracked = null;
   }
 
   /** Submits the remaining data commands of the group. Blocked clients go before a blocking command or a read of their keys. */
   #submit(): void {
     const { service, clock, requestTimeoutMs } = this.#setup;
-    const { waiters } = service.redis;
+    const { waiters, subscriptions } = service.redis;
+    const { tracker } = this.#state;
+    if (this.#prepare()) return;
     const ops: WriteOp[] = [];
     let writes = false;
+    let isHeld = false;
     for (let at = this.#next; at < this.#steps.length; at++) {
       const step = this.#steps[at];
       if (!(step instanceof DataRequest)) continue;
@@ -369,14 +460,34 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
         // A read barrier would not wait for the commands of the woken clients. The log does.
         writes ||= others === 'taking';
       }
+      if (tracker !== null) this.#track(step, tracker);
       ops.push({ op: 'redis', request: step.request });
-      writes ||= !step.isRead;
+      writes ||= step.needsLog;
+      isHeld ||= subscriptions.wouldOvertake(step.request);
     }
     if (ops.length === 0) return this.#end();
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
     this.#isBusy = true;
     this.#submittedAt = service.store.version;
-    if (!writes) return service.read(this.principal, deadlineMs, this.#onBarrier);
+    if (!writes) service.read(this.principal, deadlineMs, this.#onBarrier);
+    else if (isHeld)
+      subscriptions.holdWrite(() => this.principal.guard.run(() => this.#write(ops, deadlineMs)));
+    else this.#write(ops, deadlineMs);
+  }
+
+  /** Returns true if the group has to wait for `DataRequest.prepare`, which only its last step can have. */
+  #prepare(): boolean {
+    const step = this.#steps[this.#steps.length - 1];
+    if (!(step instanceof DataRequest) || step.prepare === null) return false;
+    this.#isBusy = true;
+    step.prepare(this.#resume);
+    step.prepare = null;
+    return true;
+  }
+
+  #write(ops: readonly WriteOp[], deadlineMs: number): void {
+    const { service } = this.#setup;
+    const { waiters } = service.redis;
     service.write(ops, deadlineMs, this.#onWritten, this.principal);
     this.#isFollowed = waiters.count > 0 && waiters.wakeAfter(ops);
   }
@@ -449,19 +560,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   #block(step: DataRequest, { keys, timeoutMs, retry }: Blocked, timeoutReply: string): void {
     const { service, clock } = this.#setup;
     const { principal } = this;
-    const lastReply = this.#wait?.lastReply ?? null;
-    if (lastReply !== null) return this.#finish(step, lastReply, null);
+    if (step.unblockedBy !== null) {
+      this.#endWait();
+      return this.#answer(step.unblockedBy === 'error' ? UNBLOCKED : timeoutReply);
+    }
+    this.#untrack(step);
     if (this.#hasInputEnded) return this.#end();
     const wait: Wait = this.#wait ?? {
-      ...{
-        ...step.waitsFor,
-        keys,
-        principal,
-        timeoutReply,
-        isRetrying: false,
-        isEarly: false,
-        lastReply: null,
-      },
+      ...{ ...step.waitsFor, keys, principal, timeoutReply, isRetrying: false, isEarly: false },
       timer:
         timeoutMs === 0
           ? null
@@ -497,5 +603,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
  */
 const mustRepeat = ({ status, blocked }: WriteResult): boolean =>
   status === 'deferred' || (status === 'not-found' && blocked === undefined);
+
+const bytesOf = (step: Step): number =>
+  typeof step === 'string' ? step.length : typeof step === 'function' ? 0 : step.bytes;
 
 const asText = (reply: string | Uint8Array): string => (typeof reply === 'string' ? reply : textOf(reply));

@@ -4,15 +4,14 @@ import { SocketListener, type ListenerOptions } from '../../listeners/socket-lis
 import { announceFailovers } from './commands/sentinel.ts';
 import type { RedisSetup } from './redis-client.ts';
 import { RedisConnection } from './redis-connection.ts';
-import { ScanCursors } from './scan-cursors.ts';
 
 /** Serves the Redis protocol on one port. */
 export class RedisListener extends SocketListener implements Listener {
   readonly #setup: RedisSetup;
   #announcements: Timer | null = null;
 
-  constructor(options: ListenerOptions & Omit<RedisSetup, 'cursors' | 'masters'>) {
-    const setup = { ...options, cursors: new ScanCursors(), masters: new Map() };
+  constructor(options: ListenerOptions & Omit<RedisSetup, 'masters'>) {
+    const setup = { ...options, masters: new Map() };
     super({
       ...options,
       connect: (stream) => new RedisConnection(setup, stream),

@@ -63,6 +63,36 @@ test('a subscriber gets only readable channels and keys, and is closed when it l
   assert.equal(await app.next(), CLOSED);
 });
 
+test('a broadcast names only readable keys, and a change of permissions clears the cache', async (t) => {
+  const { ada, app, access } = await withUsers(t);
+  await app.expect(
+    ['HELLO 3', /^%/],
+    [`CLIENT TRACKING ON REDIRECT ${(await ada.call('CLIENT ID')).slice(1)}`, /does not exist$/],
+    ['CLIENT TRACKING ON BCAST', '+OK'],
+  );
+  await access.createToken('app');
+  for (const command of ['SELECT 1', 'SET app:hidden 1', 'FLUSHDB', 'SELECT 0', 'MSET hidden 1 app:key 1'])
+    await ada.call(command);
+  assert.equal(await app.next(), '>2 $10 invalidate *1 $7 app:key');
+  await access.setRole('app', { read: ['redis/0/other:'] });
+  assert.equal(await app.next(), '>2 $10 invalidate _');
+  await ada.call('MSET app:key 2 other:1 1 other:2 2');
+  assert.equal(await app.next(), '>2 $10 invalidate *2 $7 other:1 $7 other:2');
+  const [, , cursor] = (await app.call('SCAN 0 COUNT 1')).split(' ');
+  await app.expect([`SCAN ${cursor}`, '*2 $1 0 *1 $7 other:2']);
+});
+
+test('a refused subscription in a pipeline affects no other command', async (t) => {
+  const { app } = await withUsers(t);
+  await app.expect(
+    ['SUBSCRIBE hidden', /^-NOPERM/],
+    ['PING', '+PONG'],
+    ['SUBSCRIBE app:a', /:1$/],
+    ['SUBSCRIBE hidden', /^-NOPERM/],
+    ['SUBSCRIBE app:b', /:2$/],
+  );
+});
+
 test('a blocked client that loses its permission takes nothing', async (t) => {
   const { ada, app, access } = await withUsers(t);
   app.send('BLPOP app:q 0');

@@ -1,46 +1,54 @@
-import { createHash } from 'node:crypto';
+/** Translates between the short cursors of clients and the state machine's positions (`service/redis/cursors.ts`). */
+import { option } from '../../../state/redis/arguments.ts';
+import type { DataRequest } from './data-request.ts';
+import type { RedisClient, Result } from './redis-client.ts';
+import { Encoded } from './wire/resp-replies.ts';
 
-const BYTES_MAX = 8 * 1_024 * 1_024;
-const ENTRY_OVERHEAD_BYTES = 128;
-/** A short cursor has 16 digits and starts with 2, so it is a safe integer and differs from all long cursors. */
-const SHORT_BASE = 2e15;
+type Args = readonly string[];
 
-/**
- * The state machine's SCAN cursor spells out the next key, but most clients parse a cursor as a 64-bit or floating-point number.
- * This table replaces long cursors with short ones. A cursor that it no longer has, or that another server issued, is an error.
- */
-export class ScanCursors {
-  /** By user and short cursor, from the least recently issued. */
-  readonly #long = new Map<string, string>();
-  #bytes = 0;
+const CURSOR_DIGITS = 16;
 
-  /** Replaces the cursor in an encoded reply of SCAN. */
-  shorten(user: string, reply: string): string {
-    const [head, long] = /^\*2\r\n\$\d+\r\n(\d{16,})\r\n/.exec(reply) ?? [];
-    if (head === undefined || long === undefined) return reply;
-    // A hash, unlike a counter, cannot mean two different positions on two servers.
-    const short = String(SHORT_BASE + createHash('sha1').update(long).digest().readUIntBE(0, 6));
-    const name = `${short} ${user}`;
-    this.#forget(name);
-    // Copied, because a slice would keep the whole reply in memory.
-    this.#long.set(name, Buffer.from(long).toString());
-    this.#bytes += long.length + ENTRY_OVERHEAD_BYTES;
-    for (const oldest of this.#long.keys()) {
-      if (this.#bytes <= BYTES_MAX) break;
-      this.#forget(oldest);
-    }
-    return `*2\r\n$${short.length}\r\n${short}\r\n${reply.slice(head.length)}`;
-  }
+const isScan = (args: Args): boolean => option(args[0]) === 'scan';
 
-  /** Replaces the cursor in the arguments of SCAN. */
-  expand(user: string, args: readonly string[]): readonly string[] {
-    const long = this.#long.get(`${args[1]} ${user}`);
-    return long === undefined ? args : args.with(1, long);
-  }
+/** Replaces the cursors in the SCAN commands of a request: now, or before it is submitted if this server lacks one of them. */
+export function expandCursors(client: RedisClient, step: DataRequest): void {
+  const { principal, setup } = client;
+  const { cursors } = setup.service.redis;
+  const { commands } = step.request;
+  const expanded = (args: Args): Args =>
+    isScan(args) ? args.with(1, cursors.positionOf(principal.user, args[1] ?? '')) : args;
+  const expand = (): void => void (step.request = { ...step.request, commands: commands.map(expanded) });
+  const given = commands.filter(isScan).map(([, cursor = '']) => cursor);
+  if (!given.some((cursor) => cursors.isMissing(principal.user, cursor))) return expand();
+  step.prepare = (done) =>
+    // If the barrier fails, so will the request.
+    setup.service.read(principal, client.deadlineMs, () =>
+      cursors.waitFor(principal.user, given, () => {
+        expand();
+        principal.guard.run(done);
+      }),
+    );
+}
 
-  #forget(name: string): void {
-    const long = this.#long.get(name);
-    if (long !== undefined) this.#bytes -= long.length + ENTRY_OVERHEAD_BYTES;
-    this.#long.delete(name);
-  }
+/** Replaces the position in an encoded reply of SCAN. The result must go through `replyWithCursors`. */
+export function shortenCursor(
+  { principal, setup }: RedisClient,
+  [, given = '']: Args,
+  reply: string,
+): string {
+  const [head, position] = /^\*2\r\n\$\d+\r\n(1\d*)\r\n/.exec(reply) ?? [];
+  if (head === undefined || position === undefined) return reply;
+  // A short position is its own cursor, unless it would replace one that counts the scan's restarts.
+  if (position.length < CURSOR_DIGITS && given.length !== CURSOR_DIGITS) return reply;
+  const cursor = setup.service.redis.cursors.issue(principal.user, given, position);
+  return `*2\r\n$${cursor.length}\r\n${cursor}\r\n${reply.slice(head.length)}`;
+}
+
+/** Calls back with the reply once its cursors are valid on all servers. */
+export function replyWithCursors(
+  { principal, setup }: RedisClient,
+  reply: string,
+  done: (result: Result) => void,
+): void {
+  setup.service.redis.cursors.afterSharing(() => principal.guard.run(done, new Encoded(reply)));
 }

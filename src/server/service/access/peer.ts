@@ -6,6 +6,8 @@ export interface Peer {
   readonly address: string;
   /** The remote TCP port, if there is one. */
   readonly port?: number;
+  /** The address of this server that the peer has connected to, if there is one. */
+  readonly localAddress?: string | undefined;
   /** The common name of the client certificate, or null if there is no trusted certificate. */
   readonly certificate: string | null;
   /** Set if the connection uses TLS. */

@@ -1,4 +1,4 @@
-import type { Principal } from '../access/principal.ts';
+import type { CacheOwner } from './tracker.ts';
 
 export const clientActions = ['list', 'kill', 'unblock', 'unblock-with-error'] as const;
 
@@ -7,23 +7,22 @@ export interface ClientsRequest {
   readonly action: (typeof clientActions)[number];
   /** An empty list matches all clients. */
   readonly ids: readonly number[];
+  readonly user?: string | undefined;
+  /** Only servers of release 3 send the remaining filters. */
   readonly exceptId?: number | undefined;
   readonly type?: string | undefined;
-  readonly user?: string | undefined;
   readonly address?: string | undefined;
 }
 
 /** A connection to a Redis port. */
-export interface ListedClient {
+export interface ListedClient extends CacheOwner {
   /** Unique among the connections of all servers. */
   readonly id: number;
-  readonly principal: Principal;
   readonly type: 'normal' | 'pubsub';
   /** The client's address and port. */
   readonly address: string;
   /** The client's line in CLIENT LIST. */
   describe(): string;
-  kill(): void;
   /** Returns false if the client is not blocked. */
   unblock(withError: boolean): boolean;
 }

@@ -1,14 +1,17 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { KvraftError } from '../../../base/errors.ts';
-import { countsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
+import { supports } from '../../../base/releases.ts';
+import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
 import type { WriteOp, WriteOutcome } from '../requests.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { RedisClients } from './clients.ts';
+import { ScanCursors } from './cursors.ts';
 import { RedisStatistics } from './statistics.ts';
 import { Subscriptions } from './subscriptions.ts';
+import { Tracking } from './tracking.ts';
 import { Waiters } from './waiters.ts';
 
-/** The timeout for updating the subscription counts. It outlasts an election, after which a cut-off server closes its connections. */
+/** The timeout for updating the subscription counts or the cursors. It outlasts an election, after which a cut-off server closes its connections. */
 const UPDATE_MS_MAX = 30_000;
 
 /** Executes an operation of the server itself, in a batch of its own. */
@@ -20,6 +23,8 @@ export class RedisService {
   readonly statistics = new RedisStatistics();
   readonly waiters: Waiters;
   readonly subscriptions: Subscriptions;
+  readonly tracking: Tracking;
+  readonly cursors: ScanCursors;
   readonly #write: WriteAlone;
 
   constructor(hub: WatchHub, clock: Clock, serverId: number, write: WriteAlone) {
@@ -28,6 +33,15 @@ export class RedisService {
     this.subscriptions = new Subscriptions(hub, clock, (isComplete, counts, done) =>
       this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
     );
+    const incarnation = `${serverId} ${Math.floor(clock.wallMs())}`;
+    let lastId = 0;
+    const newId = (): string => `${incarnation} ${++lastId}`;
+    this.tracking = new Tracking(hub, clock, newId);
+    this.cursors = new ScanCursors(clock, newId, (fields, done) => {
+      if (!supports(hub.machine.release, 'sharedCursors')) return done();
+      this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);
+    });
+    hub.machine.pubsub.onCursors = (fields) => this.cursors.learn(fields);
   }
 
   /** Sets `notify-keyspace-events` for the cluster. The caller must have authorized the change. */

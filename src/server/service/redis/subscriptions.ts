@@ -10,6 +10,7 @@ import {
   SUBSCRIPTIONS_TTL_MS,
   type Message,
 } from '../../../state/redis/pubsub.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
 
@@ -19,6 +20,8 @@ const TURN_MS_MAX = 5;
 const BACKLOG_BYTES_MAX = 64 * 1_024 * 1_024;
 const MESSAGE_OVERHEAD_BYTES = 128;
 const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
+/** The commands that can publish a message while keyspace notifications are off. */
+const PUBLISHING = /^(s?publish|eval|evalsha)$/i;
 
 /** The channels on which a server announces a failover to Sentinel clients. They need no permission. */
 export const FAILOVER_CHANNELS: readonly string[] = ['+sdown', '+switch-master'];
@@ -68,7 +71,10 @@ export class Subscriptions {
   /** The topics and callbacks for the next update. */
   readonly #changed = new Set<string>();
   #waiting: Done[] = [];
-  #isUpdating = false;
+  /** The callbacks of the update in flight, or null if there is none. */
+  #updating: Done[] | null = null;
+  /** The writes that must enter the log behind the next update. */
+  readonly #heldWrites: (() => void)[] = [];
   /** False if the replicated counts may differ in more than the `#changed` topics. */
   #isInSync = false;
   #renewal: Timer | null = null;
@@ -145,6 +151,24 @@ export class Subscriptions {
     });
   }
 
+  /** Whether a write could publish a message ahead of a subscription that has reached this server, but waits for the next update. */
+  wouldOvertake({ commands }: RedisRequest): boolean {
+    if (this.#waiting.length === 0) return false;
+    return this.#hub.machine.pubsub.events !== '' || commands.some(([name = '']) => PUBLISHING.test(name));
+  }
+
+  /** Calls back when a write that `wouldOvertake` can be submitted. */
+  holdWrite(submit: () => void): void {
+    this.#heldWrites.push(submit);
+  }
+
+  /** Calls back, possibly at once, when the replicated counts include all changes so far. */
+  afterUpdates(done: () => void): void {
+    const callbacks = this.#waiting.length > 0 ? this.#waiting : this.#updating;
+    if (callbacks === null) done();
+    else callbacks.push(done);
+  }
+
   /** Delivers a message to the subscribers of this server, after this call. */
   publishLocally(message: Message): void {
     if (this.#count === 0 && this.#channels.size + this.#patterns.size === 0) return;
@@ -201,17 +225,16 @@ export class Subscriptions {
 
   /** One update is in flight at a time. Without changes, it only renews the counts. */
   readonly #update = (): void => {
-    if (this.#isUpdating) return;
-    this.#isUpdating = true;
+    if (this.#updating !== null) return;
     this.#renewal?.cancel();
-    const waiting = this.#waiting;
+    const waiting = (this.#updating = this.#waiting);
     const topics = this.#isInSync ? [...this.#changed] : [...this.#counts.keys()];
     const isEmpty = this.#counts.size === 0;
     this.#waiting = [];
     this.#changed.clear();
     const counts = topics.map((topic) => [topic, this.#counts.get(topic) ?? 0] as const);
     this.#propose(!this.#isInSync, counts, (result) => {
-      this.#isUpdating = false;
+      this.#updating = null;
       // The state machine forgets a server without subscriptions.
       this.#isInSync = result === true && !isEmpty;
       if (result === false) this.#waiting = [...waiting, ...this.#waiting];
@@ -220,6 +243,7 @@ export class Subscriptions {
       else if (!isEmpty && (result === true || result.code !== 'STOPPED'))
         this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
     });
+    for (const submit of this.#heldWrites.splice(0)) submit();
   };
 
   #enqueue(item: Message | (() => void)): void {

@@ -8,6 +8,11 @@ export class PrefixIndex<T extends { readonly prefixes: readonly string[] }> {
   readonly #groups = new Map<string, Set<T>>();
   readonly #prefixes = new PrefixTree();
 
+  /** The number of distinct prefixes. */
+  get prefixCount(): number {
+    return this.#groups.size;
+  }
+
   add(item: T): void {
     this.items.add(item);
     for (const prefix of item.prefixes) {

@@ -30,6 +30,7 @@ function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args
 /** The names of the server's own requests. `findCommand` refuses a name with `|`, so no client or script can send them. */
 const COUNTS = 'pubsub|counts';
 const EVENTS = 'pubsub|events';
+const CURSORS = 'pubsub|cursors';
 
 /** The arguments for `PubSub.update`. */
 export const countsCommand = (
@@ -40,8 +41,11 @@ export const countsCommand = (
 
 export const eventsCommand = (events: string): string[] => [EVENTS, events];
 
+/** Requires the feature `sharedCursors`. */
+export const cursorsCommand = (fields: readonly string[]): string[] => [CURSORS, ...fields];
+
 export const isServerCommand = (args: readonly string[] | undefined): args is readonly string[] =>
-  args?.[0] === COUNTS || args?.[0] === EVENTS;
+  args?.[0] === COUNTS || args?.[0] === EVENTS || args?.[0] === CURSORS;
 
 /** Returns false if the request has changed nothing. */
 export function runServerCommand(
@@ -51,6 +55,10 @@ export function runServerCommand(
   release: number,
 ): boolean {
   const [name, first = '', mode] = args;
+  if (name === CURSORS) {
+    pubsub.onCursors(args.slice(1));
+    return true;
+  }
   if (name === EVENTS) {
     pubsub.setEvents(normalizeEvents(first) ?? '');
     return true;

@@ -3,7 +3,6 @@ import { Admission } from '../../../server/listeners/admission.ts';
 import type { ConnectionStream } from '../../../server/listeners/client-connection.ts';
 import type { RedisSetup } from '../../../server/protocols/redis/redis-client.ts';
 import { RedisConnection } from '../../../server/protocols/redis/redis-connection.ts';
-import { ScanCursors } from '../../../server/protocols/redis/scan-cursors.ts';
 import type { AcceptedConnection } from '../../../server/protocols/rpc/rpc-service.ts';
 import { SimFailure } from '../failure.ts';
 import type { PipeServer } from '../pipe-server-end.ts';
@@ -29,7 +28,6 @@ export function redisPortOf(server: ClientServer, requestTimeoutMs: number): Pip
       requestTimeoutMs,
       valueBytesMax: limits.valueBytesCeiling,
       admission: new Admission({ clock }),
-      cursors: new ScanCursors(),
       masters: new Map(),
       cluster: {
         masterName: 'kvraft',

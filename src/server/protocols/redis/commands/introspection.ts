@@ -13,8 +13,6 @@ const reasons = new Map(
     'functions are not supported: use EVAL': 'function fcall fcall_ro',
     'kvraft manages replication itself': 'replicaof slaveof replconf sync psync failover',
     'it tests the internals of Redis': 'pfdebug pfselftest',
-    'client-side caching is not supported':
-      'client|tracking client|trackinginfo client|caching client|getredir',
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
     'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof lastsave',

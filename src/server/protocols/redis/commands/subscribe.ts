@@ -64,8 +64,10 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
     kind === PATTERN ? limits.redisPatternBytesMax : channelBytesMaxAt(setup.service.store.release);
   if (names.some((name) => name.length > bytesMax))
     return error(`ERR a channel name or pattern exceeds the limit of ${bytesMax} bytes`);
+  client.isAuthorizing = true;
   return (done) =>
     setup.service.authorize(principal, accessOf(kind, names), client.deadlineMs, (denial) => {
+      client.isAuthorizing = false;
       if (denial !== null || client.isGone) return done(denial);
       const own = (client.topics ??= {
         [CHANNEL]: new Set(),
@@ -74,7 +76,7 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
       })[kind];
       const added = [...new Set(names)].filter((name) => !own.has(name)).map((name) => kind + name);
       let reply = '';
-      const refusal = setup.service.redis.subscriptions.add(client.subscriber, added, (failure) => {
+      const refusal = setup.service.redis.subscriptions.add(client.connection, added, (failure) => {
         if (failure !== null) client.isQuitting = true;
         done(failure ?? new Confirmations(reply));
       });
@@ -98,7 +100,7 @@ function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly strin
   if (removed.length === 0) return new Confirmations(reply);
   // The subscriptions end even if the update of the counts fails.
   return (done) =>
-    client.setup.service.redis.subscriptions.remove(client.subscriber, removed, () =>
+    client.setup.service.redis.subscriptions.remove(client.connection, removed, () =>
       done(new Confirmations(reply)),
     );
 }
@@ -108,14 +110,17 @@ export function unsubscribeAll(client: RedisClient, done: (failure: KvraftError 
   const topics = KINDS.flatMap((kind) => [...(client.topics?.[kind] ?? [])].map((name) => kind + name));
   client.topics = null;
   if (topics.length === 0) done(null);
-  else client.setup.service.redis.subscriptions.remove(client.subscriber, topics, done);
+  else client.setup.service.redis.subscriptions.remove(client.connection, topics, done);
 }
 
-/** Answers a form of PUBSUB from the counts of all servers. */
+/** Answers a form of PUBSUB from the counts of all servers, including the subscriptions that this server has yet to confirm. */
 const inspect =
   (reply: (view: ReadView, args: readonly string[]) => Reply): PortCommand['run'] =>
   (client, args) =>
-    client.read((view) => reply(view, args.slice(2)));
+  (done) => {
+    const read = client.read((view) => reply(view, args.slice(2)));
+    client.setup.service.redis.subscriptions.afterUpdates(() => client.principal.guard.run(read, done));
+  };
 
 const channels = (kind: TopicKind): PortCommand['run'] =>
   inspect((view, [pattern = '*', ...more]) =>
@@ -132,11 +137,11 @@ const counts = (kind: TopicKind): PortCommand['run'] =>
 export const subscribeCommands: readonly PortCommand[] = [
   ...KINDS.flatMap((kind): PortCommand[] => [
     {
-      ...{ name: `${prefixOf(kind)}subscribe`, arity: -2, whileSubscribed: true },
+      ...{ name: `${prefixOf(kind)}subscribe`, arity: -2, whileSubscribed: true, isEager: true },
       run: (client, args) => subscribe(client, kind, args.slice(1)),
     },
     {
-      ...{ name: `${prefixOf(kind)}unsubscribe`, arity: -1, whileSubscribed: true },
+      ...{ name: `${prefixOf(kind)}unsubscribe`, arity: -1, whileSubscribed: true, isEager: true },
       run: (client, args) => unsubscribe(client, kind, args.slice(1)),
     },
   ]),

@@ -3,7 +3,12 @@ import { HttpHosts } from '#dist/server/protocols/http/http-hosts.js';
 import { Gateway, type GatewayOptions } from '#dist/server/protocols/etcd/gateway/gateway.js';
 
 /** The view of a server that never loses its leader. */
-export const steadyLeader: LeaderView = { isKnown: true, isLost: false, onLost: () => () => undefined };
+export const steadyLeader: LeaderView = {
+  isKnown: true,
+  isLost: false,
+  onLeaderless: () => undefined,
+  onLost: () => () => undefined,
+};
 
 /** A gateway without pages. */
 export const gatewayTo = (options: Pick<GatewayOptions, 'methods' | 'clock' | 'requestTimeoutMs'>): Gateway =>

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { redisStage, type RawRedis } from '#test/support/server/protocols/redis/redis.js';
+
+const KEYS = Array.from({ length: 40 }, (_, at) => `key:${'long'.repeat(20)}:${at}`).sort();
+
+/** Returns the keys of a whole scan. `send` gets the command for each page. */
+async function scan(send: (command: string, page: number) => Promise<string>): Promise<string[]> {
+  const found: string[] = [];
+  for (let page = 0, cursor = '0'; page === 0 || cursor !== '0'; page++) {
+    const words = (await send(`SCAN ${cursor} COUNT 3`, page)).split(' ');
+    cursor = words[2] ?? '';
+    assert.ok(Number.isSafeInteger(Number(cursor)), words.join(' '));
+    found.push(...words.filter((word) => word.startsWith('key:')));
+  }
+  return found;
+}
+
+test('a scan continues on any server, in a block, and after its server has died', async (t) => {
+  const { open, cluster } = await redisStage(t, 3);
+  const clients = [await open(0), await open(1), await open(2)];
+  const on = (server: number): RawRedis => clients[server % 3] as RawRedis;
+  await on(0).call(['MSET', ...KEYS.flatMap((key) => [key, '1'])]);
+  for (const pages of [1, 3, 10])
+    assert.deepEqual(await scan((command, page) => on(Math.floor(page / pages)).call(command)), KEYS);
+  const inBlocks = await scan(async (command, page) => {
+    await on(page).expect(['MULTI', '+OK'], [command, '+QUEUED']);
+    return (await on(page).call('EXEC')).slice('*1 '.length);
+  });
+  assert.deepEqual(inBlocks, KEYS);
+  const leader = await cluster.leader();
+  const afterCrash = await scan(async (command, page) => {
+    if (page < 2) return on(leader).call(command);
+    if (page === 2) {
+      cluster.crash(leader);
+      await on(leader + 1).call(['DEL', ...KEYS.slice(5, 7)]);
+    }
+    return on(leader + 1).call(command);
+  });
+  assert.deepEqual(afterCrash, KEYS.toSpliced(6, 1));
+  await on(leader + 1).expect(['SCAN 42', '-ERR invalid cursor']);
+});
