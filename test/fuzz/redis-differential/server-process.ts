@@ -45,11 +45,11 @@ function start([program = '', ...args]: readonly string[], config: string, port:
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
   };
   process.once('exit', kill);
-  const deadlineMs = nodeClock.monotonicMs() + START_MS_MAX;
   return {
     pid: server.pid ?? 0,
     port,
     async connect() {
+      const deadlineMs = nodeClock.monotonicMs() + START_MS_MAX;
       while (server.exitCode === null && nodeClock.monotonicMs() < deadlineMs) {
         const socket = connect({ host: HOST, port, noDelay: true });
         if (await once(socket, 'connect').then(Boolean, () => false)) return socket;

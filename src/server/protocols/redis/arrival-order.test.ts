@@ -57,7 +57,7 @@ test('neither CLIENT UNBLOCK nor XADD overtakes a blocking command', async (t) =
   const [waiter, other] = [await open(), await open()];
   const unblock = `CLIENT UNBLOCK ${(await waiter.call('CLIENT ID')).slice(1)}`;
   for (const [wait, wake, reply, outcome] of [
-    ['BLPOP q 0', unblock, ':1', /^\*-1$/],
+    ['BLMOVE q to LEFT LEFT 0', unblock, ':1', /^\*-1$/],
     ['XREAD BLOCK 0 STREAMS s 0', `${unblock} ERROR`, ':1', /^-UNBLOCKED/],
     ['XREAD STREAMS s 0', `${unblock} ERROR`, ':0', /^\*-1$/],
     ['XREAD BLOCK 1000 STREAMS s $', 'XADD s 1-1 f v', '$3 1-1', / 1-1 /],

@@ -7,7 +7,6 @@ import type { ResultOrTask } from './redis-client.ts';
 /** A blocking command that has found nothing yet. It is the first step of its connection. */
 export interface Wait extends Waiter {
   readonly timer: Timer | null;
-  readonly timeoutReply: string;
   /** True while the command is being executed again. */
   isRetrying: boolean;
   /** True if the last attempt was an early one (see `Waiter.retry`). */

@@ -2,6 +2,7 @@ import { textOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import type { Message } from '../../../state/redis/pubsub.ts';
+import { NULL_ARRAY } from '../../../api/redis/reply.ts';
 import type { Blocked } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
@@ -42,7 +43,7 @@ const GROUP_BYTES_MAX = 1_024 * KIB;
 /** A connection that has executed commands for this long lets the other clients go first. */
 const TURN_MS_MAX = 2;
 
-const UNBLOCKED = '-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n';
+const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quota');
 
 /**
@@ -207,8 +208,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (wait === null || wait.isRetrying) step.unblockedBy = withError ? 'error' : 'timeout';
     else {
       this.#startMs = this.#setup.clock.monotonicMs();
-      this.#endWait();
-      this.#answer(withError ? UNBLOCKED : wait.timeoutReply);
+      this.#answerUnblocked(withError);
       this.#resume();
     }
     return true;
@@ -540,9 +540,9 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   #finish(step: DataRequest, reply: string | Uint8Array, blocked: Blocked | null): void {
-    if (blocked !== null) return this.#block(step, blocked, asText(reply));
+    if (blocked !== null) return this.#block(step, blocked);
     if (this.#wait?.isEarly === true && asText(reply).startsWith('-WRONGTYPE '))
-      return this.#block(step, { keys: this.#wait.keys, timeoutMs: 0 }, this.#wait.timeoutReply);
+      return this.#block(step, { keys: this.#wait.keys, timeoutMs: 0 });
     this.#endWait();
     if (step.finish === null) this.#answer(reply);
     else this.#complete(step.finish(asText(reply)));
@@ -557,17 +557,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   /** Waits until a key of the next step changes, and then submits the step again. */
-  #block(step: DataRequest, { keys, timeoutMs, retry }: Blocked, timeoutReply: string): void {
+  #block(step: DataRequest, { keys, timeoutMs, retry }: Blocked): void {
     const { service, clock } = this.#setup;
     const { principal } = this;
-    if (step.unblockedBy !== null) {
-      this.#endWait();
-      return this.#answer(step.unblockedBy === 'error' ? UNBLOCKED : timeoutReply);
-    }
+    if (step.unblockedBy !== null) return this.#answerUnblocked(step.unblockedBy === 'error');
     this.#untrack(step);
     if (this.#hasInputEnded) return this.#end();
     const wait: Wait = this.#wait ?? {
-      ...{ ...step.waitsFor, keys, principal, timeoutReply, isRetrying: false, isEarly: false },
+      ...{ ...step.waitsFor, keys, principal, isRetrying: false, isEarly: false },
       timer:
         timeoutMs === 0
           ? null
@@ -585,6 +582,12 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const refusal = service.redis.waiters.wait(wait, this.#submittedAt);
     if (refusal !== null) return this.#fail(refusal);
     this.#isBusy = this.#state.isBlocked = true;
+  }
+
+  /** As in Redis, a timeout gives a null array, even for a command that otherwise returns a string. */
+  #answerUnblocked(withError: boolean): void {
+    this.#endWait();
+    this.#complete(withError ? UNBLOCKED : NULL_ARRAY);
   }
 
   #endWait(): void {
