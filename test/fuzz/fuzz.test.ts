@@ -19,6 +19,7 @@ const samples: Readonly<Record<string, number>> = {
   input: 100,
   memcached: 200,
   'memcached-binary': 200,
+  rdb: 20,
   rpc: 200,
   'text-sockets': 100,
   users: 100,

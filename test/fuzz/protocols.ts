@@ -3,6 +3,7 @@ import type { FuzzProtocol } from './fuzz.ts';
 import { httpProtocol } from './http.ts';
 import { inputProtocol } from './input.ts';
 import { memcachedBinaryProtocol, memcachedProtocol } from './memcached.ts';
+import { rdbProtocol } from './rdb.ts';
 import { redisProtocol } from './redis.ts';
 import { rpcProtocol } from './rpc.ts';
 import { textProtocol } from './text.ts';
@@ -16,6 +17,7 @@ export const protocols: readonly FuzzProtocol[] = [
   inputProtocol,
   memcachedProtocol,
   memcachedBinaryProtocol,
+  rdbProtocol,
   redisProtocol,
   rpcProtocol,
   textProtocol,

@@ -58,6 +58,7 @@ export const invocations: readonly Invocation[] = [
   client('lock', 'lock true'),
   client('shell', '', { input: 'get k\n' }),
   client('export'),
+  client('export', '--format rdb'),
   client('load', '-', { input: '{"key":"loaded/1","value":"v"}\n' }),
   client('backup', '{volume}/backup', since2),
   client('backup', '--continuous {volume}', { since: 4, until: /stored the snapshot/ }),

@@ -27,7 +27,7 @@ export interface Surroundings {
   /** The path of a different Node.js executable. */
   readonly runtime?: string;
   /** The content of standard input. */
-  readonly input?: string;
+  readonly input?: string | Uint8Array;
 }
 
 /** A running Node.js program and its output so far. */

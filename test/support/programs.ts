@@ -9,6 +9,7 @@ export const programNames = [
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server', 'valkey-server'],
+  ...['redis-server-6', 'redis-server-8'],
   ...['weed', 'age', 'age-keygen'],
   ...['memcached', 'memccat', 'php', 'systemd-analyze', 'zsh', 'fish'],
 ] as const;

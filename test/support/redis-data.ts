@@ -90,29 +90,97 @@ export async function fillRandomly(redis: Redis, seed: number): Promise<void> {
   for (const [error] of (await pipeline.exec()) ?? []) assert.ifError(error);
 }
 
+/** Like `fillRandomly`, with values at the bounds of each RDB encoding, and keys in database 3. Database 0 must be selected. */
+export async function fillAllEncodings(redis: Redis, seed: number): Promise<void> {
+  await fillRandomly(redis, seed);
+  const pipeline = redis.pipeline();
+  const boundsOf = (bits: bigint): string[] =>
+    [2n ** bits - 1n, -(2n ** bits), 2n ** bits, -1n - 2n ** bits].map(String);
+  const integers = ['0', '12', '13', ...[7n, 12n, 15n, 23n, 31n, 63n].flatMap(boundsOf)];
+  const lengths = [0, 63, 64, 125, 126, 253, 254, 4_095, 4_096, 16_377, 16_379, 16_383, 16_384, 70_000];
+  for (const [name, values] of Object.entries({
+    integers,
+    texts: ['007', '-0', ...lengths.map((length) => ''.padEnd(length, 'text'))],
+  }))
+    for (const [at, value] of values.entries()) {
+      pipeline
+        .set(`${name}:${at}`, value)
+        .rpush(`${name}:list`, value)
+        .sadd(`${name}:set`, value)
+        .hset(`${name}:hash`, value, value);
+      pipeline
+        .zadd(`${name}:zset`, at - 5, value)
+        .xadd(`${name}:stream`, `${at + 1}-${99 - at}`, 'field', value);
+    }
+  for (const bits of [15n, 31n, 63n]) pipeline.sadd(`intset:${bits}`, boundsOf(bits).slice(0, 2));
+  pipeline.xadd('integers:stream', '18446744073709551615-18446744073709551615', 'field', 'last');
+  pipeline
+    .pexpire('large:zset', 3_630_000)
+    .select(3)
+    .set('', 'empty name')
+    .rpush('other', 'database')
+    .select(0);
+  for (const [error] of (await pipeline.exec()) ?? []) assert.ifError(error);
+}
+
+/** Only for a real server that allows DEBUG. The digest omits expiry times and consumer groups. */
+export const digestOf = (redis: Redis): Promise<unknown> => redis.call('DEBUG', 'DIGEST');
+
+interface Exactness {
+  /** Include the times at which consumers were seen and active, which only RESTORE and RDB files can set. */
+  readonly consumerTimes?: boolean;
+}
+
+/** Everything in all databases, with exact times. It needs Redis 7, and leaves database 0 selected. */
+export async function exactContentsOf(
+  redis: Redis,
+  exactness: Exactness = {},
+): Promise<Record<string, unknown>> {
+  const all: Record<string, unknown> = {};
+  for (let database = 15; database >= 0; database--) {
+    await redis.select(database);
+    for (const [key, content] of Object.entries(await contentsOf(redis, exactness)))
+      all[`${database}/${key}`] = content;
+  }
+  return all;
+}
+
+/** The fields of XINFO that describe the storage, or that only Redis 8 has. */
+const UNCOMPARED_FIELD = /^(radix-tree|idmp|[pi]ids|nacked)-/;
+/** Versions derive these differently from the same stored fields. */
+const DERIVED_FIELD = /^(lag|recorded-first-entry-id)$/;
+
+const fieldsOf = (items: readonly unknown[], exact?: Exactness): Record<string, unknown> =>
+  Object.fromEntries(
+    pairs(items).filter(
+      ([name]) => !UNCOMPARED_FIELD.test(name as string) && !(exact && DERIVED_FIELD.test(name as string)),
+    ),
+  );
+
 const plain = (reply: unknown): unknown =>
   Buffer.isBuffer(reply) ? reply.toString('latin1') : Array.isArray(reply) ? reply.map(plain) : reply;
 
 const pairs = <T>(items: readonly T[]): T[][] =>
   items.flatMap((_, at) => (at % 2 === 0 ? [items.slice(at, at + 2)] : []));
 
-/** Everything in the selected database. Times are rounded to ten minutes. */
-export async function contentsOf(redis: Redis): Promise<Record<string, unknown>> {
+/** Everything in the selected database. Without `exact`, times are rounded to ten minutes. */
+export async function contentsOf(redis: Redis, exact?: Exactness): Promise<Record<string, unknown>> {
   const rounded = (ms: number): number => Math.round(ms / 600_000) + 0;
   const contentOf = async (key: Buffer): Promise<[string, unknown]> => {
     const ask = async <T = string[]>(name: string, ...args: (string | Buffer)[]): Promise<T> =>
       plain(await redis.callBuffer(name, ...args)) as T;
     const stream = async (): Promise<unknown> => {
-      const { groups, ...info } = Object.fromEntries(
-        pairs(await ask('XINFO', 'STREAM', key, 'FULL', 'COUNT', '0')),
-      );
+      const { groups, ...info } = fieldsOf(await ask('XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'), exact);
       type Pending = [id: string, consumer: string, atMs: number, count: number];
       const shown = (groups as unknown[][]).map((items) => {
-        const group = Object.fromEntries(pairs(items)) as { pending: Pending[]; consumers: string[][] };
-        const pending = group.pending.map((entry) => entry.with(2, rounded(Date.now() - entry[2])));
+        const group = fieldsOf(items, exact) as { pending: Pending[]; consumers: string[][] };
+        if (exact?.consumerTimes === true) return group;
+        const pending = exact
+          ? group.pending
+          : group.pending.map((entry) => entry.with(2, rounded(Date.now() - entry[2])));
         return { ...group, pending, consumers: group.consumers.map(([, name]) => name) };
       });
-      return { ...info, 'radix-tree-keys': 0, 'radix-tree-nodes': 0, groups: shown };
+      return { ...info, groups: shown };
     };
     const readers: Readonly<Record<string, () => Promise<unknown>>> = {
       string: () => ask('GET', key),
@@ -125,10 +193,13 @@ export async function contentsOf(redis: Redis): Promise<Record<string, unknown>>
       zset: () => ask('ZRANGE', key, '0', '-1', 'WITHSCORES'),
       stream,
     };
-    const [type, ttlMs] = await Promise.all([redis.type(key), redis.pttl(key)]);
+    const [type, ttlMs] = await Promise.all([
+      redis.type(key),
+      exact ? redis.pexpiretime(key) : redis.pttl(key),
+    ]);
     return [
       key.toString('latin1'),
-      { type, ttl: ttlMs < 0 ? null : rounded(ttlMs), value: await readers[type]?.() },
+      { type, ttl: ttlMs < 0 ? null : exact ? ttlMs : rounded(ttlMs), value: await readers[type]?.() },
     ];
   };
   return Object.fromEntries(await Promise.all((await redis.keysBuffer('*')).map(contentOf)));

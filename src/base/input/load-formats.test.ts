@@ -96,6 +96,7 @@ test('a file that only resembles a Consul export needs a format', async () => {
 test('an invalid file is refused with the line and the cause', async () => {
   const entry = '{"key": "k", "value": "v"}';
   const cases: [string, RegExp][] = [
+    ['REDIS0011', /^f:1: this is an RDB file/],
     [`[\n${entry}\n${entry}]`, /^f:3: not JSON: expected "," or "]", but found "{"/],
     [`[\n${entry},\n`, /^f:3: not JSON: expected a value, but the file ends/],
     [`[\n${entry},,]`, /^f:2: not JSON: expected a value, but found ","/],

@@ -60,7 +60,10 @@ const chooseFormat = (formats: string): string => `specify the format (--format)
  */
 export async function checkSource(source: LoadSource, given?: LoadFormat): Promise<CheckedSource> {
   const { name } = source;
-  const file = new EntryFile(source, await headOf(source));
+  const head = await headOf(source);
+  if (isRdb(head))
+    throw lineError(name, 1, 'this is an RDB file of Redis or Valkey; use kvraft load --format rdb');
+  const file = new EntryFile(source, head);
   const format = given ?? (await detectFormat(file));
   const convert = { kvraft: (fields: Fields) => fields, consul: consulConverter(), etcd: fromEtcd }[format];
   const entryOf = (line: Line, inspect?: (fields: Fields) => void): Entry => {
@@ -98,6 +101,9 @@ export async function checkSource(source: LoadSource, given?: LoadFormat): Promi
     },
   };
 }
+
+/** Whether the first bytes of a file begin the signature of Redis or Valkey. */
+export const isRdb = (head: Uint8Array): boolean => /^(?:REDI|VALK)/.test(String.fromCharCode(...head));
 
 async function headOf({ read }: LoadSource): Promise<Uint8Array> {
   let head: Uint8Array = new Uint8Array(0);

@@ -276,7 +276,7 @@ interface TakeOptions {
 }
 
 /** Writes a snapshot of one server's data to the target. */
-async function takeBackup(
+export async function takeBackup(
   client: Client,
   target: BackupTarget,
   { stale, signal, onProgress }: TakeOptions,

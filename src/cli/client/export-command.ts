@@ -1,9 +1,10 @@
-import type { Command, Option } from 'commander';
+import { Option, type Command } from 'commander';
 import { textOf } from '../../base/byte-strings.ts';
 import type { Send } from '../../base/collections/commands.ts';
 import { collectionLines } from '../../base/collections/lines.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
+import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { prefixEnd } from '../../api/transaction.ts';
 import { counted } from '../counted.ts';
 import { exitCodes } from '../exit-codes.ts';
@@ -22,6 +23,9 @@ const WAITING_MAX = 100;
 
 interface ExportOptions {
   readonly prefix?: string;
+  readonly format?: 'json' | 'rdb';
+  readonly rdbVersion?: string;
+  readonly rdbListpacks?: ListpackForm;
   readonly resume?: true;
   readonly quiet?: true;
   readonly stale?: true;
@@ -43,6 +47,24 @@ export function registerExport(program: Command, session: ClientSession): void {
     .argument('[file]', 'output file; - or none for standard output')
     .argument('[endpoints]', 'after etcd: its endpoints, such as host:2379,host:2379')
     .option('--prefix <prefix>', 'export only keys with this prefix')
+    .addOption(
+      new Option(
+        '--format <format>',
+        'rdb writes the Redis keys as a snapshot for Redis or Valkey (default: json)',
+      ).choices(['json', 'rdb']),
+    )
+    .addOption(
+      new Option(
+        '--rdb-version <version>',
+        'for an older Redis (default: the oldest that loses nothing)',
+      ).choices(['9', '10', '11']),
+    )
+    .addOption(
+      new Option(
+        '--rdb-listpacks <form>',
+        'for the rare stream entries that versions of Redis encode differently',
+      ).choices(['padded', 'compact']),
+    )
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
     .option('--resume', 'resume an interrupted export from <file>.partial')
@@ -58,8 +80,13 @@ export function registerExport(program: Command, session: ClientSession): void {
         options: ExportOptions & EtcdExportOptions,
         command: Command,
       ) => {
+        checkFormat(options, endpoints === undefined);
         if (endpoints !== undefined) return exportToEtcd(name, endpoints, options);
         refuseOptions(command, forEtcd);
+        if (options.format === 'rdb')
+          return import('../rdb/export-rdb.ts').then(({ exportRdb }) =>
+            exportRdb(session, command, name ?? '-', options),
+          );
         const file = name === '-' ? undefined : name;
         if (options.resume && file === undefined) {
           throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
@@ -111,8 +138,16 @@ function refuseOptions(command: Command, forEtcd: readonly Option[]): void {
 }
 
 function destination(file: string | undefined): string {
+  if (file?.endsWith('.rdb') === true) return ` to ${file} as JSON; for an RDB file, add --format rdb`;
   if (file === 'etcd') return ' to a file named etcd; to copy them to an etcd cluster, add its endpoints';
   return file === undefined ? '' : ` to ${file}`;
+}
+
+function checkFormat({ format, rdbVersion, rdbListpacks }: ExportOptions, isToFile: boolean): void {
+  if ((rdbVersion ?? rdbListpacks) !== undefined && format !== 'rdb')
+    throw new KvraftError('INVALID_ARGUMENT', '--rdb-version and --rdb-listpacks require --format rdb');
+  if (format !== undefined && !isToFile)
+    throw new KvraftError('INVALID_ARGUMENT', '--format applies only to an export to a file');
 }
 
 async function exportAll(

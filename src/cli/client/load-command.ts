@@ -1,6 +1,8 @@
 import { Option, type Command } from 'commander';
 import { loadFormats, type LoadFormat } from '../../base/input/load-formats.ts';
 import { counted } from '../counted.ts';
+import { isRdbFile } from '../rdb/recognize.ts';
+import { redisOf } from './collections.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { createProgress } from './progress.ts';
 import type { ClientSession } from './session.ts';
@@ -8,23 +10,28 @@ import { withSourceFile } from './source-file.ts';
 
 interface LoadFlags {
   readonly again?: boolean;
-  readonly format?: LoadFormat;
+  readonly format?: LoadFormat | 'rdb';
+  readonly skipUnsupported?: boolean;
 }
 
 export function registerLoad(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('load'))
-    .summary('load keys from JSON')
+    .summary('load JSON or RDB')
     .description(
       'apply the entries of a JSON file in atomic batches; run it again to resume an interrupted load',
     )
     .argument(
       '<file>',
-      'file with lines like {"key": "k", "value": "v"}, as written by kvraft export, or - for standard input',
+      'file with lines like {"key": "k", "value": "v"}, as written by kvraft export, a dump.rdb of Redis or Valkey, or - for standard input',
     )
     .option('--again', 'start from the first line instead of resuming')
+    .option('--skip-unsupported', 'load an RDB file without what kvraft cannot represent')
     .addOption(
-      new Option('--format <format>', 'format of the entries (default: detected)').choices(loadFormats),
+      new Option('--format <format>', 'format of the entries (default: detected)').choices([
+        ...loadFormats,
+        'rdb',
+      ]),
     )
     .addHelpText(
       'after',
@@ -32,26 +39,38 @@ export function registerLoad(program: Command, session: ClientSession): void {
         '\n"flags" are memcached flags. Use "keyBase64" and "valueBase64" for binary data.' +
         '\nThe file can also be a JSON array of such objects, or the output of' +
         '\nconsul kv export or etcdctl get -w json.' +
-        '\nUntil a load completes, its progress is stored under .kvraft/load/.',
+        '\nUntil a load completes, its progress is stored under .kvraft/load/.' +
+        '\n\nAn RDB file is checked first, and always loaded from its start. Its keys' +
+        '\nreplace those with the same names.',
     )
-    .action((file: string, { again = false, format }: LoadFlags, command: Command) =>
-      session.run(command, async (client, signal) => {
-        const progress = createProgress('loading', 'bytes');
-        try {
+    .action((file: string, { again = false, format, skipUnsupported = false }: LoadFlags, command: Command) =>
+      session.run(command, (client, signal) =>
+        withSourceFile(file, signal, async (source) => {
+          const progress = createProgress('loading', 'bytes');
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
-          const result = await withSourceFile(file, signal, (source) =>
-            loadFile(client, source, { again, format, signal, onProgress }),
+          const endProgress = (): void => progress.end();
+          if (format === 'rdb' || (format === undefined && (await isRdbFile(source)))) {
+            const { loadRdb } = await import('../rdb/load-rdb.ts');
+            const loading = loadRdb(redisOf(client, signal).write, source, {
+              skipUnsupported,
+              signal,
+              onProgress,
+              warn,
+            });
+            return session.write(`${await loading.finally(endProgress)}\n`);
+          }
+          const result = await loadFile(client, source, { again, format, signal, onProgress }).finally(
+            endProgress,
           );
-          progress.end();
           await session.write(`${summary(file, result)}\n`);
-          for (const warning of result.warnings) console.error(`kvraft: warning: ${warning}`);
+          result.warnings.forEach(warn);
           if (!result.isClosed) console.error(`kvraft: ${STILL_OPEN}`);
-        } finally {
-          progress.end();
-        }
-      }),
+        }),
+      ),
     );
 }
+
+const warn = (message: string): void => console.error(`kvraft: warning: ${message}`);
 
 const STILL_OPEN =
   'the load is complete, but its progress marker could not be removed: use --again to load the same file again';

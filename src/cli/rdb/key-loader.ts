@@ -1,4 +1,4 @@
-/** Writes parsed RDB keys to kvraft or Redis. Each replaces its key, so a load can be repeated. */
+/** Writes parsed RDB keys to a cluster. Each replaces its key, so a load can be repeated. */
 import type { KeyPart, RdbItem } from '../../api/redis/rdb/items.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import {
@@ -123,7 +123,7 @@ export class KeyLoader implements AsyncDisposable {
     }
   }
 
-  /** Older stores and some managed services refuse RESTORE. The probe has already expired, so it creates nothing. */
+  /** An earlier cluster version refuses RESTORE. The probe has already expired, so it creates nothing. */
   async #probeRestore({ database, name }: RedisKey): Promise<boolean> {
     try {
       const [reply] = await this.#send(database, [

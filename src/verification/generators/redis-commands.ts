@@ -1,4 +1,7 @@
 /** Draws random Redis commands from the command table. They share a few keys and members, so most of them find data. */
+import { VERSION } from '../../api/redis/rdb/format.ts';
+import { encodePayload } from '../../api/redis/rdb/payload.ts';
+import { collectionTypes } from '../../base/collections/commands.ts';
 import type { Prng } from '../../base/prng.ts';
 import { commandGroups } from '../../state/redis/table.ts';
 import { redisSyntax } from './redis-syntax.ts';
@@ -193,6 +196,7 @@ export class RedisCommands {
     pattern: () =>
       this.#pick(words('* ** ? *1 [a-m]* [^l]? m1* *[0-3] ?\\1 [9-0]* *1*2 [ \\ m[]1] [\\]-a]* s0 *.')),
     weights: () => this.#pick(words('# s* h*->1 h*->m1 h*-> nosort')),
+    payload: () => this.#payload(),
     member: () => this.#member(),
     value: () => this.#value(),
     integer: () => this.#sometimes(0.25, INTEGERS) ?? this.#prng.below(41) - 20,
@@ -267,6 +271,28 @@ export class RedisCommands {
     return Array.from({ length: prng.below(12) }, () =>
       this.#pick(['a', 'b', 'c', '\x01', '\xff', '\x80']),
     ).join('');
+  }
+
+  /** A serialized value of any type. */
+  #payload(): string {
+    const members = [...new Set(Array.from({ length: this.#repetitions('~') }, () => this.#member()))];
+    const makers = {
+      string: () => [[this.#value()]],
+      list: () => members.map(() => [this.#value()]),
+      set: () => members.map((member) => [member]),
+      hash: () => members.map((member) => [member, this.#value()]),
+      zset: () => members.map((member) => [member, String(this.#prng.below(9) / 2)]),
+      stream: () => [
+        ...members.map((member, at) => ['entry', `0-${at + 1}`, member, this.#value()]),
+        ['stream', `0-${members.length}`, String(members.length), '0-0'],
+        ...['group g 0-1 1', 'consumer g c 2000 1000', 'delivered g c 0-1 1000 2'].map(words),
+      ],
+    };
+    const type = this.#pick(['string', ...collectionTypes] as const);
+    return encodePayload(
+      { type, length: members.length, bytes: 0, version: VERSION.activeTimes },
+      makers[type](),
+    );
   }
 
   #score(): string {

@@ -33,6 +33,8 @@ const patterns: Readonly<Record<string, string>> = {
   'type persist ttl pttl expiretime pexpiretime': 'key',
   'rename renamenx': 'key key | list list | zset zset | stream stream | set set | hash hash',
   copy: '(key key | list list | zset zset | stream stream | set set | hash hash) (DB database | REPLACE)*',
+  dump: 'key',
+  restore: 'key (0 payload | ms payload | datems payload ABSTTL) (REPLACE | REPLACE | IDLETIME count | FREQ integer)*',
   move: 'key database',
   expire: `key seconds ${CONDITION}`,
   pexpire: `key ms ${CONDITION}`,

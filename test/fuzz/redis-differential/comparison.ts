@@ -44,6 +44,9 @@ const CONTENTS = [
   'pexpiretime',
 ].map((line) => line.split(' '));
 
+const readsOf = (key: string): Args[] =>
+  CONTENTS.map(([name = '', ...rest]) => [...name.split('|'), key, ...rest]);
+
 /** What the random commands choose from. */
 const POPULATIONS: Readonly<Record<string, (key: string, withValues: boolean) => Args>> = {
   randomkey: () => ['keys', '*'],
@@ -103,9 +106,7 @@ export class Comparison {
     // Only the command for a key's type succeeds.
     const reads = DATABASES.map((index, at) => [
       ['select', index],
-      ...(lists[3 * at + 1]?.[0].items ?? []).flatMap(({ text }) =>
-        CONTENTS.map(([name = '', ...rest]) => [...name.split('|'), text, ...rest]),
-      ),
+      ...(lists[3 * at + 1]?.[0].items ?? []).flatMap(({ text }) => readsOf(text)),
     ]);
     await this.#compare(reads, 'contents: ');
   }
@@ -142,6 +143,7 @@ export class Comparison {
   #specialFor(args: Args): (() => Promise<unknown>) | null {
     const name = nameOf(args);
     if (name in POPULATIONS) return () => this.#compareSample(name, args);
+    if (name === 'dump') return () => this.#compareDump(args);
     if (name === 'spop') return () => this.#compareRandomPop(args);
     if (name.endsWith('scan')) return () => this.#compareScan(name, args);
     if (name.startsWith('sort') && has(args, 'by')) return () => this.#compareSort(args);
@@ -233,6 +235,20 @@ export class Comparison {
     const all = new Set(rows(await this.#ask(POPULATIONS[name]?.(args[1] ?? '', size === 2) ?? [])));
     const invalid = rows(reply).filter((row) => !(Number(args[2]) < 0 ? all.has(row) : all.delete(row)));
     expectSame(`${name}: missing or repeated elements`, '', invalid.join(' '));
+  }
+
+  /** The encodings differ, so each server restores the other's payload. */
+  async #compareDump(args: Args): Promise<void> {
+    const [expected, actual] = await this.#compareBy(args, shapeOf);
+    if (isError(expected) || isNull(expected)) return;
+    for (const [endpoint, { text }] of [
+      [this.#redis, actual],
+      [this.#kvraft, expected],
+    ] as const) {
+      const [reply] = await endpoint.run([[['restore', 'restored', '0', text, 'replace']]]);
+      expectSame('dump: restoring the payload', 'OK', reply?.text ?? '');
+    }
+    await this.#compare([readsOf('restored')], 'dump: ');
   }
 
   /** Afterwards, Redis puts its members back and removes those that kvraft chose. */

@@ -29,6 +29,7 @@ const hasOption = (args: Args, ...options: readonly string[]): boolean =>
 
 /** The times to live that a command may set, in milliseconds. */
 export function relativeTtls(name: string, args: Args): number[] {
+  if (name === 'restore') return hasOption(args, 'absttl') ? [] : [integer(args[2])];
   if (name === 'set' || name === 'getex')
     return [...valuesAfter(args, 'ex').map((seconds) => 1_000 * seconds), ...valuesAfter(args, 'px')];
   return /^p?(setex|expire)$/.test(name) ? [integer(args[2]) * (name.startsWith('p') ? 1 : 1_000)] : [];
@@ -62,7 +63,8 @@ export const differences: Readonly<Record<string, Difference>> = {
     avoids: (name, args) =>
       name.startsWith('x')
         ? valuesAfter(args, 'entriesadded', 'entriesread', 'retrycount').some((count) => count >= 2 ** 52)
-        : name.includes('expire') && hasOption(args, 'gt', 'lt') && integer(args[2]) > 9e12,
+        : (name === 'restore' || (name.includes('expire') && hasOption(args, 'gt', 'lt'))) &&
+          integer(args[2]) > 9e12,
     masks: (name) =>
       /^p?(ttl|expiretime)$/.test(name) &&
       ((reply) => mapScalars(reply, (text) => (Number(text) > 9e12 ? 'capped' : text))),

@@ -3,6 +3,7 @@ import { Crc64 } from './crc64.ts';
 import { OPCODE } from './format.ts';
 import type { KeyPart, Outline } from './items.ts';
 import { Output } from './output.ts';
+import type { ListpackForm } from './packed.ts';
 import { beginValue, typeCodeOf, type ValueWriter } from './value-writer.ts';
 
 export interface OutlinedPart extends KeyPart {
@@ -17,7 +18,8 @@ export class RdbWriter {
   #value: ValueWriter | null = null;
 
   /** A stream loses the fields that `version` does not have. */
-  constructor(version: number, createdAtMs: number) {
+  constructor(version: number, createdAtMs: number, listpackForm: ListpackForm = 'padded') {
+    this.#output.listpackForm = listpackForm;
     this.#version = version;
     this.#output.raw(`REDIS${String(version).padStart(4, '0')}`);
     this.#output

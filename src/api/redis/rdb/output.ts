@@ -1,6 +1,6 @@
 /** Writes the lengths, numbers, strings and listpacks of RDB data. */
 import { PREFIX } from './format.ts';
-import { backLengthBytes, END, LISTPACK, UNKNOWN_COUNT } from './packed.ts';
+import { dependsOnForm, END, LISTPACK, UNKNOWN_COUNT, type ListpackForm } from './packed.ts';
 
 const INITIAL_BYTES = 256;
 const PROGRESS_BYTES = 64 * 1024;
@@ -10,6 +10,7 @@ export type OnProgress = (bytes: number) => void;
 
 export class Output {
   size = 0;
+  listpackForm: ListpackForm = 'padded';
   #buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   readonly #onProgress: OnProgress | undefined;
   #reportedBytes = 0;
@@ -73,7 +74,7 @@ export class Output {
   /** A listpack, as a string. */
   listpack(elements: readonly (string | number | bigint)[]): this {
     const body = new Output();
-    for (const element of elements) body.#element(element);
+    for (const element of elements) body.#element(element, this.listpackForm);
     const count = Math.min(elements.length, UNKNOWN_COUNT);
     const bytes = body.byte(END).take();
     this.length(6 + bytes.length)
@@ -84,14 +85,15 @@ export class Output {
     return this;
   }
 
-  #element(element: string | number | bigint): void {
+  #element(element: string | number | bigint, form: ListpackForm): void {
     const start = this.size;
     if (typeof element === 'string') this.#stringElement(element);
     else if (element >= 0 && element < LISTPACK.string6) this.byte(Number(element));
     else if (element >= -0x8000 && element < 0x8000) this.byte(LISTPACK.int16).integer(Number(element), 2);
     else this.byte(LISTPACK.int64).int64(BigInt(element));
     const size = this.size - start;
-    let shift = 7 * (backLengthBytes(size) - 1);
+    let shift = 7 * Math.floor((31 - Math.clz32(size)) / 7);
+    if (form === 'padded' && typeof element === 'string' && dependsOnForm(element)) shift += 7;
     this.byte(size >> shift);
     while ((shift -= 7) >= 0) this.byte(128 | (size >> shift));
   }

@@ -76,9 +76,15 @@ class Cursor {
   }
 }
 
-/** The bytes that the size after a listpack's element takes. The larger bounds are one below a power of two, as in Redis. */
-export const backLengthBytes = (size: number): number =>
-  size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : size < 268_435_455 ? 4 : 5;
+/**
+ * The size after a listpack's element has seven bits in each byte. If it fills two or three bytes exactly, Redis 7.2 pads
+ * it with a zero, while Redis 8.8 and Valkey 9.1 do not. Neither reads the other form.
+ */
+export type ListpackForm = 'padded' | 'compact';
+
+/** Whether the forms differ for a string. Its header takes five bytes. */
+export const dependsOnForm = ({ length }: string): boolean =>
+  length + 5 === 2 ** 14 - 1 || length + 5 === 2 ** 21 - 1;
 
 export function* listpackElements(bytes: Buffer): Elements {
   const cursor = new Cursor(bytes);
@@ -89,7 +95,7 @@ export function* listpackElements(bytes: Buffer): Elements {
     const start = cursor.at;
     const element = listpackElement(cursor);
     const size = cursor.at - start;
-    // The size has seven bits in each byte, and can start with a zero.
+    // This accepts each `ListpackForm`.
     let stored = cursor.byte();
     while (stored < size) stored = 128 * stored + (cursor.byte() & 127);
     if (stored !== size) invalid();

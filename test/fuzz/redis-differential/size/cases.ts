@@ -1,5 +1,7 @@
 /** The data of the size test, and the commands that run on it, grouped by the complexity that Redis documents. */
 import { createHash } from 'node:crypto';
+import type { CollectionType } from '#dist/base/collections/commands.js';
+import { payloadOfRows } from '../../../support/rdb.ts';
 import type { Args } from '../endpoints.ts';
 
 export interface Fixture {
@@ -20,7 +22,16 @@ const READER =
 
 const element = (at: number): string => `element:${String(at).padStart(28, '0')}`;
 
-/** `$n` is the size, `$h` half of it, `$e` the element in the middle, `$many` a fifth of the elements, and the others are scripts. */
+function payloadOf(type: CollectionType, length: number): string {
+  const rows = Array.from({ length }, (_, at) => {
+    if (type === 'stream') return ['entry', `${at + 1}-0`, 'field', 'value'];
+    return type === 'list' || type === 'set' ? [element(at)] : [element(at), String(at)];
+  });
+  if (type === 'stream') rows.push(['stream', `${length}-0`, String(length), '0-0']);
+  return payloadOfRows(type, rows);
+}
+
+/** `$n` is the size, `$h` half of it, `$e` the element in the middle, `$many` a fifth of the elements, a type a payload of half the size, and the others are scripts. */
 export function argsOf(line: string, size: number): Args {
   const sha = createHash('sha1').update(SCRIPT).digest('hex');
   const values: Record<string, unknown> = {
@@ -36,7 +47,9 @@ export function argsOf(line: string, size: number): Args {
     .flatMap((word) =>
       word === '$many'
         ? Array.from({ length: size / 5 }, (_, at) => element(5 * at))
-        : word.replaceAll(/\$([a-z]+)/g, (_, name: string) => String(values[name])),
+        : word.replaceAll(/\$([a-z]+)/g, (_, name: string) =>
+            String(values[name] ?? payloadOf(name as CollectionType, size / 2)),
+          ),
     );
 }
 
@@ -63,7 +76,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       SCRIPT LOAD $script; SCRIPT EXISTS $sha; EVAL $script 1 k; EVAL_RO $script 1 k; EVALSHA $sha 1 k; EVALSHA_RO $sha 1 k
       SCRIPT FLUSH; SCRIPT HELP; SCRIPT KILL; LTRIM k 100 199; RENAME k out; UNLINK k`),
     linear: lines(`
-      LRANGE k 0 -1; LPOS k missing; LINSERT k AFTER $e x; LREM k 0 x; LREM k -1 $e; COPY k out; SORT k ALPHA DESC STORE out
+      DUMP k; RESTORE out 0 $list; LRANGE k 0 -1; LPOS k missing; LINSERT k AFTER $e x; LREM k 0 x; LREM k -1 $e; COPY k out; SORT k ALPHA DESC STORE out
       SORT_RO k ALPHA LIMIT 10 10; SORT_RO k ALPHA; LPOP k $h; DEL k`),
   },
   'list of 10 KB elements': {
@@ -80,7 +93,9 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
     constant: lines(`
       HSET k f 1; HMSET k f 2; HSETNX k g 1; HGET k $e; HMGET k $e f; HLEN k; HEXISTS k $e; HSTRLEN k $e; HINCRBY k $e 1
       HINCRBYFLOAT k f 0.5; HDEL k f g; HRANDFIELD k 10 WITHVALUES; HSCAN k 0 COUNT 100`),
-    linear: lines('HGETALL k; HKEYS k; HVALS k; HRANDFIELD k $h; HMGET k $many; COPY k out; HDEL k $many'),
+    linear: lines(
+      'DUMP k; RESTORE out 0 $hash; HGETALL k; HKEYS k; HVALS k; HRANDFIELD k $h; HMGET k $many; COPY k out; HDEL k $many',
+    ),
   },
   set: {
     *fill(size) {
@@ -93,6 +108,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       SADD k x y; SREM k x; SMOVE k out y; SCARD k; SISMEMBER k $e; SMISMEMBER k $e x; SRANDMEMBER k 10; SSCAN k 0 COUNT 100
       SINTER k small; SDIFF small k; SINTERCARD 2 k other LIMIT 10; SPOP k`),
     linear: lines(`
+      DUMP k; RESTORE out 0 $set
       SMEMBERS k; SINTER k other; SUNION k other; SDIFF k other; SINTERCARD 2 k other; SINTERSTORE out k other
       SUNIONSTORE out k other; SDIFFSTORE out k other; SMISMEMBER k $many; SREM other $many; SPOP k $h`),
   },
@@ -109,6 +125,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       BZPOPMAX k 1; ZMPOP 1 k MIN; BZMPOP 1 1 k MAX; ZRANDMEMBER k 10; ZSCAN k 0 COUNT 100; ZREMRANGEBYRANK k 100 109
       OBJECT ENCODING k; OBJECT REFCOUNT k; OBJECT IDLETIME missing; OBJECT FREQ missing`),
     linear: lines(`
+      DUMP k; RESTORE out 0 $zset
       ZRANGE k 0 -1 WITHSCORES; ZRANGESTORE out k 0 -1; ZUNION 2 k other; ZINTER 2 k other; ZDIFF 2 k other; ZINTERCARD 2 k other
       ZUNIONSTORE out 2 k other; ZINTERSTORE out 2 k other; ZDIFFSTORE out 2 k other; COPY k out; ZREMRANGEBYLEX other - [$e
       ZMSCORE k $many; ZREM other $many; ZREMRANGEBYSCORE k 10 $h; ZPOPMIN k $h`),
@@ -154,6 +171,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       XREADGROUP GROUP new c COUNT 100 STREAMS k >; XACK k g 8-0; XCLAIM k g b 0 $h-0; XAUTOCLAIM k g b 0 $h; XPENDING k g
       XINFO STREAM k; XINFO GROUPS k; XINFO CONSUMERS k g; XGROUP DESTROY k g; XTRIM k MAXLEN 100; XADD k MINID $h $n-1 f v`),
     linear: lines(`
+      DUMP k; RESTORE out 0 $stream
       XRANGE k - +; XPENDING k g IDLE 100000000 - + 10; XPENDING k g IDLE 100000000 - + 10 a; COPY k out; XGROUP DELCONSUMER k g a`),
   },
   keys: {
@@ -182,7 +200,7 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
     constant: lines(`
       STRLEN k; APPEND k x; GETRANGE k $n $n; SUBSTR k $n $n; SETRANGE k $n y; GETBIT k $n; SETBIT k $n 1; BITFIELD k INCRBY u8 $n 1
       BITFIELD_RO k GET u8 $n`),
-    linear: lines('GET k; BITCOUNT k; BITPOS k 0; BITOP NOT out k'),
+    linear: lines('GET k; DUMP k; BITCOUNT k; BITPOS k 0; BITOP NOT out k'),
   },
 };
 
@@ -190,4 +208,4 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
 export const UNORDERED = /^(HGETALL|HKEYS|HVALS|SMEMBERS|SINTER|SUNION|SDIFF|KEYS) /;
 
 /** Commands whose replies depend on chance, the time or the implementation. Only their types are compared. */
-export const UNCOMPARED = /^(.?SCAN|.?RAND\w+|SPOP|P?TTL|TIME|MEMORY|XINFO|SCRIPT (HELP|KILL))\b/;
+export const UNCOMPARED = /^(.?SCAN|.?RAND\w+|SPOP|DUMP|P?TTL|TIME|MEMORY|XINFO|SCRIPT (HELP|KILL))\b/;
