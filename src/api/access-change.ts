@@ -1,5 +1,5 @@
 /**
- * Changes to users, roles, tokens, quotas and replicated settings, as carried by one log operation. They are encoded as plain ASCII JSON,
+ * Changes to users, roles, tokens, quotas, alarms and replicated settings, as carried by one log operation. They are encoded as plain ASCII JSON,
  * so that no two decoders can disagree. Keys have one byte per character.
  */
 import { assert } from '../base/assert.ts';
@@ -88,7 +88,18 @@ interface SettingsChange {
   readonly settings: SettingChanges;
 }
 
-export type AccessChange = UserChange | QuotaChange | SettingsChange;
+/** An alarm of the etcd API. `member` is only a label, and need not exist: every alarm affects the whole cluster. */
+export interface Alarm {
+  readonly type: 'NOSPACE' | 'CORRUPT';
+  readonly member: number;
+}
+
+export interface AlarmChange extends Alarm {
+  readonly action: 'set-alarm';
+  readonly on: boolean;
+}
+
+export type AccessChange = UserChange | QuotaChange | SettingsChange | AlarmChange;
 
 export const isQuotaChange = (change: AccessChange): change is QuotaChange => 'prefix' in change;
 
@@ -125,6 +136,7 @@ const capacities: { readonly [Action in AccessChange['action']]?: readonly [what
   'set-role': ['roles', limits.rolesMax],
   'add-token': ['tokens for one user', limits.userTokensMax],
   'set-quota': ['quotas', limits.quotasMax],
+  'set-alarm': ['alarms', limits.alarmsMax],
 };
 
 /** The error for a change that the state machine answered with `too-large`. */
@@ -255,6 +267,11 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
   'set-quota': { prefix: isPrefix, keys: isLimit, bytes: isLimit, requests: isLimit },
   'remove-quota': { prefix: isPrefix },
   'set-settings': { settings: isSettingChanges },
+  'set-alarm': {
+    type: (value) => value === 'NOSPACE' || value === 'CORRUPT',
+    member: isUintBelow(Number.MAX_SAFE_INTEGER),
+    on: (value) => typeof value === 'boolean',
+  },
 };
 
 const checks = new Map<string, Check>(

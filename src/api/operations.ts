@@ -360,6 +360,8 @@ const newestRelease = Math.max(releaseOf('replicatedSettings'), ...table.map(({ 
 function needOf(op: Op): { readonly name: string; readonly release: number } {
   if (op.op === 'access' && op.change?.action === 'set-settings')
     return { name: 'changing a replicated setting', release: releaseOf('replicatedSettings') };
+  if (op.op === 'access' && op.change?.action === 'set-alarm')
+    return { name: 'changing an alarm', release: releaseOf('alarms') };
   if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.backup === true)
     return { name: 'the backup permission', release: releaseOf('backupPermission') };
   return 'clientName' in op ? { name: 'storing a client name', release: 3 } : rowOf(op);

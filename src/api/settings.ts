@@ -2,15 +2,18 @@
  * The replicated settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
  * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
  */
+import { limits } from '../base/limits.ts';
 
 const MIB = 1024 * 1024;
 
 export interface SettingDefinition {
-  readonly unit: 'ms' | 'bytes' | 'keys';
+  readonly unit: 'ms' | 'bytes' | 'keys' | 'count';
   readonly default: number;
   readonly min: number;
   readonly max: number;
   readonly description: string;
+  /** False if no request is refused because of this setting. */
+  readonly isLimit?: false;
 }
 
 export const SETTINGS = {
@@ -64,6 +67,46 @@ export const SETTINGS = {
     min: 0,
     max: 1_000_000_000,
     description: 'the keys that a server tracks for client-side caching; 0 for as many as fit',
+  },
+  etcdRequestBytesMax: {
+    unit: 'bytes',
+    default: limits.etcdRequestBytesMax,
+    min: 256,
+    max: limits.valueBytesCeiling,
+    description: 'an etcd request',
+  },
+  etcdTransactionOpsMax: {
+    unit: 'count',
+    default: limits.transactionOpsMax,
+    // Locks and elections use transactions too.
+    min: 2,
+    // A transaction with two full branches stays within `limits.decodedValuesMax`.
+    max: 8_192,
+    description: 'the comparisons, or the operations of one branch, in an etcd transaction',
+  },
+  etcdWatchBatchBytes: {
+    unit: 'bytes',
+    default: MIB,
+    min: MIB,
+    max: 32 * MIB,
+    description: 'the changes that an etcd watch gets at once while it is behind',
+    isLimit: false,
+  },
+  etcdProgressIntervalMs: {
+    unit: 'ms',
+    default: 5_000,
+    min: 100,
+    max: 3_600_000,
+    description: 'the time between the progress notifications of an idle etcd watch',
+    isLimit: false,
+  },
+  etcdQuotaAlarm: {
+    unit: 'count',
+    default: 0,
+    min: 0,
+    max: 1,
+    description: 'if 1, an etcd write that exceeds the byte quota on all keys activates the NOSPACE alarm',
+    isLimit: false,
   },
 } as const satisfies Readonly<Record<string, SettingDefinition>>;
 

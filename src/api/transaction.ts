@@ -163,3 +163,13 @@ export function prefixEnd(prefix: string): string | null {
   if (length === 0) return null;
   return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1);
 }
+
+/** The put steps of both branches, including those of nested transactions. */
+export const putsOf = ({
+  ifHeld,
+  otherwise,
+}: TransactionRequest): Extract<TransactionStep, { step: 'put' }>[] =>
+  [...ifHeld, ...otherwise].flatMap((step) => {
+    if (step.step === 'transaction') return putsOf(step.transaction);
+    return step.step === 'put' ? step : [];
+  });

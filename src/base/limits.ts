@@ -56,10 +56,11 @@ export const limits = {
   watchesMax: 32_768,
   /** Leases per cluster. They are held in memory. */
   leasesMax: 100_000,
-  /** Users, roles and quotas. The state machine enforces these, so changing one needs a new release. */
+  /** Users, roles, quotas and alarms. The state machine enforces these, so changing one needs a new release. */
   usersMax: 10_000,
   rolesMax: 1_000,
   quotasMax: 1_000,
+  alarmsMax: 64,
   userRolesMax: 100,
   userTokensMax: 100,
   /** The limit on a role's prefixes, separately for read, write and manage. */

@@ -105,6 +105,8 @@ const FEATURES = {
   emptyElementsCounted: 4,
   /** Servers report their disk space to each other, and writes that add data are refused while it is nearly used up. */
   spaceReserve: 4,
+  /** etcd clients can activate alarms, which refuse writes. */
+  alarms: 4,
   /** A Redis request in the log that throws an unexpected exception replies with an internal error, instead of blaming damage. */
   internalErrorReplies: 4,
   /** RENAME, MOVE and COPY give the destination the lease and the memcached flags of the source. */

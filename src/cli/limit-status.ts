@@ -11,9 +11,16 @@ export function formatLimits(rows: readonly StatusRow[]): string[] {
     ...(leader?.up && leader.refusesNewData
       ? ['warning: the cluster refuses writes that add data: remove data, or add disk space to the servers']
       : []),
+    ...(leader?.up ? formatAlarms(leader) : []),
     ...servers.flatMap(formatRefusals),
   ];
 }
+
+const formatAlarms = ({ alarms = [] }: ServerStatus): string[] =>
+  [...new Set(alarms.map(({ type }) => type))].map(
+    (type) =>
+      `warning: the cluster refuses writes because of the etcd alarm ${type}: clear it with etcdctl alarm disarm`,
+  );
 
 function formatDisk({ id, diskSpace = 'ample' }: ServerStatus): string[] {
   if (diskSpace === 'ample') return [];

@@ -6,7 +6,7 @@ export interface SettingInfo {
   readonly name: string;
   readonly value: number;
   readonly default: number;
-  readonly unit: 'ms' | 'bytes' | 'keys';
+  readonly unit: 'ms' | 'bytes' | 'keys' | 'count';
   /** What the setting limits. */
   readonly description: string;
 }

@@ -74,6 +74,8 @@ export interface ConfigInput {
   readonly historyBytesMax?: number;
   /** If `false`, compaction requests from etcd clients discard no history. */
   readonly etcdCompacts?: boolean;
+  /** etcd clients see each server under this name, followed by its id. Default: `server-`. */
+  readonly etcdMemberPrefix?: string;
   /** The master name under which Redis Sentinel clients find the cluster. Default: `kvraft`. */
   readonly redisMasterName?: string;
   /** The longest pause between two checks of a server's files for damage; 0 disables them. Default: 6 hours. */

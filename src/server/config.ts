@@ -58,6 +58,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly history: HistoryLimits;
   /** Whether a compaction request from an etcd client discards history, which affects all clients. */
   readonly etcdCompacts: boolean;
+  /** etcd clients see each server under this name, followed by its id. */
+  readonly etcdMemberPrefix: string;
   /** The master name under which Redis Sentinel clients find the cluster. */
   readonly redisMasterName: string;
   readonly replica: ReplicaOptions;
@@ -74,6 +76,7 @@ export interface ClusterConfig extends EngineConfig {
 }
 
 export const SERVER_ID_MAX = 65_535;
+export const ETCD_MEMBER_PREFIX = 'server-';
 export const REDIS_MASTER_NAME = 'kvraft';
 export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
 const DEFAULT_PATH = './data';
@@ -159,7 +162,8 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
       bytesMax: top.integer('historyBytesMax', 16 * MIB, 1_048_576 * MIB, limits.historyBytesMax),
     },
     etcdCompacts: top.flag('etcdCompacts', true),
-    redisMasterName: parseMasterName(top),
+    etcdMemberPrefix: parseName(top, 'etcdMemberPrefix', ETCD_MEMBER_PREFIX),
+    redisMasterName: parseName(top, 'redisMasterName', REDIS_MASTER_NAME),
     replica: parseReplicaOptions(top),
     tls: parseTls(top, dirname(file)),
     secret: parseSecret(top, dirname(file)),
@@ -195,11 +199,15 @@ function parseServer(
   return { id, ...host, clientPort, logPort, listeners: listeners.map(({ listener }) => listener) };
 }
 
-function parseMasterName(top: TopFields): string {
-  const name = top.word('redisMasterName', REDIS_MASTER_NAME);
+function parseName(
+  top: TopFields,
+  setting: 'etcdMemberPrefix' | 'redisMasterName',
+  byDefault: string,
+): string {
+  const name = top.word(setting, byDefault);
   if (/^[\w.-]{1,128}$/.test(name)) return name;
   const allowed = 'letters, digits, dots, hyphens and underscores';
-  throw top.fault('redisMasterName', `must consist of 1 to 128 ${allowed}, got ${JSON.stringify(name)}`);
+  throw top.fault(setting, `must consist of 1 to 128 ${allowed}, got ${JSON.stringify(name)}`);
 }
 
 function parseReplicaOptions(top: TopFields): ReplicaOptions {

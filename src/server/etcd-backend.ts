@@ -49,5 +49,6 @@ const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): 
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),
   defragment: () => defragment(measured()),
   program: programVersion,
+  memberPrefix: config.etcdMemberPrefix,
   clusterId: () => replicator.status().clusterId,
 });

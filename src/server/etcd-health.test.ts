@@ -28,6 +28,13 @@ test('each fault fails exactly the checks that concern it', () => {
   assert.deepEqual(failing({}), []);
   assert.deepEqual(failing({ leaderId: null }), ['/health', '/readyz', '/readyz/linearizable_read']);
   assert.deepEqual(failing({ refusal: 'full' }), ['/health', '/readyz']);
+  assert.deepEqual(failing({ refusesNewData: true }), ['/health']);
+  assert.deepEqual(failing({ alarms: [{ type: 'NOSPACE' }] }), ['/health']);
+  assert.deepEqual(failing({ alarms: [{ type: 'CORRUPT' }] }), [
+    '/health',
+    '/readyz',
+    '/readyz/data_corruption',
+  ]);
   assert.deepEqual(failing({ learners: [1] }), ['/readyz/non_learner']);
 });
 

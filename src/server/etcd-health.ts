@@ -1,3 +1,5 @@
+import type { Alarm } from '../api/access-change.ts';
+import { alarmsOf } from './protocols/etcd/answers/alarms.ts';
 import type { GatewayPage } from './protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from './protocols/etcd/gateway/http-reply.ts';
 import type { ListenerContext } from './listener-context.ts';
@@ -18,6 +20,11 @@ export function etcdHealthPages({
   /** A quarantined server closes its etcd ports, so one that responds can read its own state. */
   const responds: Check = (done) => done('');
   const hasSpace: Check = (done) => done(status().refusal === '' ? '' : 'ALARM NOSPACE');
+  const without =
+    (type: Alarm['type'], reason = `ALARM ${type}`): Check =>
+    (done) =>
+      done(alarmsOf(status()).some((alarm) => alarm.type === type) ? reason : '');
+  const alarms = { NOSPACE: without('NOSPACE'), CORRUPT: without('CORRUPT') };
   const isVoter: Check = (done) => {
     const { id, learners } = status();
     done(learners.includes(id) ? 'not supported for learner' : '');
@@ -31,8 +38,7 @@ export function etcdHealthPages({
   const health: GatewayPage = {
     needsName: false,
     answer(reply, query) {
-      const checks =
-        query.get('serializable') === 'true' ? { NOSPACE: hasSpace } : { NOSPACE: hasSpace, reads };
+      const checks = query.get('serializable') === 'true' ? alarms : { ...alarms, reads };
       runChecks(checks, query, (results) => {
         const reason = results.find(([, each]) => each !== '')?.[1] ?? '';
         answerJson(reply, reason === '' ? 200 : 503, { health: String(reason === ''), reason });
@@ -40,7 +46,11 @@ export function etcdHealthPages({
     },
   };
   const live = { serializable_read: responds };
-  const ready = { data_corruption: responds, serializable_read: responds, linearizable_read: reads };
+  const ready = {
+    data_corruption: without('CORRUPT', 'alarm activated: CORRUPT'),
+    serializable_read: responds,
+    linearizable_read: reads,
+  };
   return [
     ['/health', health],
     ['/livez', pageOf(live)],

@@ -1,4 +1,4 @@
-import { API_VERSION } from './protocols/etcd/answers/maintenance-answers.ts';
+import { API_MINOR_VERSION, API_VERSION } from './protocols/etcd/answers/maintenance-answers.ts';
 import { memberIdOf } from './protocols/etcd/etcd-backend.ts';
 import type { GatewayPage } from './protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from './protocols/etcd/gateway/http-reply.ts';
@@ -22,7 +22,8 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
       '/version',
       {
         needsName: false,
-        answer: (reply) => answerJson(reply, 200, { etcdserver: API_VERSION, etcdcluster: '3.5.0' }),
+        answer: (reply) =>
+          answerJson(reply, 200, { etcdserver: API_VERSION, etcdcluster: API_MINOR_VERSION }),
       },
     ],
     [

@@ -464,6 +464,7 @@ class Server implements OpenServer {
       diskFreeBytes: this.admin.diagnostics.diskFreeBytes,
       diskSpace: replica.diskSpace,
       refusesNewData: machine.isNearlyFull,
+      alarms: machine.alarms.active,
       recentRefusals: this.#refusals.recent,
       integrity: this.#integrity.status(),
       uptimeMs: Math.round(nodeClock.monotonicMs() - this.#startedMs),

@@ -1,3 +1,4 @@
+import type { Alarm } from '../api/access-change.ts';
 import type { ConnectionUsage } from './listeners/tls-usage.ts';
 import type { ServerEntry } from '../replication/replica/envelope.ts';
 import type { KvStateMachine } from '../state/machine.ts';
@@ -79,6 +80,8 @@ export interface ServerStatus {
   readonly diskSpace?: SpaceLevel;
   /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */
   readonly refusesNewData?: boolean;
+  /** The alarms that etcd clients have activated. Absent before version 0.4.0. */
+  readonly alarms?: readonly Alarm[];
   /** The limits that requests to this server have exceeded in the last ten minutes. Absent before version 0.4.0. */
   readonly recentRefusals?: readonly RecentRefusal[];
   /** Absent before version 0.4.0. */

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { supports, type Feature } from '../base/releases.ts';
 import type { AccessView } from './access/access.ts';
+import type { Alarms } from './alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived } from './backup/restore.ts';
@@ -69,6 +70,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly access: AccessView;
   /** The quotas on key prefixes, and their current usage. */
   readonly quotas: QuotaView;
+  readonly alarms: Pick<Alarms, 'active' | 'isCorrupt' | 'refuses'>;
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly listings: Listings;
   /** Answers read-only Redis requests. */
@@ -89,6 +91,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts = parts;
     this.access = parts.access;
     this.quotas = parts.quotas;
+    this.alarms = parts.alarms;
     this.redis = parts.redisExecutor;
     this.revisions = new Revisions(parts.past, this);
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
@@ -159,6 +162,12 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** True while writes that add data are refused, because the servers' disks are nearly full. */
   get isNearlyFull(): boolean {
     return this.#parts.nearlyFull.value === true;
+  }
+
+  /** The byte quota on all keys and its usage, or null if there is none. */
+  get spaceQuota(): { readonly bytesMax: number; readonly bytes: number } | null {
+    const [quota] = this.#parts.quotas.matching('');
+    return quota?.limits.bytes === undefined ? null : { bytesMax: quota.limits.bytes, bytes: quota.bytes };
   }
 
   /** True while a backup is only partly restored, and the state must not be read. */
@@ -426,6 +435,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.quotas.load();
     this.#parts.settings.load();
     this.#parts.nearlyFull.load();
+    this.#parts.alarms.load();
     this.#parts.redis.load();
     this.#parts.redis.observer?.loaded();
     this.onChange();

@@ -4,6 +4,7 @@ import type { StateHash } from './state-hash.ts';
 
 /** The names of all metadata entries. */
 const names = [
+  'alarms',
   'archived',
   'backup',
   'clock',

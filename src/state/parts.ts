@@ -3,6 +3,7 @@ import type { StateStorage } from '../replication/store/store.ts';
 import { Access } from './access/access.ts';
 import { AtomicRemoval } from './keys/atomic-removal.ts';
 import { ClusterClock } from './clock.ts';
+import { Alarms } from './alarms.ts';
 import { FileSpace } from './file-space.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { PagedValues } from './history/paged-values.ts';
@@ -72,6 +73,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     migration,
     redis,
     settings,
+    alarms: new Alarms(storage, hash),
     space: new FileSpace(storage, history),
     nearlyFull: new MetadataEntry<boolean>(storage, hash, 'nearlyFull'),
   };

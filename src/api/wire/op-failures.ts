@@ -27,10 +27,14 @@ export function batchFailureOf(ops: readonly Op[], results: readonly OpResult[])
 }
 
 export const nearlyFull = (options?: KvraftErrorOptions): KvraftError =>
-  new KvraftError('NO_SPACE', "the servers' disks are nearly full: remove data or add disk space", {
-    ...options,
-    retryable: true,
-  });
+  new KvraftError(
+    'NO_SPACE',
+    "the servers' disks are nearly full: remove data or add disk space, unless kvraft status shows an etcd alarm",
+    {
+      ...options,
+      retryable: true,
+    },
+  );
 
 function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftError {
   const key = 'key' in op ? `key ${JSON.stringify(decodeUtf8(op.key))}` : op.op;

@@ -29,7 +29,7 @@ export function registerSettings(program: Command, session: ClientSession): void
     .addOptions(group.command('set'))
     .description('change a replicated setting')
     .argument('<name>')
-    .argument('<value>', 'milliseconds, or a size such as 512MiB')
+    .argument('<value>', 'a number, milliseconds, or a size such as 512MiB')
     .addHelpText('after', '\nExample:\n  kvraft settings set redisScriptBytesMax 512MiB')
     .action((name: string, text: string, _options: object, command: Command) =>
       session.run(command, async ({ settings }, signal) => {
@@ -60,6 +60,7 @@ function parseValue(name: string, text: string): number {
 }
 
 function rowOf({ name, value, default: byDefault, unit, description }: SettingInfo): string[] {
-  const text = (amount: number): string => (unit === 'bytes' ? bytesText(amount) : `${amount} ${unit}`);
+  const text = (amount: number): string =>
+    unit === 'bytes' ? bytesText(amount) : unit === 'count' ? `${amount}` : `${amount} ${unit}`;
   return [name, text(value), text(byDefault), description];
 }

@@ -41,6 +41,7 @@ const shared: Required<
   historyMsMax: 900_000,
   historyBytesMax: 50_000_000,
   etcdCompacts: false,
+  etcdMemberPrefix: 'etcd-',
   redisMasterName: 'mymaster',
   scrubIntervalMs: 3_600_000,
   uncommittedBytesMax: 4_000_000,

@@ -1,7 +1,7 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
-import { REDIS_MASTER_NAME, SCRUB_INTERVAL_MS, type ClusterConfig } from '../config.ts';
+import { ETCD_MEMBER_PREFIX, REDIS_MASTER_NAME, SCRUB_INTERVAL_MS, type ClusterConfig } from '../config.ts';
 
 /** The configuration sent to a joining server. It omits the TLS files and mode, which are local to each machine. */
 export type JoinConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
@@ -53,7 +53,8 @@ const settings: Settings = {
   historyMsMax: ({ history }) => history.msMax,
   historyBytesMax: ({ history }) => history.bytesMax,
   etcdCompacts: ({ etcdCompacts }) => etcdCompacts,
-  // These two defaults are left out, because earlier releases reject the settings.
+  // These defaults are left out, because earlier releases reject the settings.
+  etcdMemberPrefix: ({ etcdMemberPrefix: prefix }) => (prefix === ETCD_MEMBER_PREFIX ? undefined : prefix),
   redisMasterName: ({ redisMasterName: name }) => (name === REDIS_MASTER_NAME ? undefined : name),
   scrubIntervalMs: ({ scrubIntervalMs: ms }) => (ms === SCRUB_INTERVAL_MS ? undefined : ms),
   founding: ({ replica }) => (replica.foundingWaitMs === Infinity ? 'all' : 'majority'),

@@ -16,7 +16,7 @@ const REMEDIES = {
   keyBytesMax:
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
   storageQuota: 'delete keys, or raise the quota with kvraft quota set',
-  diskSpace: 'remove data, or add disk space to the servers',
+  diskSpace: 'remove data, or add disk space to the servers, unless kvraft status shows an etcd alarm',
   rateQuota: 'raise the quota with kvraft quota set --requests',
   watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
   requestSize: 'send smaller requests; no setting raises this limit',
@@ -24,6 +24,8 @@ const REMEDIES = {
 } as const;
 
 export type Limit = SettingName | keyof typeof REMEDIES;
+
+const LIMITING_SETTINGS = Object.entries(SETTINGS).flatMap(([name, row]) => ('isLimit' in row ? [] : name));
 
 const remedyFor = (limit: Limit): string =>
   limit in REMEDIES ? REMEDIES[limit as keyof typeof REMEDIES] : `raise it with kvraft settings set ${limit}`;
@@ -75,7 +77,7 @@ export class Refusals {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #counts = new Map(
-    ([...Object.keys(SETTINGS), ...Object.keys(REMEDIES)] as Limit[]).map((limit) => [limit, 0]),
+    ([...LIMITING_SETTINGS, ...Object.keys(REMEDIES)] as Limit[]).map((limit) => [limit, 0]),
   );
   readonly #lastRefusedAtMs = new Map<Limit, number>();
   /** The time of each limit's last log line, and its count then. */

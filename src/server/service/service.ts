@@ -242,8 +242,7 @@ export class Service {
     const request = requestOf(command);
     const propose = (refusal: KvraftError | null): void => {
       if (refusal !== null) return done({ ok: false, error: refusal });
-      if (command.command === 'restore-block' && this.#machine.isNearlyFull)
-        return done({ ok: false, error: nearlyFull() });
+      if (this.#isRefusedForSpace(command)) return done({ ok: false, error: nearlyFull() });
       if (command.command === 'batch' && this.#isWindowFull(command))
         return done({ ok: true, result: { status: 'window-full' } });
       const { userId } = principal;
@@ -344,6 +343,8 @@ export class Service {
       | 'keyCount'
       | 'release'
       | 'settings'
+      | 'alarms'
+      | 'spaceQuota'
       | 'sessionTtlMs'
       | 'stateHash'
       | 'leaseId'
@@ -517,6 +518,13 @@ export class Service {
     const isStale = (op: Op): boolean =>
       op.op === 'redis' && op.request !== null && op.request.origin?.user !== principal.user;
     return ops.some(isStale) ? { ...call, ops: ops.map((op) => this.#withOrigin(op, principal)) } : call;
+  }
+
+  /** A restore bypasses the transactions that enforce the space reserve and the alarms. */
+  #isRefusedForSpace({ command }: ClientCommand): boolean {
+    if (command !== 'restore-begin' && command !== 'restore-block') return false;
+    const { alarms, isNearlyFull } = this.#machine;
+    return alarms.active.length > 0 || (command === 'restore-block' && isNearlyFull);
   }
 
   #isWindowFull({ session, number, lowest }: BatchCommand): boolean {

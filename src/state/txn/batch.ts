@@ -44,6 +44,7 @@ function runPlain(txn: Txn, batch: BatchCommand, gate: OperationGate | null): Op
 }
 
 function runAlone(txn: Txn, op: Op): OpResult {
+  if (txn.alarms.refuses(op)) return failed('no-space');
   const run = handlerOf(op);
   // An operation without a single key begins and commits its own transaction if it writes keys.
   if (!isKeyOp(op)) return run(txn, op);

@@ -216,6 +216,7 @@ export const runRedis = (txn: Txn, { request }: ops.RedisOp): OpResult =>
 
 export function runAccess(txn: Txn, { change }: ops.AccessOp): OpResult {
   if (change === null) return failed('not-applied');
+  if (change.action === 'set-alarm') return { status: txn.alarms.change(change), version: 0 };
   const { quotas, access, settings } = txn.unbuffered();
   if (change.action === 'set-settings') {
     settings.change(change.settings);

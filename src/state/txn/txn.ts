@@ -9,6 +9,7 @@
 import { assert } from '../../base/assert.ts';
 import { supports } from '../../base/releases.ts';
 import type { Access } from '../access/access.ts';
+import type { Alarms } from '../alarms.ts';
 import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
@@ -40,6 +41,7 @@ interface TxnState {
   readonly keys: KeySpace;
   readonly quotas: Quotas;
   readonly nearlyFull: { readonly value: boolean | null };
+  readonly alarms: Alarms;
   readonly leases: Leases;
   readonly removal: Removal;
   readonly atomicRemoval: AtomicRemoval;
@@ -80,6 +82,7 @@ type ScanCallback = (key: string, record: Uint8Array) => boolean;
 
 export class Txn {
   readonly options: KvOptions;
+  readonly alarms: Alarms;
   readonly #state: TxnState;
   readonly #keys: KeySpace;
   readonly #plainBudget: RewriteBudget;
@@ -113,6 +116,7 @@ export class Txn {
 
   constructor(state: TxnState) {
     this.options = state.options;
+    this.alarms = state.alarms;
     this.#state = state;
     this.#keys = state.keys;
     this.#budget = this.#plainBudget = new RewriteBudget(state.options);
@@ -362,9 +366,16 @@ export class Txn {
     return result;
   }
 
-  /** If a quota or the disk space does not allow the buffered writes, returns the status and the index of the step to blame. */
+  /** If a quota, an alarm or the disk space does not allow the buffered writes, returns the status and the index of the step to blame. */
   excess(rule: QuotaRule = 'enforced'): Excess | null {
     const { quotas, nearlyFull } = this.#state;
+    if (this.alarms.active.length > 0) {
+      const { isCorrupt } = this.alarms;
+      const refused = this.#writes.find(
+        ({ kind }) => isCorrupt || (rule === 'enforced' && (kind === 'put' || kind === 'lock')),
+      );
+      if (refused !== undefined) return { status: 'no-space', step: refused.step };
+    }
     if (nearlyFull.value === true && rule === 'enforced') {
       const changes = this.#writes.filter(({ kind }) => kind !== 'touch');
       const put = changes.findLast(({ record }) => record !== undefined);

@@ -17,7 +17,7 @@ const OPAQUE = new Set(
 /** The servers count down a lease from slightly different moments, and etcd renews it for a `Lock`. */
 const TTL_TOLERANCE_S = 60;
 /** Lists that etcd returns in no particular order. */
-const UNORDERED = new Set(['leases', 'keys', 'members', 'perm']);
+const UNORDERED = new Set(['leases', 'keys', 'members', 'perm', 'alarms']);
 
 /** Both results use etcd's ids. Revisions are compared through the map, which learns the new ones. */
 export function compare(etcd: Fields, kvraft: Fields, revisions: RevisionMap): Mismatch[] {
@@ -41,7 +41,7 @@ export function compare(etcd: Fields, kvraft: Fields, revisions: RevisionMap): M
 }
 
 const sortKey = (item: Value): string =>
-  show(isFields(item) ? [item['ID'], item['key'], item['range_end']] : item);
+  show(isFields(item) ? [item['ID'], item['key'], item['range_end'], item['memberID'], item['alarm']] : item);
 
 const ordered = (name: string, items: readonly Value[]): readonly Value[] =>
   UNORDERED.has(name) ? items.toSorted((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1)) : items;

@@ -130,6 +130,7 @@ export const differences = {
       each.results.every((result) => 'canceled' in result) &&
       each.results.filter((result) => ACCESS_ERROR.test(text(result, 'cancel_reason'))).length === 1) ||
     outcomes(each, /(key|lease) not found/, /required revision/) ||
+    outcomes(each, /space exceeded|corrupt cluster/, /lease not found|too large lease TTL/) ||
     (each.request['lease'] !== undefined && outcomes(each, /lease not found/, /key not found/)) ||
     (outcomes(each, /provided|key not found/, /too many operations/) &&
       nested(each.request, 'request_txn').some((txn) => children(txn, 'success').length >= MANY_OPS)) ||
@@ -165,11 +166,8 @@ export const differences = {
     ),
 
   'Keys with a TTL': 'the etcd API cannot set one',
-  "etcd's limits cannot be configured": 'etcd runs with its defaults',
   Keys: 'no key is drawn that exceeds the limit',
   'The comparisons of a transaction that writes': 'no transaction is that large',
-  Requests: (each) =>
-    each.method === 'Txn' && !mayWrite(each.request) && outcomes(each, ANY, /request is too large/),
   Responses: 'no response is that large',
 
   Compaction: (each) => {
@@ -257,10 +255,17 @@ export const differences = {
     (path === 'compact_revision' && method === 'HashKV' && compacted <= 1n && etcd !== -1n) ||
     (method === 'HashKV' && int(request, 'revision') !== 0n && int(request, 'revision') <= compacted),
 
-  Alarms: (each) => outcomes(each, OK, /^kvraft: alarms are raised and cleared automatically/),
+  Alarms: (each) =>
+    (each.method === 'Alarm' &&
+      int(each.request, 'memberID') > 2n ** 53n &&
+      outcomes(each, OK, /member not found/)) ||
+    (nested(each.request, 'request_txn').length > 0 &&
+      (outcomes(each, ANY, /database space exceeded/) ||
+        outcomes(each, /corrupt cluster/, /^$|required revision/))),
 
   Version: (each) =>
-    (each.method === 'Status' && each.path === 'version') ||
+    (each.method === 'Status' && /^(version|storageVersion|dbSizeQuota|downgradeInfo)$/.test(each.path)) ||
+    each.path === 'hash_revision' ||
     (each.method === 'Downgrade' && outcomes(each, ANY, /does not implement/)),
 } satisfies Record<string, Rule | string>;
 

@@ -121,6 +121,12 @@ export class SequenceRun {
       case 'Reads':
         await Promise.all((step.steps ?? []).map((each) => session.exchange(this.#resolved(each))));
         break;
+      case 'RangeStream':
+        await this.#rangeStream(request);
+        break;
+      case 'Alarm':
+        await this.#alarm(request, step.steps ?? []);
+        break;
       case 'Expire':
         await this.#expire();
         break;
@@ -146,6 +152,29 @@ export class SequenceRun {
         await this.#followUp(request, await session.exchange(request));
     }
     return true;
+  }
+
+  /** etcd 3.5 lacks this method, so the merged chunks are compared with its response to `Range`. */
+  async #rangeStream(request: Request): Promise<void> {
+    const session = this.#session;
+    const range = { ...request, method: 'Range' };
+    const call = session.start(KVRAFT, request);
+    const [etcd, last] = await Promise.all([session.ask(ETCD, range), call.result(RESPONSE_MS_MAX)]);
+    const kvs = call.results.flatMap((chunk) => children(child(chunk, 'range_response'), 'kvs'));
+    const merged = { ...child(last, 'range_response'), ...(kvs.length > 0 && { kvs }) };
+    session.check(range, [etcd, errorOf(last) === undefined ? merged : last], request.method);
+  }
+
+  /** One alarm at a time, and only root makes requests during it: etcd 3.5 then ignores permissions and earlier alarms. */
+  async #alarm(request: Request, during: readonly Step[]): Promise<void> {
+    const session = this.#session;
+    const isActivation = request.request['action'] === 'ACTIVATE';
+    if (isActivation) await this.#waiters.drain();
+    if (!('alarms' in (await session.exchange(request))) || !isActivation) return;
+    for (const alarm of ['NONE', 'NOSPACE', 'CORRUPT'])
+      await session.exchange({ method: 'Alarm', request: { alarm } });
+    for (const step of during) if (await this.#step(step)) session.statistics.count(step);
+    await session.exchange({ method: 'Alarm', request: { ...request.request, action: 'DEACTIVATE' } });
   }
 
   async #followUp({ method, request }: Request, result: Fields): Promise<void> {

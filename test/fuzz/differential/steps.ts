@@ -37,6 +37,7 @@ export interface Step {
   readonly json?: JsonStyle | undefined;
   /** See `Translation.request`. */
   readonly usesGaps?: boolean | undefined;
+  /** For an `Alarm` that is activated: the steps until it is disarmed. */
   readonly steps?: readonly Step[] | undefined;
 }
 
@@ -47,7 +48,8 @@ export interface Sequence {
 }
 
 export function showStep({ method, request, user, json, usesGaps, steps }: Step): string {
-  if (steps !== undefined) return `${method} ${steps.map(showStep).join(' | ')}`;
+  if (steps !== undefined)
+    return `${method} ${method === 'Alarm' ? `${show(request)}: ` : ''}${steps.map(showStep).join(' | ')}`;
   const style = Object.entries(json ?? {}).flatMap(([name, isOn]) => (isOn === true ? [name] : []));
   const notes = [user !== undefined && `as ${show(user)}`, json && 'JSON', ...style, usesGaps && 'usesGaps'];
   return [`${method} ${show(request)}`, ...notes.filter(Boolean)].join(', ');
@@ -72,7 +74,16 @@ export const IMPOSTOR = 'impostor';
 
 type Weights = Readonly<Record<string, number>>;
 
-const KV: Weights = { Put: 50, Range: 25, DeleteRange: 16, Txn: 60, Compact: 4, Concurrently: 3, Reads: 25 };
+const KV: Weights = {
+  Put: 50,
+  Range: 25,
+  RangeStream: 8,
+  DeleteRange: 16,
+  Txn: 60,
+  Compact: 4,
+  Concurrently: 3,
+  Reads: 25,
+};
 const LEASE: Weights = {
   LeaseGrant: 12,
   LeaseRevoke: 6,
@@ -108,6 +119,17 @@ const OPERATIONS: Weights = {
     Downgrade: 1,
   },
 };
+
+const DURING_ALARM = [
+  'Put',
+  'Range',
+  'DeleteRange',
+  'Txn',
+  'Txn',
+  'Compact',
+  'Status',
+  ...Object.keys(LEASE),
+];
 
 const EVERY_METHOD: Weights = Object.fromEntries([...methods.keys()].map((name) => [name, 1]));
 
@@ -169,9 +191,12 @@ class Draw {
     // JSON costs etcd several times as much, so the frequent methods use it less.
     const jsonChance = method in KV || method in LEASE ? 0.1 : 0.4;
     const user = (): string => this.#mostly(USERS, ['', '', IMPOSTOR], 0.15);
+    const request = this.#request(method);
+    const isActivation = request['action'] === 'ACTIVATE';
     return {
       method,
-      request: this.#request(method),
+      request,
+      steps: isActivation ? this.#list(2, 8, () => this.step(this.#pick(DURING_ALARM))) : undefined,
       user: hasUsers ? this.#maybe(method in AUTH ? 0.15 : 0.6, user) : undefined,
       json: methods.get(method)?.paths.length === 0 ? undefined : this.#maybe(jsonChance, style),
       usesGaps: this.#flag(0.3),
@@ -223,6 +248,10 @@ class Draw {
     switch (method) {
       case 'Range':
         return this.#range();
+      case 'RangeStream':
+        return Object.fromEntries(
+          Object.entries(this.#range()).filter(([name]) => !/^(sort|min|max)_/.test(name)),
+        );
       case 'Put':
         return this.#put();
       case 'DeleteRange':
@@ -295,7 +324,7 @@ class Draw {
       case 'MoveLeader':
         return { targetID: member(0) };
       case 'Alarm': {
-        const action = this.#mostly(['GET', 'DEACTIVATE'], ['ACTIVATE'], 0.1);
+        const action = this.#mostly(['GET', 'DEACTIVATE'], ['ACTIVATE'], 0.6);
         return { action, memberID: member(0), alarm: this.#pick(['NONE', 'NOSPACE', 'CORRUPT']) };
       }
       case 'HealthCheck':

@@ -112,11 +112,15 @@ export class Translation {
 
   /** Leaves the revisions alone, because the comparison unifies them. */
   response(method: string, response: Fields): Fields {
-    return mapScalars(
-      response,
-      '',
-      (name, value) => this.#aliasesOf(method, name)?.toEtcd(value) ?? value,
+    return mapScalars(response, '', (name, value) =>
+      name === 'errors'
+        ? this.#withEtcdMember(value as string)
+        : (this.#aliasesOf(method, name)?.toEtcd(value) ?? value),
     ) as Fields;
+  }
+
+  #withEtcdMember(alarm: string): string {
+    return alarm.replace(/(?<=^memberID:)\d+/, (id) => `${this.members.toEtcd(BigInt(id)) as bigint}`);
   }
 
   #aliasesOf(method: string, field: string): Aliases | undefined {

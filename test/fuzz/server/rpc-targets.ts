@@ -110,6 +110,7 @@ function accessChangeOf(prng: Prng): object {
     { action: 'set-role', role: name, grants: { read: [name], write: [], manage: [], ranges } },
     { action: 'add-token', user: name, token: '0123456789', hash: Buffer.alloc(32), ttlMs: 1_000 },
     { action: 'set-quota', prefix: name, keys: 1_000, bytes: 1e9, requests: 1e6 },
+    { action: 'set-alarm', type: pick(prng, ['NOSPACE', 'CORRUPT']), member: 1, on: prng.chance(0.2) },
     {
       action: pick(prng, ['remove-user', 'remove-role', 'remove-quota']),
       user: name,

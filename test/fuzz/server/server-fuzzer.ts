@@ -59,8 +59,8 @@ export class ServerFuzzer implements FuzzProtocol {
     try {
       const isUsable = await this.#writeDuring(sending, server);
       checkResponses(await sending);
-      // Valid requests from root can lock out the bystander client, by setting a quota, starting a restore or revoking
-      // its token.
+      // Valid requests from root can lock out the bystander client, by setting a quota or an alarm, starting a restore or
+      // revoking its token.
       if (!isUsable || !(await this.#checkMetrics(server))) return await this.close();
       if (/auth.?disable|POST \/v1\/access/i.test(target.name)) await server.enableAuthentication();
     } catch (cause) {
@@ -95,7 +95,7 @@ export class ServerFuzzer implements FuzzProtocol {
       const signal = AbortSignal.timeout(WRITE_MS_MAX);
       const response = await server.request('/v1/keys/~bystander', { method: 'PUT', body: 'x', signal });
       const text = await response.text();
-      if (!response.ok && !/"(UNAUTHENTICATED|QUOTA_EXCEEDED|RESTORING)"/.test(text))
+      if (!response.ok && !/"(UNAUTHENTICATED|QUOTA_EXCEEDED|NO_SPACE|RESTORING)"/.test(text))
         throw new Error(
           `the write of a bystander failed after ${Math.round(nodeClock.monotonicMs() - startMs)} ms: ${text}`,
         );

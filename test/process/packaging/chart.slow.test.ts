@@ -140,6 +140,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       ...{ auditLog: { file: '/var/lib/kvraft/audit.log' }, finishUpgrade: 'manual', historyMsMax: '1d' },
       ...{ requestTimeoutMs: '10s', heartbeatIntervalMs: 100, electionTimeoutMs: '1s', diskStallMsMax: '5s' },
       scrubIntervalMs: '1d',
+      etcdMemberPrefix: 'etcd-',
     } as Record<string, unknown>;
     for (const end of ['minimum', 'maximum'] as const) {
       const settings = Object.entries(schema.properties.config.properties).map(([name, range]) => [

@@ -64,7 +64,7 @@ test('every protocol reads the largest Redis value, and its refusals are counted
     await assertCounted(protocol, 'valueBytesMax', 'key', 'v'.repeat(MIB + 1));
   // The typed client does not send a value that is too large, but it can grow one.
   await assertCounted('rpc', 'valueBytesMax', key, 'v');
-  await assertCounted('etcd', 'requestSize', 'key', 'v'.repeat(1.6 * MIB));
+  await assertCounted('etcd', 'etcdRequestBytesMax', 'key', 'v'.repeat(1.6 * MIB));
   text.close();
   memcached.close();
 });

@@ -60,6 +60,7 @@ const everyName = {
   etcdCompacts: false,
   redisMasterName: 'mymaster',
   scrubIntervalMs: 3_600_000,
+  etcdMemberPrefix: 'etcd-',
   founding: 'all',
   finishUpgrade: 'manual',
   tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true, mode: 'prefer' },

@@ -55,9 +55,6 @@ interface Write extends Pick<Kv, 'key' | 'value' | 'lease' | 'mod_revision'> {
 /** The most that a put adds to its key and value: field tags, lengths and a lease. etcd's own overhead is larger. */
 const PUT_BYTES = 18;
 
-const fits = ({ key, value }: Pick<Kv, 'key' | 'value'>): boolean =>
-  key.length <= limits.keyBytesCeiling && key.length + value.length + PUT_BYTES <= limits.etcdRequestBytesMax;
-
 const NOTHING_THERE =
   'etcd has no matching keys, so --delete-others would delete all matching keys in kvraft: check the endpoints and the prefix';
 
@@ -76,6 +73,8 @@ export class EtcdCopy {
   isCompacted = false;
   /** Keys that exceed kvraft's limits. */
   readonly tooLarge = new KeyNames();
+  /** The target's limit on a request, which is known once the copy has begun. */
+  requestBytesMax: number = limits.etcdRequestBytesMax;
   /** The approximate number of keys to copy. */
   total = 0;
   /** The etcd revision up to which all changes have been copied. */
@@ -106,6 +105,8 @@ export class EtcdCopy {
   /** Copies all keys at a single revision. `onBegin` is awaited before the first write. */
   async copyAll(signal: AbortSignal, onBegin: () => Promise<void>, onProgress: () => void): Promise<void> {
     const { prefix, deletesOthers } = this.#options;
+    const status = await this.#target.ask('etcdserverpb.Maintenance', 'Status', {});
+    if (status.kvraft_request_bytes_max > 0) this.requestBytesMax = status.kvraft_request_bytes_max;
     const range = rangeOfPrefix(prefix);
     let start = range.key;
     for await (const page of pagesOf(this.#source, range, { isOneRevision: true })) {
@@ -147,16 +148,22 @@ export class EtcdCopy {
         const { keys } = await this.#source.ask('etcdserverpb.Lease', 'LeaseTimeToLive', { ID, keys: true });
         for (const key of keys.filter((key) => isSame(key.subarray(0, prefix.length), prefix))) {
           const kv = await readKey(this.#source, key);
-          if (kv?.lease === ID && fits(kv) && (await this.leases.copyOf(ID)) !== 0n)
+          if (kv?.lease === ID && this.#fits(kv) && (await this.leases.copyOf(ID)) !== 0n)
             await this.#write([{ ...kv, mod_revision: 0 }]);
         }
       }
     });
   }
 
+  #fits({ key, value }: Kv): boolean {
+    return (
+      key.length <= limits.keyBytesCeiling && key.length + value.length + PUT_BYTES <= this.requestBytesMax
+    );
+  }
+
   #admit(kv: Kv): boolean {
-    if (!fits(kv)) this.tooLarge.add(kv.key);
-    return fits(kv);
+    if (!this.#fits(kv)) this.tooLarge.add(kv.key);
+    return this.#fits(kv);
   }
 
   /**

@@ -107,14 +107,14 @@ async function importEtcd(
     );
   if (options.users) await copyAccess(ends);
   if (follows) {
-    if (copy.tooLarge.count > 0) console.error(tooLargeText(copy.tooLarge));
+    if (copy.tooLarge.count > 0) console.error(tooLargeText(copy));
     await follow(
       new Follower(source, etcd.version, prefix, copy),
       { ...ends, copy, notes, renewing },
       signal,
     );
   }
-  if (copy.tooLarge.count > 0) throw new KvraftError('INVALID_ARGUMENT', tooLargeText(copy.tooLarge));
+  if (copy.tooLarge.count > 0) throw new KvraftError('INVALID_ARGUMENT', tooLargeText(copy));
 }
 
 interface Running extends Ends {
@@ -166,8 +166,8 @@ function reportCopy(copy: EtcdCopy, { existing, deleteOthers = false }: ImportOp
   reportOthers(copy.others, deleteOthers);
 }
 
-const tooLargeText = ({ count, text }: KeyNames): string =>
-  `could not copy ${counted(count, 'key')} over ${limits.keyBytesCeiling} bytes or with a value over ${limits.etcdRequestBytesMax} bytes: ${text}`;
+const tooLargeText = ({ tooLarge: { count, text }, requestBytesMax }: EtcdCopy): string =>
+  `could not copy ${counted(count, 'key')} over ${limits.keyBytesCeiling} bytes or with a value over ${requestBytesMax} bytes (etcdRequestBytesMax): ${text}`;
 
 function reportKept({ kept, isCompacted }: EtcdCopy): void {
   if (kept.count === 0) return;

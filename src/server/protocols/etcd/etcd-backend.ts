@@ -1,3 +1,4 @@
+import type { Alarm } from '../../../api/access-change.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { AdminCaller, MemberChange, ServerEntry } from '../../service/admin.ts';
 import type { KvService } from '../../service/kv-service.ts';
@@ -40,6 +41,11 @@ export interface EtcdStatus {
   readonly bytesInUse: number;
   /** Why the disk accepts no writes; empty if it does. */
   readonly refusal: string;
+  /** True while the cluster is down to its space reserve. */
+  readonly refusesNewData?: boolean;
+  readonly diskFreeBytes?: number | null;
+  /** The activated alarms. */
+  readonly alarms?: readonly Alarm[];
   readonly learners: readonly number[];
   /** The addresses of all servers, including those that were added and have not joined yet. */
   readonly places: readonly (ServerEntry & { readonly id: number })[];
@@ -58,5 +64,7 @@ export interface EtcdCluster {
   defragment(): Promise<void>;
   /** The version of kvraft. */
   readonly program: string;
+  /** A member's name is this prefix and its server id. */
+  readonly memberPrefix: string;
   clusterId(): string;
 }

@@ -8,7 +8,6 @@ import { PREFACE } from './wire/http2-frames.ts';
 import { EtcdPrincipals } from './etcd-principals.ts';
 import { Gateway, type GatewayPage } from './gateway/gateway.ts';
 import { Http1Connection } from './gateway/http1-connection.ts';
-import { BODY_BYTES_MAX } from './gateway/json-call.ts';
 import { GrpcConnection, type GrpcConnectionSetup } from './grpc/grpc-connection.ts';
 import type { GrpcCounts } from './grpc/grpc-counts.ts';
 import { grpcMethods } from './grpc/grpc-method.ts';
@@ -26,12 +25,15 @@ export interface EtcdListenerOptions extends Omit<ListenerOptions, 'clock'> {
 /** The first bytes of the HTTP/2 preface, which differ from every HTTP/1.1 method. */
 const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 
+/** Only streaming methods accept a WebSocket, and their requests carry no values. */
+const WEB_SOCKET_BYTES_MAX = 2.5 * 1024 * 1024;
+
 /** Serves etcd's API on one port: gRPC over HTTP/2, and JSON over any HTTP version or a WebSocket. */
 export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, admission, pages, hosts } = options;
   const { clock, service, requestTimeoutMs } = backend;
   const { gate, leader } = service;
-  const methods = grpcMethods(etcdAnswers(backend), counts);
+  const methods = grpcMethods(etcdAnswers(backend), counts, () => service.store.settings.etcdRequestBytesMax);
   const gateway = new Gateway({ methods, leader, clock, requestTimeoutMs, pages, hosts });
   const setup: GrpcConnectionSetup = {
     methods,
@@ -47,7 +49,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
     ...options,
     clock,
     alpn: ['h2', 'http/1.1', 'http/1.0'],
-    http1: { otherPrefix: HTTP2_BEGINNING, webSocketBytesMax: BODY_BYTES_MAX },
+    http1: { otherPrefix: HTTP2_BEGINNING, webSocketBytesMax: WEB_SOCKET_BYTES_MAX },
     connect: (stream) =>
       new FirstByteConnection(
         stream,

@@ -6,6 +6,7 @@ import type { Call, Receiver, Stream } from './calls.ts';
 import { EtcdError, etcdErrorOf, grpcCode, refusal } from './etcd-error.ts';
 import type { GrpcMethod } from './grpc/grpc-method.ts';
 import type { StreamReceiver } from './http2/http2-stream.ts';
+import { MESSAGE_MARGIN_BYTES } from './wire/grpc-messages.ts';
 import type { Draft } from './wire/message.ts';
 
 /** The approximate heap overhead of a request, in addition to its message. */
@@ -156,9 +157,20 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.onAbandoned();
   }
 
+  /** Messages up to this size are read in full, so that a write above the request limit gets etcd's error. */
+  protected get messageBytesMax(): number {
+    return this.method.requestBytesMax() + MESSAGE_MARGIN_BYTES;
+  }
+
+  /** `bytes` is the size of the request in Protocol Buffers. */
+  protected isTooLarge(request: unknown, bytes: number): boolean {
+    if (bytes <= this.method.requestBytesMax()) return false;
+    return bytes > this.messageBytesMax || this.method.onlyReads?.(request) !== true;
+  }
+
   /** Counts a request that exceeds the size limit, and returns its error. */
   protected oversized(error: EtcdError): EtcdError {
-    this.#principal?.refused('requestSize', { command: 'etcd' });
+    this.#principal?.refused('etcdRequestBytesMax', { command: 'etcd' });
     return error;
   }
 

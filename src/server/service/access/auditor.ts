@@ -200,6 +200,8 @@ function detailsOf(change: AccessChange): object | undefined {
     }
     case 'add-token':
       return { token: change.token, ttlMs: change.ttlMs };
+    case 'set-alarm':
+      return { type: change.type, member: change.member, on: change.on };
     case 'set-settings':
       return change.settings;
     case 'set-quota':

@@ -5,7 +5,13 @@ import { keyTooLong, longestKeyOf } from '../../../state/keys/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
 import { isKeyOp, SHARED_OWNER, type LeaseOp, type Op, type StateOp } from '../../../api/ops.ts';
-import { prefixEnd, onlyKeyOf, touchedBy, type TransactionRequest } from '../../../api/transaction.ts';
+import {
+  prefixEnd,
+  onlyKeyOf,
+  putsOf,
+  touchedBy,
+  type TransactionRequest,
+} from '../../../api/transaction.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys, scannedPrefixes, tooNewCommand, usesScripts } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
@@ -210,11 +216,8 @@ function attachedTo(op: Op): readonly number[] {
   return op.op === 'transaction' && op.transaction !== null ? leasesOfPuts(op.transaction) : NO_LEASES;
 }
 
-const leasesOfPuts = ({ ifHeld, otherwise }: TransactionRequest): number[] =>
-  [...ifHeld, ...otherwise].flatMap((step) => {
-    if (step.step === 'transaction') return leasesOfPuts(step.transaction);
-    return step.step === 'put' && step.lease ? step.lease : [];
-  });
+const leasesOfPuts = (transaction: TransactionRequest): number[] =>
+  putsOf(transaction).flatMap(({ lease }) => lease || []);
 
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
@@ -366,6 +369,7 @@ const ACTIONS = {
 function actionOf(op: OtherOp): string {
   if (op.op !== 'access') return ACTIONS[op.op];
   if (op.change?.action === 'set-settings') return 'change replicated settings';
+  if (op.change?.action === 'set-alarm') return 'change alarms';
   return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
 }
 

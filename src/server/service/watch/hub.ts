@@ -75,7 +75,10 @@ export class WatchHub {
   #lowestResumeFrom = Infinity;
   #progressTimer: Timer | null = null;
   /** The last chunk that was read with previous records, and without. It is valid while the store is at version `at`. */
-  readonly #chunks = new Map<string, { from: number; at: number; changes: readonly Change[] }>();
+  readonly #chunks = new Map<
+    string,
+    { from: number; at: number; bytesMax: number; changes: readonly Change[] }
+  >();
 
   /** Takes over `onChange`, `onKeyChange` and `isWatched` of the machine. */
   constructor(machine: KvStateMachine, clock: Clock) {
@@ -137,20 +140,25 @@ export class WatchHub {
     from: number,
     withPrevious: boolean | 'headers',
     ranges: readonly KeyRange[],
+    bytesMax: number = CHUNK_BYTES,
   ): readonly Change[] | 'compacted' {
     const at = this.machine.version;
     if (from > at) return [];
     const scope = scopeOf(ranges);
     const kind = `${scope} ${withPrevious}`;
     const last = this.#chunks.get(kind);
-    if (last?.at === at && (from === last.from || last.changes[from - last.from]?.version === from))
+    if (
+      last?.at === at &&
+      last.bytesMax === bytesMax &&
+      (from === last.from || last.changes[from - last.from]?.version === from)
+    )
       return from === last.from ? last.changes : last.changes.slice(from - last.from);
-    const changes = this.machine.changes(from, CHUNK_CHANGES, CHUNK_BYTES, {
+    const changes = this.machine.changes(from, CHUNK_CHANGES, bytesMax, {
       scope,
       withPrevious: withPrevious !== false,
       omits: withPrevious === 'headers' ? 'previous' : undefined,
     });
-    if (changes !== 'compacted') this.#chunks.set(kind, { from, at, changes });
+    if (changes !== 'compacted') this.#chunks.set(kind, { from, at, bytesMax, changes });
     return changes;
   }
 

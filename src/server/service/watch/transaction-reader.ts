@@ -72,7 +72,12 @@ export class TransactionReader {
   /** Reads the transactions that end within one chunk. If the first one does not, it becomes the open one. */
   #readWhole(cursor: Cursor): TransactionPage | 'compacted' {
     const { changesMax, bytesMax } = this.#options;
-    const chunk = cursor.hub.changes(cursor.next, this.#options.wantsPrevious || 'headers', cursor.ranges);
+    const chunk = cursor.hub.changes(
+      cursor.next,
+      this.#options.wantsPrevious || 'headers',
+      cursor.ranges,
+      bytesMax,
+    );
     if (chunk === 'compacted') return chunk;
     const changes: ChangeEvent[] = [];
     let { next } = cursor;

@@ -109,6 +109,7 @@ export class PermissionsModel {
       case 'set-quota':
       case 'remove-quota':
       case 'set-settings':
+      case 'set-alarm':
         return this;
     }
     return new PermissionsModel(isOn, users, roles);

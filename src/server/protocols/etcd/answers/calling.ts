@@ -54,6 +54,9 @@ export function write(
     deadlineOf(backend, call),
     (outcome) => {
       if (outcome.ok) done(outcome.results[0] as WriteResult);
+      // The state machine refuses a write in the same way for both alarms.
+      else if (outcome.error.code === 'NO_SPACE' && backend.service.store.alarms.isCorrupt)
+        call.fail(refusal('corrupt'));
       else call.fail(outcome.error);
     },
     call.principal,
@@ -96,6 +99,14 @@ export function attempt(call: Pick<Asked, 'fail'>, action: () => void): void {
     call.fail(error);
   }
 }
+
+/** Returns a function that fails the call with an expected error, and throws any other. */
+export const failing =
+  (call: Pick<Asked, 'fail'>) =>
+  (error: unknown): void => {
+    if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
+    call.fail(error);
+  };
 
 /** The error for an operation that ended with a status that its caller does not expect. */
 export function failure(op: WriteOp, result: WriteResult): EtcdError | KvraftError {

@@ -7,8 +7,7 @@ import { maintenanceAnswers } from './maintenance-answers.ts';
 const CLUSTER = 'etcdserverpb.Cluster';
 const MAINTENANCE = 'etcdserverpb.Maintenance';
 
-async function open(t: Parameters<typeof serve>[0]) {
-  const store = openStore();
+async function open(t: Parameters<typeof serve>[0], store = openStore()) {
   const cluster = new LoneMember();
   const backend = { ...backendOf(store), cluster };
   const answers = { [CLUSTER]: clusterAnswers(backend), [MAINTENANCE]: maintenanceAnswers(backend) };
@@ -100,19 +99,26 @@ test("an invalid membership change is refused with etcd's error text", async (t)
 });
 
 test('the status reports the leader, the log indexes and a full disk', async (t) => {
-  const { client, cluster } = await open(t);
+  const { client, cluster } = await open(t, openStore(3));
   const { header, version, ...status } = await client.ask(MAINTENANCE, 'Status', {});
   assert.match(version, /^3\.5\.\d+$/);
   assert.equal(header?.member_id, 1);
   assert.deepEqual(status, {
     ...{ dbSize: 4_096, dbSizeInUse: 1_024, leader: 1, raftIndex: 7, raftTerm: 2, raftAppliedIndex: 7 },
-    ...{ errors: [], isLearner: false },
+    ...{ errors: [], isLearner: false, storageVersion: '3.5.0', dbSizeQuota: 0, kvraft_request_bytes_max: 0 },
+    downgradeInfo: { enabled: false, targetVersion: '' },
   });
   assert.deepEqual((await client.ask(MAINTENANCE, 'Alarm', {})).alarms, []);
   cluster.refusal = 'the disk is full';
-  assert.deepEqual((await client.ask(MAINTENANCE, 'Status', {})).errors, ['the disk is full']);
+  assert.deepEqual((await client.ask(MAINTENANCE, 'Status', {})).errors, [
+    'the disk is full',
+    'memberID:1 alarm:NOSPACE ',
+  ]);
   assert.deepEqual((await client.ask(MAINTENANCE, 'Alarm', {})).alarms, [{ memberID: 1, alarm: 'NOSPACE' }]);
-  await assert.rejects(client.ask(MAINTENANCE, 'Alarm', { action: 'ACTIVATE' }), /^Error: 12: kvraft: /);
+  const alarm = { memberID: 1, alarm: 'NOSPACE' } as const;
+  assert.deepEqual((await client.ask(MAINTENANCE, 'Alarm', { ...alarm, action: 'DEACTIVATE' })).alarms, []);
+  // This cluster's version is too old for activated alarms.
+  await assert.rejects(client.ask(MAINTENANCE, 'Alarm', { ...alarm, action: 'ACTIVATE' }), /not capable/);
 });
 
 test('HashKV depends on the contents of the keys', async (t) => {

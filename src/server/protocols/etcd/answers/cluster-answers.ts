@@ -61,7 +61,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
     const port = at?.clients.find((client) => client.startsWith('etcd:'))?.slice('etcd:'.length);
     return {
       ID: memberIdOf(id),
-      name: at === null ? '' : `server-${id}`,
+      name: at === null ? '' : `${cluster.memberPrefix}${id}`,
       peerURLs: peer === null ? [] : [url(caller, peer.host, peer.logPort)],
       clientURLs: at === null || port === undefined ? [] : [url(caller, at.host, port)],
       isLearner: copy === true || learners.includes(id),

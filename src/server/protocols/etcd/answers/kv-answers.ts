@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../../base/errors.ts';
+import type { KvraftError } from '../../../../base/errors.ts';
 import { supports } from '../../../../base/releases.ts';
 import {
   onlyKeyOf,
@@ -10,13 +10,15 @@ import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service
 import type { Answers, Call } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
-import { checkKeys, checkSize } from '../kv/check-transaction.ts';
+import { checkKeys, fitsOpsLimit } from '../kv/check-transaction.ts';
 import { keyValueOf, leaseOf } from '../kv/key-values.ts';
 import { RangeReader, readKey, ResponseMemory, type Found } from '../kv/range-reader.ts';
 import { earlierRangesIn, isComplete, readModeOf, ResultReader, stateAt } from '../kv/transaction-results.ts';
 import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, TxnResponder } from '../kv/transactions.ts';
 import type { RequestOp, TxnRequest, TxnResponse } from '../wire/messages/kv.ts';
-import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.ts';
+import { failOverQuota } from './alarms.ts';
+import { attempt, failing, failure, ifAllowed, read, write, type Asked } from './calling.ts';
+import { RangeStream } from './range-stream.ts';
 import { PacedWork } from '../../../listeners/paced-work.ts';
 
 type Reader = Asked & Pick<Call<unknown>, 'onAbandoned'>;
@@ -36,6 +38,7 @@ export function kvAnswers(
       const { status } = result;
       // Other operations in the batch used up the reply size limit, so retry.
       if (status === 'reply-too-large') return carryOut(op, call, done);
+      if (status === 'quota-exceeded') return failOverQuota(backend, op, call);
       const isRejected = op.op === 'transaction' && status === 'not-applied';
       const isAbsent = op.op !== 'set' && status === 'not-found';
       if (status === 'ok' || status === 'deleted' || isAbsent || isRejected) done(result);
@@ -137,11 +140,13 @@ export function kvAnswers(
         if (error) call.fail(error);
         else answerTxn(call, result, version);
       };
-      // The permissions are needed for both branches as they were sent.
+      // Permissions and alarms apply to both branches as they were sent.
       const ops = [{ op: 'transaction', transaction } as const];
-      ifAllowed(backend, { type: 'write', ops, isStep: true }, call, () =>
-        transact(request, safe, call, done, true),
-      );
+      ifAllowed(backend, { type: 'write', ops, isStep: true }, call, () => {
+        if (ops.some((op) => store.alarms.refuses(op)))
+          throw refusal(store.alarms.isCorrupt ? 'corrupt' : 'noSpace');
+        transact(request, safe, call, done, true);
+      });
     });
   };
 
@@ -178,6 +183,8 @@ export function kvAnswers(
       };
       read(backend, call, (view) => call.whenCapacity(() => attempt(call, () => answer(view))), serializable);
     }),
+
+    RangeStream: (stream) => new RangeStream(backend, stream, paced, new RangeReader(clock, paced, memory)),
 
     Put: withLeases(
       ({ lease }) => [lease],
@@ -230,7 +237,10 @@ export function kvAnswers(
     }),
 
     Txn: guarded((request, call) => {
-      checkSize(request);
+      if (!fitsOpsLimit(request, store.settings.etcdTransactionOpsMax)) {
+        call.principal.refused('etcdTransactionOpsMax', { command: 'transaction' });
+        throw refusal('tooManyOps');
+      }
       const mode = readModeOf(request);
       if (mode === null) withLeases(leasesIn, writeTxn)(request, call);
       else readTxn(request, call, mode === 'serializable');
@@ -238,6 +248,7 @@ export function kvAnswers(
 
     Compact({ revision }, call) {
       const compact = (): void => {
+        if (store.alarms.isCorrupt) throw refusal('corrupt');
         const { oldest } = store.revisions;
         // A new store has its full history, so compacting at revision 0 or 1 is allowed and has no effect.
         if (oldest === 0 && (revision === 0 || revision === 1)) return call.answer({ header: header() });
@@ -262,14 +273,6 @@ const alone = (op: RequestOp): TxnRequest => ({
   success: [op],
   failure: [],
 });
-
-/** Returns a function that fails the call with an expected error, and throws any other. */
-const failing =
-  (call: Pick<Asked, 'fail'>) =>
-  (error: unknown): void => {
-    if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
-    call.fail(error);
-  };
 
 const guarded =
   <Request, C extends Asked>(answer: (request: Request, call: C) => void) =>

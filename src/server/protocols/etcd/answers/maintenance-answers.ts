@@ -1,38 +1,38 @@
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../../../base/errors.ts';
+import { limits } from '../../../../base/limits.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
 import { memberIdOf, revisionOf, serverIdOf, type EtcdBackend, type Header } from '../etcd-backend.ts';
-import { EtcdError, refusal } from '../etcd-error.ts';
+import { refusal } from '../etcd-error.ts';
 import { stateAt } from '../kv/transaction-results.ts';
+import { alarmsOf, changeAlarm, describeAlarm, listAlarms } from './alarms.ts';
 import { ifManager, read } from './calling.ts';
 import { asyncMethod, changeMembers } from './cluster-answers.ts';
 import { SnapshotStream } from './snapshot-stream.ts';
 
 /** The etcd version that this API matches. Clients use it to detect features, and to refuse versions with known bugs. */
 export const API_VERSION = '3.5.24';
+/** etcd reports the version of a cluster and of its storage without the patch number. */
+export const API_MINOR_VERSION = '3.5.0';
 
 export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Maintenance'> {
   const { cluster, header } = backend;
   const { store } = backend.service;
 
   return {
-    Alarm: asyncMethod(async ({ action }, call) => {
-      if (action === 'GET') {
-        const { id, refusal } = await cluster.status(call);
-        const alarms = refusal === '' ? [] : [{ memberID: memberIdOf(id), alarm: 'NOSPACE' as const }];
-        return { header: header(), alarms };
-      }
-      await cluster.authorize('alarm', call);
-      // An alarm lasts as long as its cause, so there is nothing to deactivate.
-      if (action !== 'ACTIVATE') return { header: header(), alarms: [] };
-      const reason = 'kvraft: alarms are raised and cleared automatically, and cannot be activated';
-      throw new EtcdError('unimplemented', reason);
+    Alarm: asyncMethod(async (request, call) => {
+      const alarms = await (request.action === 'GET' ? listAlarms : changeAlarm)(backend, request, call);
+      return {
+        header: header(),
+        alarms: alarms.map(({ type, member }) => ({ memberID: member, alarm: type })),
+      };
     }),
 
     Status: asyncMethod(async (_request, call) => {
       const status = await cluster.status(call);
-      const { leaderId, bytesOnDisk, bytesInUse, refusal } = status;
+      const { leaderId, bytesOnDisk, bytesInUse, refusal, diskFreeBytes = null } = status;
+      const { etcdRequestBytesMax } = store.settings;
       return {
         header: header(),
         version: API_VERSION,
@@ -45,8 +45,14 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
         errors: [
           ...(leaderId === null ? ['etcdserver: no leader'] : []),
           ...(refusal === '' ? [] : [refusal]),
+          ...alarmsOf(status).map(describeAlarm),
         ],
         isLearner: status.learners.includes(status.id),
+        storageVersion: API_MINOR_VERSION,
+        dbSizeQuota: store.spaceQuota?.bytesMax ?? (diskFreeBytes === null ? 0 : bytesOnDisk + diskFreeBytes),
+        downgradeInfo: { enabled: false },
+        kvraft_request_bytes_max:
+          etcdRequestBytesMax === limits.etcdRequestBytesMax ? 0 : etcdRequestBytesMax,
       };
     }),
 
@@ -99,6 +105,7 @@ interface HashAnswer {
   readonly header?: Header;
   readonly hash: number;
   readonly compact_revision: number;
+  readonly hash_revision: number;
 }
 
 /** The limits on keys and bytes read in one event-loop iteration. */
@@ -143,6 +150,7 @@ class HashRun {
         header: this.#header,
         hash: this.#hash,
         compact_revision: oldest === 0 ? -1 : revisionOf(oldest),
+        hash_revision: revisionOf(this.#version),
       });
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;

@@ -222,9 +222,14 @@ byAnyHttp('a request has the same size limit as over gRPC, and its memory is rel
   const ask = (bytes: number) =>
     post('/v3/kv/range', { key: 'YQ==', range_end: Buffer.alloc(bytes, 'z').toString('base64') });
   const tooLong = { status: 400, message: 'etcdserver: request is too large' };
-  assert.equal((await ask(1_500_000)).status, 200);
-  for (const bytes of [1_600_000, 3_000_000]) {
-    const { status, json } = await ask(bytes);
+  const write = (bytes: number) =>
+    post('/v3/kv/put', { key: 'YQ==', value: Buffer.alloc(bytes).toString('base64') });
+  assert.equal((await ask(1_600_000)).status, 200);
+  for (const [send, bytes] of [
+    [write, 1_600_000],
+    [ask, 2_100_000],
+  ] as const) {
+    const { status, json } = await send(bytes);
     assert.deepEqual({ status, message: json['message'] }, tooLong, `${bytes} bytes`);
   }
   assert.ok(admission.inFlightBytes < 100_000, `${admission.inFlightBytes} bytes are held`);

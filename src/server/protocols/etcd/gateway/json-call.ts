@@ -1,5 +1,4 @@
 import type { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
 import { BodyBuffer } from '../../../../api/wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
@@ -9,8 +8,8 @@ import type { Draft } from '../wire/message.ts';
 import { encodeMessage } from '../wire/protobuf.ts';
 import { answerJson, type HttpReply } from './http-reply.ts';
 
-/** etcd's request size limit in base64, plus a margin for the surrounding JSON. */
-export const BODY_BYTES_MAX: number = 2.5 * 1024 * 1024;
+/** The growth of bytes in base64. */
+const BASE64_FACTOR = 4 / 3;
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
@@ -56,7 +55,8 @@ export class JsonCall extends ServedCall {
     if (this.isOver) return;
     if (this.#values === null) this.#body.append(bytes);
     else this.#takeAll(this.#values.read(bytes));
-    if (this.#body.length > BODY_BYTES_MAX) this.breakOff(this.oversized(refusal('requestTooLarge')));
+    if (this.#body.length > BASE64_FACTOR * this.messageBytesMax)
+      this.breakOff(this.oversized(refusal('requestTooLarge')));
     else if (!this.isOver) this.await(this.#body.length);
   }
 
@@ -113,8 +113,8 @@ export class JsonCall extends ServedCall {
     try {
       const request = fromJson(message, text);
       // A request that exceeds the limit as protobuf also does so as JSON, so only long texts need encoding.
-      const isLong = text.length > limits.etcdRequestBytesMax;
-      if (isLong && encodeMessage(message, request as object).length > limits.etcdRequestBytesMax)
+      const isLong = text.length > this.method.requestBytesMax();
+      if (isLong && this.isTooLarge(request, encodeMessage(message, request as object).length))
         return this.oversized(refusal('requestTooLarge'));
       return request;
     } catch (error) {

@@ -10,9 +10,6 @@ import type { Draft } from '../wire/message.ts';
 import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
 import type { GrpcMethod } from './grpc-method.ts';
 
-/** Requests up to this size are read in full, so that one above etcd's limit gets etcd's error. */
-const READ_BYTES_MAX = limits.etcdRequestBytesMax + 512 * 1024;
-
 /** Approximate heap size of a decoded message or list item. */
 const ITEM_BYTES = 128;
 
@@ -35,8 +32,8 @@ const statusFields = ({ code, message }: EtcdError): Record<string, string> => (
 export const trailersOnly = (error: EtcdError, httpStatus = 200): Buffer =>
   encodeFields({ ...HEAD_FIELDS, ':status': String(httpStatus), ...ENCODINGS, ...statusFields(error) });
 
-const tooLarge = (): EtcdError =>
-  new EtcdError('resourceExhausted', `grpc: the request exceeds the limit of ${READ_BYTES_MAX} bytes`);
+const tooLarge = (bytesMax: number): EtcdError =>
+  new EtcdError('resourceExhausted', `grpc: the request exceeds the limit of ${bytesMax} bytes`);
 
 export interface GrpcCallHost extends CallHost {
   /** Counts bytes that are about to be decompressed. Returns false if the connection has exceeded its rate. */
@@ -47,7 +44,7 @@ export interface GrpcCallHost extends CallHost {
 export class GrpcCall extends ServedCall {
   readonly #http: Http2Stream;
   readonly #host: GrpcCallHost;
-  readonly #reader = new GrpcMessageReader(READ_BYTES_MAX);
+  readonly #reader = new GrpcMessageReader(this.messageBytesMax);
   /** True if the client has announced gzip. Each message still says whether it is compressed. */
   readonly #usesGzip: boolean;
   /** The request of a unary call, which counts as incomplete until the client ends the stream. */
@@ -76,14 +73,12 @@ export class GrpcCall extends ServedCall {
     for (const message of reader.read(bytes)) {
       const plain = reader.isCompressed(message) ? this.#decompress(message) : message;
       if (plain instanceof EtcdError) return this.breakOff(plain);
-      if (plain.length > limits.etcdRequestBytesMax)
-        return this.breakOff(this.oversized(refusal('requestTooLarge')));
       if (this.isStream) this.#decode(plain);
       else if (this.#request === null) this.#request = plain;
       else this.fail(notOneRequest());
       if (this.isOver) return;
     }
-    if (reader.fault === 'too-large') this.breakOff(this.oversized(tooLarge()));
+    if (reader.fault === 'too-large') this.breakOff(this.oversized(tooLarge(this.messageBytesMax)));
     else if (reader.fault === 'invalid-flag')
       this.breakOff(new EtcdError('internal', 'grpc: the compressed flag must be 0 or 1'));
     else this.await(reader.announcedBytes + (this.#request?.length ?? 0));
@@ -135,7 +130,7 @@ export class GrpcCall extends ServedCall {
       return new EtcdError('internal', 'grpc: the compressed flag is set without grpc-encoding');
     const bytes =
       message.length < GZIP_SIZE_BYTES ? 0 : message.readUInt32LE(message.length - GZIP_SIZE_BYTES);
-    if (bytes > READ_BYTES_MAX) return this.oversized(tooLarge());
+    if (bytes > this.messageBytesMax) return this.oversized(tooLarge(this.messageBytesMax));
     if (!this.#host.decompresses(bytes)) return refusal('tooManyRequests');
     try {
       // The result shares the memory of zlib's chunk, so the chunk must not be much larger.
@@ -150,6 +145,8 @@ export class GrpcCall extends ServedCall {
     const request = reader.read(this.method.request);
     if (reader.excess !== null) this.breakOff(new EtcdError('invalidArgument', reader.excess));
     else if (request === null) this.breakOff(new EtcdError('internal', 'grpc: cannot decode the request'));
+    else if (this.isTooLarge(request, message.length))
+      this.breakOff(this.oversized(refusal('requestTooLarge')));
     else this.take(request, message.length + reader.items * ITEM_BYTES);
   }
 

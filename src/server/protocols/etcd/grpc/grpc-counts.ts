@@ -13,6 +13,7 @@ export interface MethodCounts {
 
 /** The streaming methods that take a single request. */
 const askedOnce: ReadonlySet<string> = new Set([
+  'etcdserverpb.KV/RangeStream',
   'etcdserverpb.Maintenance/Snapshot',
   'v3electionpb.Election/Observe',
   'grpc.health.v1.Health/Watch',

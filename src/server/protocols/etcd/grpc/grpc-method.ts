@@ -1,3 +1,4 @@
+import { limits } from '../../../../base/limits.ts';
 import type { AllAnswers, Call, Receiver, Stream } from '../calls.ts';
 import type { Message } from '../wire/message.ts';
 import { services, type Method } from '../wire/services.ts';
@@ -11,6 +12,9 @@ interface Known {
   readonly waits: boolean;
   readonly ignoresToken: boolean;
   readonly answersEach: boolean;
+  readonly onlyReads: ((request: unknown) => boolean) | undefined;
+  /** The current value of the setting `etcdRequestBytesMax`. */
+  readonly requestBytesMax: () => number;
 }
 
 /** A method and its handler. `answer` is null if the method is unimplemented. */
@@ -25,13 +29,17 @@ export type GrpcMethod =
     });
 
 /** All methods by their paths, `/<service>/<method>`. */
-export function grpcMethods(answers: AllAnswers, counts = new GrpcCounts()): ReadonlyMap<string, GrpcMethod> {
+export function grpcMethods(
+  answers: AllAnswers,
+  counts = new GrpcCounts(),
+  requestBytesMax = (): number => limits.etcdRequestBytesMax,
+): ReadonlyMap<string, GrpcMethod> {
   const methods = new Map<string, GrpcMethod>();
   for (const [service, all] of Object.entries(services)) {
     const given = answers[service as keyof AllAnswers] as Readonly<Record<string, unknown>> | undefined;
     for (const [
       name,
-      { request, response, streams, waits = false, ignoresToken = false, answersEach = false },
+      { request, response, streams, waits = false, ignoresToken = false, answersEach = false, onlyReads },
     ] of Object.entries<Method>(all)) {
       const method = {
         request,
@@ -40,6 +48,8 @@ export function grpcMethods(answers: AllAnswers, counts = new GrpcCounts()): Rea
         waits,
         ignoresToken,
         answersEach,
+        onlyReads,
+        requestBytesMax,
         counts: counts.add(service, name, streams),
       };
       // The types of both tables guarantee that the handler matches the method.

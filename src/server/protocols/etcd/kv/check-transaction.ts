@@ -3,12 +3,8 @@ import type { KeyRange, TransactionRequest } from '../../../../api/transaction.t
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 
-/** Throws if a transaction has too many operations or levels. */
-export function checkSize(
-  { compare, success, failure }: TxnRequest,
-  opsMax: number = limits.transactionOpsMax,
-  depth = 1,
-): void {
+/** Returns false if a transaction has too many operations. Throws if it has too many levels. */
+export function fitsOpsLimit({ compare, success, failure }: TxnRequest, opsMax: number, depth = 1): boolean {
   const { transactionDepthMax } = limits;
   if (depth > transactionDepthMax)
     throw new EtcdError(
@@ -16,10 +12,12 @@ export function checkSize(
       `the transaction is nested too deeply: the limit is ${transactionDepthMax} levels`,
     );
   const ops = Math.max(compare.length, success.length, failure.length);
-  if (ops > opsMax) throw refusal('tooManyOps');
-  for (const { request_txn: inner } of [...success, ...failure]) {
-    if (inner !== undefined) checkSize(inner, opsMax - ops, depth + 1);
-  }
+  return (
+    ops <= opsMax &&
+    [...success, ...failure].every(
+      ({ request_txn: inner }) => inner === undefined || fitsOpsLimit(inner, opsMax - ops, depth + 1),
+    )
+  );
 }
 
 interface Written {

@@ -12,6 +12,7 @@ import { etcdErrorOf, refusal } from '../etcd-error.ts';
 import { visibleChanges } from '../kv/hidden-keys.ts';
 import { rangeOf } from '../kv/key-ranges.ts';
 import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
+import { MESSAGE_MARGIN_BYTES } from '../wire/grpc-messages.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
 
@@ -21,12 +22,10 @@ type Event = NonNullable<Response['events']>[number];
 
 /** The watch id of a response about no watch, or about all watches of the stream. */
 const NO_WATCH = -1n;
-/** The interval of progress notifications for idle watches with `progress_notify`. */
-const PROGRESS_MS = 5_000;
-const PAGE_LIMITS = { changesMax: 1_000, bytesMax: 1024 * 1024 };
-/** The limits of one response, if the client accepts fragments. */
-const FRAGMENT_EVENTS = 500;
-const FRAGMENT_BYTES = 1024 * 1024;
+const BATCH_CHANGES_MAX = 1_000;
+/** Upper bounds on the encoded size of a response without its events, and of a key without its name and value. */
+const RESPONSE_OVERHEAD_BYTES = 64;
+const KEY_OVERHEAD_BYTES = 64;
 /** A revision that needs more memory than this is sent in fragments even if the client has not asked for them. */
 const UNFRAGMENTED_BYTES_MAX = 32 * 1024 * 1024;
 /** The limit on the responses that wait for the last fragment of a revision. */
@@ -115,16 +114,17 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
       fragment,
     } = request;
     const from = revision === 0 ? 0 : Math.max(1, versionOf(revision));
+    const { service } = this.#backend;
+    const bytesMax = service.store.settings.etcdWatchBatchBytes;
     const reader = new TransactionReader({
-      ...{
-        ...PAGE_LIMITS,
-        wantsPuts: !filters.includes('NOPUT'),
-        wantsDeletes: !filters.includes('NODELETE'),
-      },
-      ...{ wantsPrevious: withPrevKv, heldBytesMax: fragment ? FRAGMENT_BYTES : UNFRAGMENTED_BYTES_MAX },
+      changesMax: BATCH_CHANGES_MAX,
+      bytesMax,
+      wantsPuts: !filters.includes('NOPUT'),
+      wantsDeletes: !filters.includes('NODELETE'),
+      wantsPrevious: withPrevKv,
+      heldBytesMax: fragment ? bytesMax : UNFRAGMENTED_BYTES_MAX,
     });
     const semantics = { needsFullAccess: true, withPrevious: true, byTransaction: true };
-    const { service } = this.#backend;
     const watch = service.watch.open<TransactionPage>(
       { principal: this.#stream.principal, ranges: [range], from, wantsProgress, ...semantics },
       {
@@ -179,15 +179,18 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
 
   #send(id: bigint, events: readonly Event[], version: number, isFragmented = false, isOpen = false): void {
     const common = { header: this.#backend.header(revisionOf(version)), watch_id: id };
+    // As in etcd, a fragment stays below the limit of a gRPC request, unless it has only one event.
+    const bytesMax = this.#backend.service.store.settings.etcdRequestBytesMax + MESSAGE_MARGIN_BYTES;
     let first = 0;
-    let bytes = 0;
+    let bytes = RESPONSE_OVERHEAD_BYTES;
     for (const [i, { kv, prev_kv: before }] of isFragmented ? events.entries() : []) {
-      if (i - first >= FRAGMENT_EVENTS || bytes >= FRAGMENT_BYTES) {
+      const eventBytes = encodedBytesMax(kv) + encodedBytesMax(before);
+      if (i > first && bytes + eventBytes >= bytesMax) {
         this.#stream.send({ ...common, events: events.slice(first, i), fragment: true });
         first = i;
-        bytes = 0;
+        bytes = RESPONSE_OVERHEAD_BYTES;
       }
-      bytes += (kv?.value?.length ?? 0) + (before?.value?.length ?? 0);
+      bytes += eventBytes;
     }
     this.#stream.send({ ...common, events: events.slice(first), ...(isOpen && { fragment: true }) });
   }
@@ -252,7 +255,8 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
 
   #notifyProgressLater(): void {
     if (this.#hasSent.size === 0) return;
-    this.#timer ??= this.#backend.clock.setTimer(PROGRESS_MS, () => {
+    const { clock, service } = this.#backend;
+    this.#timer ??= clock.setTimer(service.store.settings.etcdProgressIntervalMs, () => {
       this.#timer = null;
       for (const [id, hasSent] of this.#hasSent) {
         this.#hasSent.set(id, false);
@@ -266,6 +270,9 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     });
   }
 }
+
+const encodedBytesMax = (kv: Event['kv']): number =>
+  kv === undefined ? 0 : KEY_OVERHEAD_BYTES + (kv.key?.length ?? 0) + (kv.value?.length ?? 0);
 
 function reasonOf(error: KvraftError): string {
   // etcd has no limit on watches, and therefore no error text for exceeding one.

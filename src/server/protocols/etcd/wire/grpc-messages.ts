@@ -3,6 +3,9 @@ import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
 /** The prefix of each message: a compression flag and the length. */
 export const PREFIX_BYTES = 5;
 
+/** What etcd adds to its request limit to get the limit of a gRPC message, and of a watch fragment. */
+export const MESSAGE_MARGIN_BYTES: number = 512 * 1024;
+
 /** The reasons for which a message cannot be read. */
 export type GrpcFault = 'too-large' | 'invalid-flag';
 

@@ -22,6 +22,8 @@ export interface Unary<Request = unknown, Response = unknown> {
   readonly ignoresToken?: boolean;
   /** For a stream: each request gets exactly one response, and counts as in flight until then. */
   readonly answersEach?: boolean;
+  /** Whether etcd serves the request without its log, so that only the limit of a gRPC message applies. */
+  readonly onlyReads?: (request: never) => boolean;
 }
 
 /** A method with any number of responses, and possibly any number of requests. */
@@ -46,16 +48,22 @@ const streaming = <Request, Response>(
   ...paths: readonly string[]
 ): Streaming<Request, Response> => ({ streams: true, request, response, paths });
 
+const READ = { onlyReads: (): boolean => true };
+
+const hasOnlyRanges = ({ success, failure }: kv.TxnRequest): boolean =>
+  [...success, ...failure].every((op) => op.request_range !== undefined);
+
 export const services = {
   'etcdserverpb.KV': {
-    Range: unary(kv.RangeRequest, kv.RangeResponse, '/v3/kv/range'),
+    Range: { ...unary(kv.RangeRequest, kv.RangeResponse, '/v3/kv/range'), ...READ },
+    RangeStream: { ...streaming(kv.RangeRequest, kv.RangeStreamResponse), ...READ },
     Put: unary(kv.PutRequest, kv.PutResponse, '/v3/kv/put'),
     DeleteRange: unary(kv.DeleteRangeRequest, kv.DeleteRangeResponse, '/v3/kv/deleterange'),
-    Txn: unary(kv.TxnRequest, kv.TxnResponse, '/v3/kv/txn'),
+    Txn: { ...unary(kv.TxnRequest, kv.TxnResponse, '/v3/kv/txn'), onlyReads: hasOnlyRanges },
     Compact: unary(kv.CompactionRequest, kv.CompactionResponse, '/v3/kv/compaction'),
   },
   'etcdserverpb.Watch': {
-    Watch: streaming(watch.WatchRequest, watch.WatchResponse, '/v3/watch'),
+    Watch: { ...streaming(watch.WatchRequest, watch.WatchResponse, '/v3/watch'), ...READ },
   },
   'etcdserverpb.Lease': {
     LeaseGrant: unary(lease.LeaseGrantRequest, lease.LeaseGrantResponse, '/v3/lease/grant'),

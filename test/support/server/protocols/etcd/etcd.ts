@@ -49,6 +49,7 @@ export function backendOf(store: GuardedStore): EtcdBackend {
 /** A cluster with a single member. */
 export class LoneMember implements EtcdCluster {
   readonly program = '0.0.0';
+  readonly memberPrefix = 'server-';
   /** The changes that were requested. */
   readonly changes: MemberChange[] = [];
   readonly places: EtcdStatus['places'][number][] = [
@@ -77,8 +78,8 @@ export class LoneMember implements EtcdCluster {
   }
 }
 
-export function openStore(): GuardedStore {
-  const store = new GuardedStore(nodeClock);
+export function openStore(release?: number): GuardedStore {
+  const store = new GuardedStore(nodeClock, {}, release);
   store.machine.upgrade(2, 1_000);
   store.change({ action: 'switch', on: false });
   return store;
@@ -122,8 +123,9 @@ export async function serve(
 export class EtcdClient {
   readonly session: ClientHttp2Session;
 
-  constructor(port: number) {
-    this.session = connect(`http://127.0.0.1:${port}`);
+  /** With `ca`, the client uses TLS. */
+  constructor(port: number, ca?: Buffer) {
+    this.session = connect(`${ca === undefined ? 'http' : 'https'}://127.0.0.1:${port}`, { ca });
     this.session.on('error', () => undefined);
   }
 

@@ -24,6 +24,8 @@ export const RangeResponse = message('RangeResponse', {
   count: [4, 'int64'],
 });
 
+export const RangeStreamResponse = message('RangeStreamResponse', { range_response: [1, RangeResponse] });
+
 export const PutRequest = message('PutRequest', {
   key: [1, 'bytes'],
   value: [2, 'bytes'],

@@ -18,6 +18,8 @@ export const AlarmResponse = message('AlarmResponse', {
 
 export const StatusRequest = message('StatusRequest', {});
 
+const DowngradeInfo = message('DowngradeInfo', { enabled: [1, 'bool'], targetVersion: [2, 'string'] });
+
 export const StatusResponse = message('StatusResponse', {
   header: [1, ResponseHeader],
   version: [2, 'string'],
@@ -29,6 +31,11 @@ export const StatusResponse = message('StatusResponse', {
   errors: [8, 'string', 'repeated'],
   dbSizeInUse: [9, 'int64'],
   isLearner: [10, 'bool'],
+  storageVersion: [11, 'string'],
+  dbSizeQuota: [12, 'int64'],
+  downgradeInfo: [13, DowngradeInfo],
+  /** An extension for `kvraft import etcd`: the setting `etcdRequestBytesMax`, unless it has its default. */
+  kvraft_request_bytes_max: [1_000, 'int64'],
 });
 
 export const DefragmentRequest = message('DefragmentRequest', {});
@@ -44,6 +51,7 @@ export const HashKVResponse = message('HashKVResponse', {
   header: [1, ResponseHeader],
   hash: [2, 'uint32'],
   compact_revision: [3, 'int64'],
+  hash_revision: [4, 'int64'],
 });
 
 export const SnapshotRequest = message('SnapshotRequest', {});

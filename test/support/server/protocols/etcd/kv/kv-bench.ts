@@ -164,6 +164,36 @@ export class KvBench {
     return { stream, responses, create };
   }
 
+  /** Starts a `RangeStream` whose client takes one chunk for each call of `next`. That returns null once the stream has ended. */
+  stream(request: Partial<RequestOf<'Range'>>): {
+    next: () => ResponseOf<'Range'> | null;
+    cancel: () => void;
+  } {
+    const { request: type, response } = services['etcdserverpb.KV'].Range;
+    const outcomes: (ResponseOf<'Range'> | Error | null)[] = [];
+    const receiver = this.#kv.RangeStream({
+      principal: this.service.self,
+      get hasCapacity() {
+        return outcomes.length === 0;
+      },
+      send: ({ range_response: chunk = {} }) => {
+        assert.equal(outcomes.length, 0, 'a chunk waits for capacity');
+        outcomes.push(decodeMessage(response, encodeMessage(response, chunk)));
+      },
+      end: () => outcomes.push(null),
+      fail: (error) => outcomes.push(etcdErrorOf(error)),
+    });
+    receiver.received(filled(type, request));
+    const next = (): ResponseOf<'Range'> | null => {
+      receiver.onCapacity();
+      this.settle();
+      const outcome = outcomes.shift();
+      if (outcome instanceof Error) throw outcome;
+      return outcome === undefined ? assert.fail('the stream is silent') : outcome;
+    };
+    return { next, cancel: () => receiver.abandoned() };
+  }
+
   /** Lets time pass for the batching timers, but not for the log. */
   #await(isDone: () => boolean): void {
     for (let turns = 0; !isDone(); turns++) {
