@@ -59,6 +59,8 @@ const FEATURES = {
 
   /** The leader sets the cluster's wall clock with the clock command, and the TTLs of Redis keys count downtime. */
   clusterClock: 4,
+  /** An import can make Redis databases read-only, and keep their keys from expiring. */
+  liveImport: 4,
   /** The cluster records how far a continuous backup has stored the log, and servers keep the entries after that. */
   continuousBackups: 4,
   /** The changes of Redis keys have their own share of the history, which is compacted separately. */

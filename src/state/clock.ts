@@ -16,13 +16,15 @@ interface Saved {
   readonly downtimeMs: number;
   /** The store's version at the last change. */
   readonly changedAt: number;
+  /** Present while imported keys do not expire. */
+  readonly holdsImported?: true;
 }
 
 const NAME = 'clock';
 const STORAGE_KEY: StateKey = namespaces.machine + NAME;
 
 const offsetsOf = (saved: Saved | null): TimeOffsets =>
-  saved === null ? NO_OFFSETS : [0, saved.downtimeMs, saved.epochMs];
+  saved === null ? NO_OFFSETS : [0, saved.downtimeMs, saved.epochMs, saved.holdsImported ? 0 : saved.epochMs];
 
 export const savedOffsets = (state: Pick<StateStorage, 'get'>): TimeOffsets =>
   offsetsOf(readMetadata<Saved>(state, NAME));
@@ -99,13 +101,19 @@ export class ClusterClock {
       epochMsMax === null ? (fromMs ?? epochMsMin) : Math.min(Math.max(fromMs ?? 0, epochMsMin), epochMsMax);
     // The move up to the last upper bound may make up for an earlier downtime, which must not shorten the TTLs set since.
     const lostMs = isAfterDowntime ? Math.max(0, epochMs - this.epochMsMax) : 0;
-    return [0, this.offsets[1] + lostMs, epochMs];
+    return [0, this.offsets[1] + lostMs, epochMs, this.#metadata.value?.holdsImported ? 0 : epochMs];
   }
 
   set(offsets: TimeOffsets, epochMsMax: number | null): void {
-    const [, downtimeMs, epochMs] = offsets;
+    const [, downtimeMs, epochMs, importedMs] = offsets;
     this.#history.append('note', STORAGE_KEY, this.#storage.get(STORAGE_KEY));
-    this.#metadata.value = { epochMs, epochMsMax, downtimeMs, changedAt: this.#history.present.version };
+    this.#metadata.value = {
+      epochMs,
+      epochMsMax,
+      downtimeMs,
+      changedAt: this.#history.present.version,
+      ...(importedMs !== epochMs && { holdsImported: true }),
+    };
     this.offsets = offsets;
   }
 }

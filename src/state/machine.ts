@@ -438,6 +438,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.alarms.load();
     this.#parts.redis.load();
     this.#parts.redis.observer?.loaded();
+    this.#parts.liveImport.load();
     this.onChange();
   }
 

@@ -11,6 +11,7 @@ const names = [
   'expiryMigration',
   'nearlyFull',
   'redisCompaction',
+  'redisImport',
   'restore',
   'tombstones',
   'settings',

@@ -6,6 +6,7 @@ export const namespaces: Omit<typeof all, 'store' | 'replica' | 'file'> = {
   expiry: 'x',
   elapsedExpiry: 'X',
   wallExpiry: 'W',
+  importedExpiry: 'I',
   session: 's',
   change: 'c',
   lease: 'l',

@@ -18,6 +18,7 @@ import { MetadataEntry } from './metadata.ts';
 import type { KvOptions } from './options.ts';
 import { Quotas } from './keys/quotas.ts';
 import { RedisExecutor } from './redis/executor.ts';
+import { LiveImport } from './redis/live-import.ts';
 import { RedisState } from './redis/state.ts';
 import { Removal } from './keys/removal.ts';
 import { Restore } from './backup/restore.ts';
@@ -89,7 +90,9 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     runRedis: (request) => redisExecutor.run(request),
     finishRedis: () => redisExecutor.finish(),
   });
+  const liveImport = new LiveImport(state);
   const redisExecutor = new RedisExecutor({
+    liveImport,
     storage,
     txn,
     keys,
@@ -109,6 +112,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     ...state,
     txn,
     redisExecutor,
+    liveImport,
     maintenance: new Maintenance(state),
     restore: new Restore({ ...state, raiseIds }),
   };

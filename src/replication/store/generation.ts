@@ -17,6 +17,7 @@ const INDEXES = [
   namespaces.expiry,
   namespaces.elapsedExpiry,
   namespaces.wallExpiry,
+  namespaces.importedExpiry,
   namespaces.leaseKey,
   namespaces.leaseExpiry,
 ];

@@ -21,6 +21,7 @@ export const namespaces = {
   expiry: 'x',
   elapsedExpiry: 'X',
   wallExpiry: 'W',
+  importedExpiry: 'I',
   session: 's',
   change: 'c',
   lease: 'l',

@@ -2,6 +2,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { needsLog, oversizedValue, type Command } from '../../state/redis/command.ts';
+import { IMPORT, isImportCommand } from '../../api/redis/import.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
 import { findCommand, namedKeys } from '../../state/redis/table.ts';
@@ -29,7 +30,7 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
         'INVALID_ARGUMENT',
         'only commands that read named keys can run at an earlier version',
       );
-    if (found !== null) continue;
+    if (found !== null || (args === request.commands[0] && isImportCommand(args))) continue;
     const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
     const message = `${name} is not a data command: connection and server commands require a RedisPort`;
     return new KvraftError('INVALID_ARGUMENT', message);
@@ -46,4 +47,7 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
 
 /** The block must have no fault. */
 export const isReadOnly = ({ commands, at }: RedisRequest): boolean =>
-  at !== undefined || !commands.some((args) => needsLog(findCommand(args) as Command, args));
+  at !== undefined ||
+  !commands.some((args) =>
+    isImportCommand(args) ? args[0] !== IMPORT.status : needsLog(findCommand(args) as Command, args),
+  );

@@ -100,8 +100,9 @@ export class AtomicRemoval {
     if (isBack && keys.expiry.hasWallClockBacklog(stampMs)) return;
     const limit = this.#options.eagerKeysMax + 1;
     const expired = keys.expiry.dueAfter(stampMs, stampMs, limit, offsets).map(({ key }) => key);
+    const beginsHold = offsets[timeBase.imported] < keys.clock.offsets[timeBase.imported];
     keys.clock.set(offsets, epochMsMax);
-    if (isBack) keys.expiry.reset();
+    if (isBack || beginsHold) keys.expiry.reset();
     if (expired.length > 0) this.#remove([], expired, false);
   }
 

@@ -13,10 +13,11 @@ import {
 } from './records.ts';
 
 /** The namespace of the index for each `timeBase`. */
-export const EXPIRY_NAMESPACES: readonly [StateKey, StateKey, StateKey] = [
+export const EXPIRY_NAMESPACES: readonly [StateKey, StateKey, StateKey, StateKey] = [
   namespaces.expiry,
   namespaces.elapsedExpiry,
   namespaces.wallExpiry,
+  namespaces.importedExpiry,
 ];
 
 const BASES = Object.values(timeBase);
@@ -70,7 +71,14 @@ export class KeyExpiry {
 
   /** True if a key with an absolute expiry time has expired by `stampMs`, but is still stored. */
   hasWallClockBacklog(stampMs: number): boolean {
-    return (this.#index(timeBase.wall).nextMs() ?? Infinity) <= stampMs + this.#clock.offsets[timeBase.wall];
+    return [timeBase.wall, timeBase.imported].some(
+      (base) => (this.#index(base).nextMs() ?? Infinity) <= stampMs + this.#clock.offsets[base],
+    );
+  }
+
+  /** Returns up to `limit` keys whose expiry time comes from an import. */
+  imported(limit: number): Due[] {
+    return this.#index(timeBase.imported).due(Number.MAX_SAFE_INTEGER, limit);
   }
 
   /** Returns up to `limit` keys that are due at `stampMs`, earliest first. */

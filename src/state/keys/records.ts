@@ -70,14 +70,20 @@ export const timeBase = {
   elapsed: 1,
   /** The cluster's wall clock. For the absolute expiry times of Redis keys. */
   wall: 2,
+  /** The wall clock too, but decades behind while an import follows another Redis, so that only that Redis expires the keys. */
+  imported: 3,
 } as const;
 
 export type TimeBase = (typeof timeBase)[keyof typeof timeBase];
 
 /** How far each time base is ahead of log time. */
-export type TimeOffsets = readonly [log: 0, elapsedMs: number, wallMs: number];
+export type TimeOffsets = readonly [log: 0, elapsedMs: number, wallMs: number, importedMs: number];
 
-export const NO_OFFSETS: TimeOffsets = [0, 0, 0];
+export const NO_OFFSETS: TimeOffsets = [0, 0, 0, 0];
+
+/** The offset for converting an expiry time. An import delays the expiry of its keys, but does not change their times. */
+const offsetOf = (base: TimeBase, offsets: TimeOffsets): number =>
+  offsets[base === timeBase.imported ? timeBase.wall : base];
 
 /** The position of a record in the history of its key and of the store. */
 export interface KeyHistory {
@@ -238,7 +244,7 @@ export function nameTransaction(record: Uint8Array, after: number, version: numb
 
 /** Converts the expiry of a new record from log time to another time base, in place. */
 export function rebaseExpiry(record: Uint8Array, base: TimeBase, offsets: TimeOffsets): void {
-  const atMs = Math.min(storedExpiryMs(record) + offsets[base], Number.MAX_SAFE_INTEGER);
+  const atMs = Math.min(storedExpiryMs(record) + offsetOf(base, offsets), Number.MAX_SAFE_INTEGER);
   writeUint53(record, LONG.expiresAtMs, atMs);
   record[LONG.timeBase] = base;
 }
@@ -300,7 +306,7 @@ export const recordTimeBase = (record: Uint8Array): TimeBase =>
 
 /** Converts an expiry time to log time. A time before log time began becomes 1, because 0 means never. */
 export const inLogTime = (atMs: number, base: TimeBase, offsets: TimeOffsets): number =>
-  atMs === 0 ? 0 : Math.max(1, atMs - offsets[base]);
+  atMs === 0 ? 0 : Math.max(1, atMs - offsetOf(base, offsets));
 
 /** The log time at which the key expires, or 0 for never. */
 export const recordExpiresAtMs = (record: Uint8Array, offsets: TimeOffsets): number =>

@@ -133,6 +133,8 @@ export class Database {
   isInScript = false;
   /** True while a script runs that is not allowed to write. */
   isInReadOnlyScript = false;
+  /** True for the writes of a live import, whose keys stay until the source deletes them. */
+  isImport = false;
   readonly #known: KnownSlots;
   #prng: Prng | undefined;
   /**
@@ -599,7 +601,7 @@ const slotOf = (key: string, record: Uint8Array | undefined, offsets: TimeOffset
   value: undefined,
   cached: undefined,
   expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record, offsets),
-  isAbsolute: record !== undefined && recordTimeBase(record) === timeBase.wall,
+  isAbsolute: record !== undefined && recordTimeBase(record) >= timeBase.wall,
   flags: record === undefined ? 0 : recordFlags(record),
   lease: record === undefined ? 0 : recordLease(record),
   isChanged: false,

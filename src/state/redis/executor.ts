@@ -32,6 +32,8 @@ import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
 import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
+import { isImportCommand } from '../../api/redis/import.ts';
+import type { LiveImport } from './live-import.ts';
 import { scriptCount } from './lua/script-store.ts';
 import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from '../../api/redis/reply.ts';
 import {
@@ -66,6 +68,7 @@ interface ExecutorParts {
   readonly keys: KeySpace;
   readonly leases: Leases;
   readonly state: RedisState;
+  readonly liveImport: LiveImport;
   readonly clock: ClusterClock;
   readonly access: AccessView;
   readonly settings: Settings;
@@ -133,7 +136,7 @@ export class RedisExecutor {
    * - `quota-exceeded`, `no-space` or `deferred`, without a reply: nothing was changed.
    */
   run(request: RedisRequest): OpResult {
-    const { txn, keys, state, clock, access } = this.#parts;
+    const { txn, keys, state, clock, access, liveImport } = this.#parts;
     if (request.tag !== undefined && state.observer !== null)
       return state.observer.executing(request.tag, () => this.run({ ...request, tag: undefined }));
     const work = this.#work;
@@ -148,9 +151,10 @@ export class RedisExecutor {
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
     const hasShortcuts = txn.options.hasRedisShortcuts || !work.ignoresCaches;
     work.begin(this.#parts.settings.values, commands);
-    const direct = hasShortcuts ? this.#runAsPut(request, permissions) : null;
+    const direct = hasShortcuts && !liveImport.isActive ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
-    if (!hasShortcuts) this.finish();
+    // The start and the end of an import change keys without their slots.
+    if (!hasShortcuts || isImport(request, this.#workRelease)) this.finish();
     work.workingSet.canSpill = true;
     const context: Context = {
       state,
@@ -171,7 +175,7 @@ export class RedisExecutor {
     };
     const db = new Database(context, request.database, request.resp, this.#known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
-    const reply = isChanged ? NULL_ARRAY : execute(db, request, this.#abortLogged);
+    const reply = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
     this.spentMs += work.end();
     const isAborted = reply instanceof Aborted;
     const value =
@@ -211,7 +215,7 @@ export class RedisExecutor {
     permissions: Permissions | null,
     stopsIfLong = false,
   ): RedisAnswer {
-    const { state, clock, txn } = this.#parts;
+    const { state, clock, txn, liveImport } = this.#parts;
     const refusal = tooNewCommand(request, this.#parts.release());
     if (refusal !== null) throw refusal;
     const past = request.at === undefined ? null : this.#pastAt(request.at);
@@ -243,8 +247,8 @@ export class RedisExecutor {
     const db = new Database(context, request.database, request.resp);
     const outcome =
       request.tag === undefined || state.observer === null
-        ? execute(db, request, this.#abortRead)
-        : state.observer.executing(request.tag, () => execute(db, request, this.#abortRead));
+        ? execute(db, request, liveImport, this.#abortRead)
+        : state.observer.executing(request.tag, () => execute(db, request, liveImport, this.#abortRead));
     const isAborted = outcome instanceof Aborted;
     const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
     const encoded = encodeReply(reply, request.resp, this.#pulse);
@@ -352,8 +356,9 @@ export class RedisExecutor {
       if (changed.length > PULSED_KEYS_MIN) this.#pulse();
       const old = db?.isFlushed(slot.key) === true ? undefined : slot.record;
       slot.record = this.#recordOf(slot, old);
+      if (db?.isImport === true) slot.isAbsolute = true;
       if (slot.isAbsolute && slot.expiresAtMs !== 0 && slot.record !== undefined && clock.epochMs !== null)
-        rebaseExpiry(slot.record, timeBase.wall, clock.offsets);
+        rebaseExpiry(slot.record, db?.isImport === true ? timeBase.imported : timeBase.wall, clock.offsets);
       if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
     const hasWaivers = db !== null && supports(db.context.release, 'quotaWaivers');
@@ -395,15 +400,24 @@ const needsWrite = ({ isChanged, type, record }: Slot): boolean =>
 const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
   watched === undefined ? db.blocked : null;
 
+const isImport = ({ commands, watched }: RedisRequest, release: number): boolean =>
+  watched !== undefined && isImportCommand(commands[0]) && supports(release, 'liveImport');
+
 /** Returns the reply, or the reason why the writes must be discarded. */
 function execute(
   db: Database,
-  { commands, watched }: RedisRequest,
+  request: RedisRequest,
+  liveImport: LiveImport,
   abort: (error: TypeError) => Aborted,
 ): Reply | Aborted {
+  const { commands, watched } = request;
   try {
-    const reply =
-      watched === undefined ? attempt(db, commands[0] ?? []) : commands.map((args) => attempt(db, args));
+    const reply = isImport(request, db.context.release)
+      ? liveImport.run(db, commands, attempt)
+      : watched === undefined
+        ? attempt(db, commands[0] ?? [])
+        : commands.map((args) => attempt(db, args));
+    if (liveImport.isActive) liveImport.checkWrites(db);
     const bytesMax = db.work.settings.redisReplyBytesMax;
     if (replyBytes(reply, bytesMax) > bytesMax) throw new LimitExceeded('redisReplyBytesMax');
     return reply;

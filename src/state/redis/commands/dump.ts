@@ -61,7 +61,7 @@ function restore(db: Database, args: Args): Reply {
   if (ttlMs < 0) fail('Invalid TTL value, must be >= 0');
   const value = decode(db, payload);
   const isAbsolute = options.has('absttl');
-  const isExpired = isAbsolute && ttlMs > 0 && ttlMs <= db.nowMs;
+  const isExpired = isAbsolute && ttlMs > 0 && ttlMs <= db.nowMs && !db.isImport;
   db.delete(key, isExpired ? 'del' : null);
   if (isExpired) return OK;
   db.set(key, value);

@@ -170,7 +170,7 @@ function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply
 
 /** Sets the expiry of an existing key, or deletes it if the time has passed. */
 export function expireAt(db: Database, key: string, atMs: number, isAbsolute: boolean): void {
-  if (atMs <= db.nowMs) db.delete(key, 'del');
+  if (atMs <= db.nowMs && !db.isImport) db.delete(key, 'del');
   else {
     db.setExpiry(key, atMs, isAbsolute);
     db.notify('g', 'expire', key);

@@ -243,7 +243,13 @@ function xclaim(db: Database, args: Args): Reply {
     if (delivery === undefined ? !flags.has('force') : idleMsMin > 0 && db.nowMs - delivery.atMs < idleMsMin)
       return [];
     const count = retries >= 0 ? retries : (delivery?.count ?? 1) + Number(!flags.has('justid'));
-    stream.deliver(group, consumer, id, atMs < 0 || atMs > db.nowMs ? db.nowMs : atMs, count);
+    stream.deliver(
+      group,
+      consumer,
+      id,
+      atMs < 0 || (atMs > db.nowMs && !db.isImport) ? db.nowMs : atMs,
+      count,
+    );
     return [entry];
   });
   finish(db, key, stream, group, consumer, claimed.length > 0);

@@ -1,0 +1,29 @@
+/**
+ * The requests of a live import from Redis. Each is the first command of a block. They are not in the command table, so Redis
+ * clients and scripts cannot send them. See docs/adr/0049-live-import-from-redis.md.
+ */
+export const IMPORT = {
+  /** Replies with an `ImportStatus` as JSON. */
+  status: 'import|status',
+  /** Takes a token and the databases. Starts or takes over an import, and replies with its checkpoint, or with null if it must be sent again. */
+  begin: 'import|begin',
+  /** Takes the token and optionally a new checkpoint. Runs the rest of the block, or nothing if any command fails. */
+  apply: 'import|apply',
+  /** Takes the token. */
+  end: 'import|end',
+} as const;
+
+export interface ImportStatus {
+  /** The databases that only the import can write. */
+  readonly following: readonly number[];
+  /** The databases whose import has ended, and that applications may have written since. */
+  readonly switched: readonly number[];
+  /** The importer's own record of its progress, or the empty string. */
+  readonly checkpoint: string;
+}
+
+export const NO_IMPORT: ImportStatus = { following: [], switched: [], checkpoint: '' };
+
+const NAMES: readonly unknown[] = /* @__PURE__ */ Object.values(IMPORT);
+
+export const isImportCommand = (args: readonly string[] | undefined): boolean => NAMES.includes(args?.[0]);

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { checkSaved, setClock } from '#test/support/state/kv.js';
+import { assertError, EPOCH_MS, Redis, type Parsed } from '#test/support/state/redis/redis.js';
+import { NO_IMPORT } from '../../api/redis/import.ts';
+
+const apply = (redis: Redis, ...lines: string[]): Parsed => redis.block(['import|apply a', ...lines]);
+const statusOf = (redis: Redis): unknown => JSON.parse((redis.block(['import|status']) as [string])[0]);
+
+function following(options: ConstructorParameters<typeof Redis>[0] = {}): Redis {
+  const redis = new Redis(options);
+  assert.deepEqual(redis.block(['import|begin a 0']), ['']);
+  return redis;
+}
+
+function advance(redis: Redis, nowMs: number): void {
+  redis.nowMs = nowMs;
+  redis.settle();
+  checkSaved(redis.opened);
+}
+
+test('imported keys expire only after the import, and then at their exact times', () => {
+  for (const eagerKeysMax of [1, 100]) {
+    const redis = following({ eagerKeysMax });
+    const { machine } = redis.opened;
+    apply(redis, ...['n', 'x', 'y', 'z'].map((key) => `set ${key} 5 pxat ${EPOCH_MS + 100}`));
+    redis.block(['select 1', `set own 1 pxat ${EPOCH_MS + 100}`]);
+    setClock(machine, EPOCH_MS + 1_000, 1, true);
+    advance(redis, 5_000);
+    machine.load();
+    assert.equal(machine.get('redis/1/own'), undefined);
+    assert.deepEqual(
+      apply(
+        redis,
+        `pexpireat n ${EPOCH_MS + 2_000}`,
+        'incr n',
+        'rename n m',
+        `pexpireat m ${EPOCH_MS + 9_000}`,
+      ),
+      ['OK', 1, 6, 'OK', 1],
+    );
+    const restore = ['restore', 'late', '1', redis.call('dump', 'm') as string, 'absttl'];
+    redis.send({ commands: [['import|apply', 'a'], restore], watched: [] });
+    assert.deepEqual(redis.block(['dbsize', 'pexpiretime m']), [5, EPOCH_MS + 9_000]);
+    const { version } = machine;
+    redis.block(['import|end a']);
+    assert.equal(machine.get('redis/0/z'), undefined);
+    assert.notEqual(machine.get('redis/0/z', { at: version }), undefined);
+    assert.deepEqual(redis.block(['keys *', 'pexpiretime m']), [['m'], EPOCH_MS + 9_000]);
+    advance(redis, 8_000);
+    assert.equal(machine.keyCount, 0);
+  }
+});
+
+test('the keys of an earlier import keep expiring during the next', () => {
+  const redis = following({ eagerKeysMax: 1, purgedRecordsMax: 2 });
+  apply(redis, ...[0, 0, 0, 5_000, 5_000, 5_000].map((ms, key) => `set ${key} x pxat ${EPOCH_MS + ms}`));
+  redis.block(['import|end a']);
+  while ((redis.block(['import|begin b 1']) as Parsed[])[0] === null);
+  assert.deepEqual(redis.block(['keys *', 'pexpiretime 5']), [['3', '4', '5'], EPOCH_MS + 5_000]);
+  advance(redis, 5_000);
+  assert.equal(redis.opened.machine.keyCount, 0);
+  assert.deepEqual(statusOf(redis), { following: [1], switched: [0], checkpoint: '' });
+});
+
+test('a batch and its checkpoint are atomic, and a new importer fences the old one', () => {
+  const redis = following();
+  redis.block(['import|apply a first', 'incr n']);
+  assertError(redis.block(['import|apply a second', 'incr n', 'lpush n x']), /^WRONGTYPE.*\(in lpush\)/);
+  assertError(apply(redis, 'move n 1'), /does not include this database/);
+  assertError(redis.block(['import|begin b 0 1']), /--db 0 is incomplete/);
+  assert.deepEqual(redis.block(['import|begin b 0']), ['first']);
+  assertError(apply(redis, 'incr n'), /^FENCED/);
+  assertError(redis.block(['import|end a']), /^FENCED/);
+  assert.equal(redis.call('get', 'n'), '1');
+});
+
+test('clients cannot change the imported databases', () => {
+  const redis = following();
+  apply(redis, 'set k 1');
+  assertError(redis.call('set', 'k', 2), /^READONLY/);
+  for (const lines of [['flushall'], ['expire k 5'], ['select 1', 'set j 1', 'move j 0']])
+    assertError(redis.block(lines), /^READONLY/);
+  assertError(redis.block(['import|status', 'del k']), /syntax/);
+  redis.block(['import|end a']);
+  assert.equal(redis.call('incr', 'k'), 2);
+});
+
+test('an import requires permissions on its databases, and cluster version 4', () => {
+  const redis = following();
+  redis.block(['import|apply a secret']);
+  for (const change of [
+    { action: 'set-role', role: 'r', grants: { read: [], write: ['redis/0/own'], manage: [] } },
+    { action: 'set-user', user: 'u', roles: ['r'] },
+    { action: 'set-user', user: 'root', roles: ['admin'] },
+    { action: 'switch', on: true },
+  ] as const)
+    redis.client.do(1, { op: 'access', change });
+  redis.user = 'u';
+  assert.deepEqual(statusOf(redis), NO_IMPORT);
+  for (const line of ['import|begin b 0', 'import|apply a x', 'import|end a'])
+    assertError(redis.block([line]), /^NOPERM/);
+  assertError((new Redis({}, 3).block(['import|begin a 0']) as Parsed[])[0], /unknown command/);
+});

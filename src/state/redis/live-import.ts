@@ -1,0 +1,175 @@
+/** Makes databases behave like a replica of another Redis: only the importer writes them, and their keys do not expire. */
+import { IMPORT, NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
+import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
+import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
+import type { Commands } from '../../base/collections/commands.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
+import { rangeOf } from '../access/permissions.ts';
+import type { AtomicRemoval } from '../keys/atomic-removal.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { changeRecord, timeBase } from '../keys/records.ts';
+import { MetadataEntry } from '../metadata.ts';
+import type { KvOptions } from '../options.ts';
+import type { StateHash } from '../state-hash.ts';
+import { databaseIndex, fail, syntaxError } from './arguments.ts';
+import type { Database } from './database.ts';
+import { Aborted } from './work.ts';
+
+/** The size of a token or a checkpoint. */
+const ARGUMENT_BYTES_MAX = 1_024;
+
+interface Saved extends ImportStatus {
+  /** Identifies the importer that has begun last. */
+  readonly token: string;
+}
+
+interface ImportParts {
+  readonly storage: StateStorage;
+  readonly hash: StateHash;
+  readonly keys: KeySpace;
+  readonly atomicRemoval: AtomicRemoval;
+  readonly options: KvOptions;
+}
+
+const NONE: Saved = { ...NO_IMPORT, token: '' };
+
+export class LiveImport {
+  readonly #parts: ImportParts;
+  readonly #metadata: MetadataEntry<Saved>;
+
+  constructor(parts: ImportParts) {
+    this.#parts = parts;
+    this.#metadata = new MetadataEntry(parts.storage, parts.hash, 'redisImport');
+  }
+
+  load(): void {
+    this.#metadata.load();
+  }
+
+  get isActive(): boolean {
+    return this.#saved.following.length > 0;
+  }
+
+  /** Runs a block that starts with one of `IMPORT`. Any error aborts all of it. */
+  run(
+    db: Database,
+    [head = [], ...commands]: Commands,
+    attempt: (db: Database, args: readonly string[]) => Reply,
+  ): Reply {
+    const replies: Reply[] = [];
+    try {
+      if (
+        head.some(({ length }) => length > ARGUMENT_BYTES_MAX) ||
+        (commands.length > 0 && head[0] !== IMPORT.apply)
+      )
+        syntaxError();
+      replies.push(this.#control(db, head));
+    } catch (error) {
+      throw error instanceof RedisError ? new Aborted(error.message) : error;
+    }
+    for (const args of commands) {
+      const reply = attempt(db, args);
+      if (reply instanceof RedisError) throw new Aborted(`${reply.message} (in ${args[0]?.slice(0, 32)})`);
+      // The importer has no use for popped elements, which could exceed the limit of a reply.
+      replies.push(typeof reply === 'number' || typeof reply === 'bigint' ? reply : OK);
+    }
+    return replies;
+  }
+
+  /** Aborts a request of a client that has changed the imported databases, or one of the importer that has changed others. */
+  checkWrites(db: Database): void {
+    const { following } = this.#saved;
+    const isRefused = (key: string): boolean => following.includes(databaseOf(key) as number) !== db.isImport;
+    if (!db.flushed.some(isRefused) && !db.slots.some(({ key, isChanged }) => isChanged && isRefused(key)))
+      return;
+    throw new Aborted(
+      db.isImport
+        ? 'ERR the import does not include this database'
+        : 'READONLY this database is read-only until kvraft import redis has completed',
+    );
+  }
+
+  get #saved(): Saved {
+    return this.#metadata.value ?? NONE;
+  }
+
+  #control(db: Database, [name, token = '', ...args]: readonly string[]): Reply {
+    if (name === IMPORT.status) return JSON.stringify(this.#status(db));
+    if (name === IMPORT.begin) return this.#begin(db, token, distinct(args.map((arg) => databaseIndex(arg))));
+    const saved = this.#saved;
+    requireAccess(db, saved.following);
+    if (!this.isActive || token !== saved.token)
+      throw new RedisError('FENCED another command has taken over or ended the import');
+    const [checkpoint] = args;
+    db.isImport = true;
+    if (name === IMPORT.end)
+      db.afterCommit.push(() => {
+        this.#metadata.value = { ...NONE, switched: distinct([...saved.switched, ...saved.following]) };
+        this.#holdExpiry(false, db.context.stampMs);
+      });
+    else if (checkpoint !== undefined)
+      db.afterCommit.push(() => (this.#metadata.value = { ...saved, checkpoint }));
+    return OK;
+  }
+
+  /** Omits the databases that the user cannot read. */
+  #status({ context: { permissions } }: Database): ImportStatus {
+    const { following, switched, checkpoint } = this.#saved;
+    const isReadable = (database: number): boolean => {
+      const { start, end } = rangeOf(databasePrefix(database));
+      return permissions?.mayRange('read', start, end) !== false;
+    };
+    return {
+      following: following.filter(isReadable),
+      switched: switched.filter(isReadable),
+      checkpoint: following.every(isReadable) ? checkpoint : '',
+    };
+  }
+
+  #begin(db: Database, token: string, following: readonly number[]): Reply {
+    const [saved, { keys }] = [this.#saved, this.#parts];
+    if (following.length === 0) syntaxError();
+    requireAccess(db, following);
+    if (this.isActive && String(following) !== String(saved.following))
+      fail(
+        `an import with --db ${String(saved.following)} is incomplete: complete it, or end it with --detach`,
+      );
+    if (keys.clock.epochMs === null) return null;
+    if (!this.isActive && keys.expiry.imported(1).length > 0) {
+      db.afterCommit.push(() => this.#moveEarlierKeys());
+      return null;
+    }
+    db.afterCommit.push(() => {
+      if (!this.isActive) this.#holdExpiry(true, db.context.stampMs);
+      this.#metadata.value = { ...saved, following, token };
+    });
+    return saved.checkpoint;
+  }
+
+  /** Moves one batch of the keys of an earlier import to the wall clock, so that they keep expiring during the next. */
+  #moveEarlierKeys(): void {
+    const { keys, options } = this.#parts;
+    let bytes = 0;
+    for (const { key } of keys.expiry.imported(options.purgedRecordsMax)) {
+      const record = keys.stored(key) as Uint8Array;
+      keys.beginTransaction(0);
+      if (keys.isVisible(record, key))
+        keys.touch(key, record, changeRecord(record, { timeBase: timeBase.wall }));
+      else keys.removeGone(key, record);
+      if ((bytes += record.length) >= options.purgedBytesMax) return;
+    }
+  }
+
+  #holdExpiry(isHeld: boolean, stampMs: number): void {
+    const { keys, atomicRemoval } = this.#parts;
+    const [, downtimeMs, epochMs] = keys.clock.offsets;
+    atomicRemoval.moveClock([0, downtimeMs, epochMs, isHeld ? 0 : epochMs], keys.clock.epochMsMax, stampMs);
+  }
+}
+
+const distinct = (databases: readonly number[]): number[] => [...new Set(databases)].sort((a, b) => a - b);
+
+function requireAccess(db: Database, databases: readonly number[]): void {
+  for (const database of databases)
+    for (const right of ['read', 'write'] as const) db.within(database, () => db.requireAll(right));
+}
