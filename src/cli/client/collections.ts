@@ -58,14 +58,19 @@ function answersOf(reply: Uint8Array): readonly RedisReply[] {
 }
 
 /** Equal for equal collections, whatever server holds them. It leaves out the idle times of pending entries. */
-export async function digestOf(source: Source): Promise<string> {
+export async function digestOf(
+  source: Source,
+  normalize: (row: Row) => Row | null = (row) => comparable(source.type, row),
+): Promise<string> {
   const { type } = source;
   const hash = createHash('sha256').update(type);
   // Each server scans a hash or a set in its own order.
   let sum = 0n;
   for await (const { rows } of readParts(source)) {
     for (const row of rows) {
-      const text = JSON.stringify(comparable(type, row));
+      const normalized = normalize(row);
+      if (normalized === null) continue;
+      const text = JSON.stringify(normalized);
       if (type === 'hash' || type === 'set')
         sum += BigInt(`0x${createHash('sha1').update(text).digest('hex')}`);
       else hash.update(text);

@@ -2,9 +2,7 @@
  * The source of an export: a backup in a temporary file. Unlike a range read, it has users, flags and TTLs in the same
  * state as the keys, it can be read several times, and it does not expire if the other store is slow.
  */
-import { randomUUID } from 'node:crypto';
-import { open, unlink, type FileHandle } from 'node:fs/promises';
-import { join } from 'node:path';
+import type { FileHandle } from 'node:fs/promises';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Grants } from '../../api/access-change.ts';
 import type { User } from '../../state/access/access.ts';
@@ -13,7 +11,7 @@ import { namespaces } from '../../state/namespaces.ts';
 import { decodeRecord } from '../../state/keys/records.ts';
 import { isHidden } from '../../base/own-keys.ts';
 import { BackupFile } from '../backup/reader.ts';
-import { temporaryDirectory } from '../own-directories.ts';
+import { openUnnamedFile } from './spool.ts';
 
 export interface SavedKey {
   readonly key: Buffer;
@@ -53,11 +51,7 @@ export class SavedState implements AsyncDisposable {
 
   /** `prefix` selects the keys, as a latin1 string. */
   static async create(prefix: string): Promise<SavedState> {
-    const path = join(temporaryDirectory(), `kvraft-export-${randomUUID()}`);
-    const file = await open(path, 'ax+', 0o600);
-    // Without a name, the file disappears even if the process is killed.
-    await unlink(path);
-    return new SavedState(file, prefix);
+    return new SavedState(await openUnnamedFile(), prefix);
   }
 
   /** Stores a backup, in place of any earlier attempt. */

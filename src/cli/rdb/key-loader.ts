@@ -123,11 +123,13 @@ export class KeyLoader implements AsyncDisposable {
     }
   }
 
-  /** An earlier cluster version refuses RESTORE. The probe has already expired, so it creates nothing. */
+  /** An earlier cluster version refuses RESTORE. The probe has already expired, but a live import keeps such keys. */
   async #probeRestore({ database, name }: RedisKey): Promise<boolean> {
+    const probe = partialName(name);
     try {
       const [reply] = await this.#send(database, [
-        ['RESTORE', partialName(name), '1', new HeldStream().payload(), 'ABSTTL'],
+        ['RESTORE', probe, '1', new HeldStream().payload(), 'ABSTTL'],
+        ['DEL', probe],
       ]);
       return !(reply instanceof ReplyError);
     } catch (error) {

@@ -69,14 +69,17 @@ export interface KeyState {
   rows: readonly Row[] | null;
 }
 
+/** `sampling` has the options of MEMORY USAGE. */
 export async function describeKeys(
   side: Side,
   database: number,
   names: readonly string[],
+  sampling: readonly string[] = [],
 ): Promise<KeyState[]> {
   const expiry = side.hasExpiryTimes ? 'PEXPIRETIME' : 'PTTL';
   const commands: string[][] = [];
-  for (const name of names) commands.push(['TYPE', name], [expiry, name], ['MEMORY', 'USAGE', name]);
+  for (const name of names)
+    commands.push(['TYPE', name], [expiry, name], ['MEMORY', 'USAGE', name, ...sampling]);
   const replies = await readAll(side, database, commands);
   const baseMs = side.hasExpiryTimes ? 0 : timeOn(side);
   return names.map((name, at) => {

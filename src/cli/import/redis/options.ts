@@ -1,4 +1,4 @@
-/** The options that the import and the export share. */
+/** The options of the import, and those that the export shares. */
 import { Option } from 'commander';
 import { trimWord } from '../../../base/input/words.ts';
 import { parseDatabase } from '../../client/redis-command.ts';
@@ -9,6 +9,15 @@ export interface RedisOptions {
   readonly redisCa?: string;
   readonly redisCert?: string;
   readonly redisKey?: string;
+}
+
+export interface ImportOptions extends RedisOptions {
+  readonly existing: 'keep' | 'replace';
+  readonly deleteOthers?: true;
+  readonly check?: true;
+  readonly follow?: true;
+  readonly startOver?: true;
+  readonly detach?: true;
 }
 
 export const redisOptions = (): Option[] => [

@@ -27,7 +27,7 @@ import {
 } from './key-reader.ts';
 
 /** How far expiry times can differ if they had to be converted between clocks. */
-const EXPIRY_TOLERANCE_MS = 2_000;
+export const EXPIRY_TOLERANCE_MS = 2_000;
 /** The number of large keys of one page that are copied or compared concurrently. */
 const LARGE_KEYS_IN_FLIGHT = 8;
 
@@ -296,7 +296,7 @@ export const storeKey = (database: number, name: string): Uint8Array =>
 export const isWithinKeyLimit = (database: number, name: string): boolean =>
   databasePrefix(database).length + name.length <= limits.keyBytesCeiling;
 
-export const collectionOf = ({ type }: KeyState): CollectionType | undefined =>
+const collectionOf = ({ type }: KeyState): CollectionType | undefined =>
   collectionTypes.find((each) => each === type);
 
 const isUnread = ({ type, rows }: KeyState): boolean => type !== 'none' && rows === null;

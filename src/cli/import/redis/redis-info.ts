@@ -41,10 +41,21 @@ export function refuseUnlessStandalone({ fields }: RedisInfo): void {
     );
 }
 
+export function refuseIfStale(info: RedisInfo): void {
+  const reason = whyStale(info);
+  if (reason !== null) throw new KvraftError('UNREACHABLE', `${reason}, so its keys may be old or missing`);
+}
+
+export const keyCount = (info: RedisInfo, databases: readonly number[]): number =>
+  info.databases.reduce((sum, { database, keys }) => sum + (databases.includes(database) ? keys : 0), 0);
+
 /** Returns why the server's data may be old or incomplete, or null. */
-export function whyStale({ fields }: RedisInfo): string | null {
+function whyStale({ fields }: RedisInfo): string | null {
   if (fields.get('loading') === '1') return 'Redis is still loading its data';
   return fields.get('master_link_status') === 'down'
     ? 'this Redis is a replica that is not connected to its master'
     : null;
 }
+
+export const usedDatabases = (info: RedisInfo, databases: readonly number[]): number[] =>
+  databases.filter((database) => keyCount(info, [database]) > 0);

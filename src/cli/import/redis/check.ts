@@ -1,0 +1,93 @@
+/** `kvraft import redis --check`: reports what would not carry over, and changes nothing. */
+import { collectionTypes, ReplyError, type Send } from '../../../base/collections/commands.ts';
+import { isOvertaken, readPages } from '../../../base/collections/read.ts';
+import { limits } from '../../../base/limits.ts';
+import { counted } from '../../counted.ts';
+import { KeyNames } from '../key-names.ts';
+import { describeKeys, scanKeys, type KeyState, type Side } from './key-reader.ts';
+import { inDatabases, isWithinKeyLimit, storeKey } from './redis-copy.ts';
+import { ALL_DATABASES, keyCount, usedDatabases, type RedisInfo } from './redis-info.ts';
+import { askIfAllowed, lossesIn, type Survey } from './survey.ts';
+
+/** Prints the report. Resolves with true if it has found no problem. */
+export async function check(
+  side: Side,
+  info: RedisInfo,
+  chosen: readonly number[] | null,
+  { warnings, unknown }: Survey,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const databases = usedDatabases(info, chosen ?? ALL_DATABASES);
+  const types = new Map<string, number>();
+  const refused = new Map<string, KeyNames>();
+  await inDatabases('checking', databases, keyCount(info, databases), (database, onKeys) =>
+    scanKeys(side, database, signal, async (names) => {
+      for (const key of await describeKeys(side, database, names, ['SAMPLES', '0'])) {
+        if (key.type === 'none') continue;
+        types.set(key.type, (types.get(key.type) ?? 0) + 1);
+        const reason = await whyRefused(side.send, database, key);
+        if (reason === null) continue;
+        if (!refused.has(reason)) refused.set(reason, new KeyNames());
+        refused.get(reason)?.add(storeKey(database, key.name));
+      }
+      onKeys(names.length);
+    }),
+  );
+  const losses = [
+    ...lossesIn(info, chosen),
+    ...Array.from(refused, ([reason, { count, text }]) => `${counted(count, 'key')} (${reason}): ${text}`),
+  ];
+  console.log(
+    `keys: ${
+      Array.from(types, ([type, count]) => `${type} ${count}`)
+        .sort()
+        .join(', ') || 'none'
+    }`,
+  );
+  console.log(`replication: ${await describeReplication(side.send)}`);
+  for (const loss of losses) console.log(`cannot copy: ${loss}`);
+  for (const warning of warnings) console.log(`warning: ${warning}`);
+  if (unknown.length > 0)
+    console.log(`not checked, because Redis does not reveal them: ${unknown.join(', ')}`);
+  console.log(`found ${counted(losses.length + warnings.length, 'problem')}`);
+  return losses.length + warnings.length === 0;
+}
+
+async function whyRefused(send: Send, database: number, key: KeyState): Promise<string | null> {
+  const [{ name }, bytesMax] = [key, limits.valueBytesCeiling];
+  if (key.fault !== null) return 'the user is not allowed to read it';
+  if (!isWithinKeyLimit(database, name))
+    return `the key exceeds ${limits.keyBytesCeiling} bytes with its prefix`;
+  const type = collectionTypes.find((each) => each === key.type);
+  if (type === undefined && key.type !== 'string') return `kvraft does not have the type ${key.type}`;
+  if (key.bytes <= bytesMax) return null;
+  if (type === undefined)
+    return Number((await send(database, [['STRLEN', name]]))[0]) > bytesMax
+      ? `the value exceeds ${bytesMax} bytes`
+      : null;
+  try {
+    for await (const rows of readPages({ send, database, name, type }))
+      if (rows.some((row) => row.some(({ length }) => length > bytesMax)))
+        return `an element exceeds ${bytesMax} bytes`;
+  } catch (error) {
+    if (!isOvertaken(error)) throw error;
+  }
+  return null;
+}
+
+/** A valid PSYNC would make Redis fork. One without arguments shows that the command exists, but not that it is allowed. */
+async function describeReplication(send: Send): Promise<string> {
+  const forbidden = (reason: string): string =>
+    `forbidden, so --follow will copy in passes (${reason.replace(/, with args.*/s, '')})`;
+  for (const reply of await send(0, [['REPLCONF'], ['PSYNC']]))
+    if (reply instanceof ReplyError && !reply.message.includes('wrong number of arguments'))
+      return forbidden(reply.message);
+  const user = (await askIfAllowed(send, 'ACL', 'WHOAMI')) as string | null;
+  const verdict =
+    user && ((await askIfAllowed(send, 'ACL', 'DRYRUN', user, 'PSYNC', '?', '-1')) as string | null);
+  return verdict === null
+    ? 'allowed, if the user has +psync'
+    : verdict === 'OK'
+      ? 'allowed'
+      : forbidden(verdict);
+}

@@ -1,0 +1,114 @@
+/** The steps of `kvraft import redis --follow`. See docs/adr/0049-live-import-from-redis.md. */
+import type { ImportStatus } from '../../../../api/redis/import.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import type { RedisAccess } from '../../../client/collections.ts';
+import { counted } from '../../../counted.ts';
+import { databaseSizes, ImportTarget } from '../import-target.ts';
+import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
+import type { ImportOptions } from '../options.ts';
+import { ALL_DATABASES, keyCount, readInfo } from '../redis-info.ts';
+import { lossesIn, readSetting } from '../survey.ts';
+import {
+  Diverged,
+  incompleteAt,
+  parseCheckpoint,
+  positionOf,
+  requireHistory,
+  SnapshotNeeded,
+} from './checkpoint.ts';
+import type { LiveEnds } from './ends.ts';
+import { Follower } from './follower.ts';
+import { loadSnapshot } from './load-snapshot.ts';
+import { followInPasses } from './passes.ts';
+import { BACKLOG_LOST, ReplicationForbidden, ReplicationLink } from './replication-link.ts';
+
+export async function follow(
+  ends: Omit<LiveEnds, 'target'>,
+  kvraft: RedisAccess,
+  status: ImportStatus,
+  options: ImportOptions,
+): Promise<void> {
+  const databases = ends.chosen ?? ALL_DATABASES;
+  const info = await readInfo(ends.source.send);
+  const losses = lossesIn(info, ends.chosen);
+  if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
+  const checkpoint = parseCheckpoint(status.checkpoint);
+  if (checkpoint !== null && !options.startOver) requireHistory(info, checkpoint);
+  await warnOfSideEffects(ends, kvraft);
+  if (status.following.length === 0) await refuseToOverwrite(kvraft, databases, options);
+  const target = await ImportTarget.begin(kvraft, databases);
+  try {
+    if (options.startOver) await target.advance(incompleteAt(positionOf(info)));
+    await followUntilSwitch({ ...ends, target }, keyCount(info, databases));
+    await target.end();
+  } catch (error) {
+    if (!(error instanceof KvraftError && error.code === 'LOCK_LOST'))
+      console.error(
+        'the imported databases stay read-only until the import is completed, or ended with --detach',
+      );
+    throw error;
+  }
+  console.error('import complete: start the applications on kvraft');
+}
+
+async function refuseToOverwrite(
+  { send }: RedisAccess,
+  databases: readonly number[],
+  { existing, deleteOthers }: ImportOptions,
+): Promise<void> {
+  const keys = (await databaseSizes(send, databases)).reduce((sum, size) => sum + size);
+  if (keys === 0 || (existing === 'replace' && deleteOthers)) return;
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `--follow replaces whole databases, and kvraft has ${counted(keys, 'key')} in them: choose others with --db, or add --existing replace --delete-others`,
+  );
+}
+
+async function warnOfSideEffects({ side }: Pick<LiveEnds, 'side'>, kvraft: RedisAccess): Promise<void> {
+  const shiftMs = clockShiftMs(side, await sideOf(kvraft));
+  if (shiftMs !== 0)
+    console.error(
+      `warning: the clocks of Redis and kvraft differ by ${Math.round(Math.abs(shiftMs) / 1_000)} s, so replicated keys will expire that much ${shiftMs > 0 ? 'earlier' : 'later'}`,
+    );
+  if (Number(await readSetting(side.send, 'min-replicas-to-write')) > 0)
+    console.error('warning: Redis counts this import towards min-replicas-to-write');
+}
+
+/** `keys` is an estimate, for the progress bar. */
+async function followUntilSwitch(ends: LiveEnds, keys: number): Promise<void> {
+  const { target, switchover } = ends;
+  for (;;) {
+    try {
+      return await replicate(ends, keys);
+    } catch (error) {
+      if ((error instanceof Diverged || error instanceof SnapshotNeeded) && target.checkpoint !== null)
+        await target.advance(incompleteAt(target.checkpoint));
+      if (!(error instanceof SnapshotNeeded || error instanceof ReplicationForbidden)) throw error;
+      switchover.withdraw();
+      if (error instanceof ReplicationForbidden) {
+        console.error(
+          `Redis forbids replication (${error.message}): copying the differences in passes instead. The switch will take up to two passes`,
+        );
+        return followInPasses(ends);
+      }
+      console.error(`${error.message}: copying all keys again`);
+    }
+  }
+}
+
+async function replicate(ends: LiveEnds, keys: number): Promise<void> {
+  const { source, side, target, switchover } = ends;
+  const [resumes, sinceMs] = [target.checkpoint?.isWhole === true, timeOn(side)];
+  await using link = new ReplicationLink(source.endpoint, switchover.signal);
+  const { start, hasSnapshot } = await link.open(target.checkpoint, resumes);
+  if (hasSnapshot) {
+    if (resumes) console.error(`${BACKLOG_LOST}: copying all keys again`);
+    await target.advance(
+      incompleteAt(start),
+      target.databases.flatMap((database) => [['SELECT', String(database)], ['FLUSHDB']]),
+    );
+    const database = await loadSnapshot(link.snapshot, ends, keys);
+    await target.advance({ ...start, isWhole: true, database, sinceMs });
+  } else console.error(`resuming at offset ${start.offset}`);
+  await new Follower(ends, link).run();
+}

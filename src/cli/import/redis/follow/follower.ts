@@ -1,0 +1,156 @@
+/**
+ * Keeps kvraft in step with Redis. A stream is silent both when nothing changes and when it is cut off, so each round reads the offset
+ * of Redis and applies the stream exactly that far. Both sides must then have the same number of keys.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { counted } from '../../../counted.ts';
+import { databaseSizes } from '../import-target.ts';
+import { timeOn } from '../key-reader.ts';
+import { keyCount, readInfo, refuseIfStale, type RedisInfo } from '../redis-info.ts';
+import { Diverged, positionOf } from './checkpoint.ts';
+import type { LiveEnds } from './ends.ts';
+import { LiveVerification } from './live-verification.ts';
+import { isTransient, RETRY_MS, type ReplicationLink } from './replication-link.ts';
+import { StreamApplier } from './stream-applier.ts';
+import { stillWritten } from './switchover.ts';
+
+const ROUND_MS = 100;
+const POLL_MS = 5;
+const REPORT_MS = 10_000;
+/** The copy is in sync while its lag is below this. */
+const LAG_MS_MAX = 2_000;
+/** How long Redis must have had no writes for the import to complete. */
+const QUIET_MS = 1_000;
+
+export class Follower {
+  readonly #ends: LiveEnds;
+  readonly #link: ReplicationLink;
+  readonly #applier: StreamApplier;
+  readonly #startMs = performance.now();
+  /** All writes that Redis had accepted by this time have been applied. */
+  #confirmedMs = -Infinity;
+  /** Why the last round has failed, or null. */
+  #fault: string | null = null;
+
+  constructor(ends: LiveEnds, link: ReplicationLink) {
+    this.#ends = ends;
+    this.#link = link;
+    this.#applier = new StreamApplier(link, ends.side, ends.target, ends.chosen);
+  }
+
+  /** Resolves when the operator has asked for the switch, and kvraft has everything. */
+  async run(): Promise<void> {
+    const { switchover } = this.#ends;
+    const timer = setInterval(() => this.#report(), REPORT_MS);
+    try {
+      using verification = new LiveVerification(this.#ends, this.#applier, () => this.#confirmedMs);
+      while (!switchover.isRequested) {
+        await this.#round();
+        if (verification.isComplete() && this.#isInSync) switchover.announce();
+        await sleep(this.#fault === null ? ROUND_MS : RETRY_MS);
+      }
+      await this.#finish();
+      this.#report();
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  get #isInSync(): boolean {
+    return this.#fault === null && performance.now() - this.#confirmedMs < LAG_MS_MAX;
+  }
+
+  async #finish(): Promise<void> {
+    const confirm = async (): Promise<number | null> => {
+      await this.#round();
+      if (this.#fault !== null)
+        throw new KvraftError(
+          'UNREACHABLE',
+          `cannot confirm that kvraft has the last writes: ${this.#fault}`,
+        );
+      return this.#applier.lastWriteMs;
+    };
+    const lastWriteMs = await confirm();
+    while (this.#confirmedMs - (lastWriteMs ?? this.#startMs) < QUIET_MS) {
+      await sleep(ROUND_MS);
+      if ((await confirm()) !== lastWriteMs) throw stillWritten();
+    }
+  }
+
+  async #round(): Promise<void> {
+    const [link, applier, { side, switchover }] = [this.#link, this.#applier, this.#ends];
+    switchover.signal.throwIfAborted();
+    const [askedMs, sourceMs] = [performance.now(), timeOn(side)];
+    const info = await this.#readInfo();
+    if (info !== null && (await this.#reach(info))) {
+      await this.#compareCounts(info);
+      [this.#confirmedMs, applier.sinceMs, this.#fault] = [askedMs, sourceMs, null];
+      return;
+    }
+    // If Redis has failed for good, these are its last writes.
+    const { failure, position } = link;
+    await applier.apply(position.offset);
+    if (failure !== null) throw failure;
+  }
+
+  async #readInfo(): Promise<RedisInfo | null> {
+    const { source } = this.#ends;
+    try {
+      const info = await readInfo(source.send);
+      refuseIfStale(info);
+      return info;
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      this.#fault = messageOf(error);
+      source.reconnect();
+      return null;
+    }
+  }
+
+  /** Applies the stream up to the offset in `info`. Resolves with false if the link cannot deliver that. */
+  async #reach(info: RedisInfo): Promise<boolean> {
+    const [link, applier, { replicationId, offset }] = [this.#link, this.#applier, positionOf(info)];
+    while (
+      link.failure === null &&
+      link.fault === null &&
+      link.position.replicationId === replicationId &&
+      applier.offset <= offset
+    ) {
+      await applier.apply(offset);
+      if (applier.offset === offset) return true;
+      await sleep(POLL_MS, undefined, { signal: this.#ends.switchover.signal });
+    }
+    this.#fault = link.fault ?? 'the replication link is interrupted';
+    // After a failover, the address may lead to another server.
+    this.#ends.source.reconnect();
+    return false;
+  }
+
+  async #compareCounts(info: RedisInfo): Promise<void> {
+    const { send, databases } = this.#ends.target;
+    const sizes = await databaseSizes(send, databases);
+    for (const [at, database] of databases.entries()) {
+      const keys = keyCount(info, [database]);
+      if (keys !== sizes[at])
+        throw new Diverged(
+          `database ${database} has ${counted(keys, 'key')} in Redis, but ${sizes[at]} in kvraft`,
+        );
+    }
+  }
+
+  #report(): void {
+    const { count, lastWriteMs, offset } = this.#applier;
+    const secondsSince = (ms: number): string =>
+      ((performance.now() - Math.max(ms, this.#startMs)) / 1_000).toFixed(1);
+    const lastWrite =
+      lastWriteMs === null
+        ? 'no write in Redis yet'
+        : `last write in Redis ${secondsSince(lastWriteMs)} s ago`;
+    const reason = this.#fault ?? `${counted(this.#link.position.offset - offset, 'byte')} left to apply`;
+    const lag = secondsSince(this.#confirmedMs);
+    console.error(
+      `${counted(count, 'change')} copied, ${this.#isInSync ? `lag ${lag} s, ${lastWrite}` : `NOT in sync with Redis for ${lag} s: ${reason}`}`,
+    );
+  }
+}

@@ -1,0 +1,42 @@
+import { RdbReader } from '../../../../api/redis/rdb/file-reader.ts';
+import type { RdbItem } from '../../../../api/redis/rdb/items.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import { createProgress } from '../../../client/progress.ts';
+import { counted } from '../../../counted.ts';
+import { KeyLoader } from '../../../rdb/key-loader.ts';
+import { Losses } from '../../../rdb/losses.ts';
+import type { LiveEnds } from './ends.ts';
+
+/** Writes the keys of an RDB file, even expired ones. Returns the database that the stream after it has selected. */
+export async function loadSnapshot(
+  file: AsyncIterable<Buffer>,
+  { target, chosen }: LiveEnds,
+  keysExpected: number,
+): Promise<number> {
+  const [reader, losses, progress] = [new RdbReader(), new Losses(), createProgress('copying', 'keys')];
+  await using loader = new KeyLoader(target.write);
+  let database = 0;
+  // Functions and the global data of modules belong to no database. The survey reports their use.
+  const isChosen = (item: RdbItem): boolean =>
+    item.kind === 'aux' || (item.database !== null && (chosen?.includes(item.database) ?? true));
+  try {
+    for await (const chunk of file) {
+      const items = reader.push(chunk).filter(isChosen);
+      for (const item of items) {
+        if (item.kind === 'loss') losses.add(item);
+        else if (item.kind === 'aux' && item.name === 'repl-stream-db')
+          database = Math.max(0, Number(item.value));
+      }
+      // After a loss, the rest is read only to report all losses at once.
+      if (losses.lines().length === 0) await loader.add(items);
+      progress.update(loader.keys, Math.max(loader.keys, keysExpected));
+    }
+    reader.end();
+    await loader.finish();
+  } finally {
+    progress.end();
+  }
+  if (losses.lines().length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.lines().join('; ')}`);
+  console.error(`copied ${counted(loader.keys, 'key')}`);
+  return database;
+}

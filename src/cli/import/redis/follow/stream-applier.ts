@@ -1,0 +1,165 @@
+/** Applies the replication stream to kvraft in batches, each in one transaction with its checkpoint. */
+import { KvraftError } from '../../../../base/errors.ts';
+import type { ImportTarget } from '../import-target.ts';
+import { describeKeys, timeOn, type Side } from '../key-reader.ts';
+import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';
+import { RespReader } from '../resp.ts';
+import { Diverged, type Checkpoint } from './checkpoint.ts';
+import type { ReplicationLink } from './replication-link.ts';
+import { relativeTtlMs, translate, wordOf, type Write } from './translate.ts';
+
+/** A command or a MULTI block, and the state of the stream after it. */
+interface Unit {
+  readonly writes: readonly Write[];
+  readonly offset: number;
+  readonly database: number;
+}
+
+export class StreamApplier {
+  /** The offset up to which the stream has been applied. */
+  offset: number;
+  /** See `Checkpoint`. */
+  sinceMs: number;
+  /** The number of commands that have been applied. */
+  count = 0;
+  /** When the last write of an application was applied, by `performance.now`. */
+  lastWriteMs: number | null = null;
+  /** Called for each command after it has been applied. */
+  onWrite: ((args: readonly string[]) => void) | null = null;
+  readonly #link: Pick<ReplicationLink, 'commands' | 'position'>;
+  readonly #source: Side;
+  readonly #target: ImportTarget;
+  readonly #chosen: readonly number[] | null;
+  readonly #reader = new RespReader();
+  readonly #startOffset: number;
+  readonly #units: Unit[] = [];
+  #database: number;
+  #writes: Write[] = [];
+  #isInBlock = false;
+
+  constructor(
+    link: Pick<ReplicationLink, 'commands' | 'position'>,
+    source: Side,
+    target: ImportTarget,
+    chosen: readonly number[] | null,
+  ) {
+    const { offset, database, sinceMs } = target.checkpoint as Checkpoint;
+    this.#link = link;
+    this.#source = source;
+    this.#target = target;
+    this.#chosen = chosen;
+    this.offset = this.#startOffset = offset;
+    this.#database = database;
+    this.sinceMs = sinceMs;
+  }
+
+  /** Applies what has been received, but nothing beyond `offsetMax`. */
+  async apply(offsetMax: number): Promise<void> {
+    for (;;) {
+      const count = this.#units.findLastIndex(({ offset }) => offset <= offsetMax) + 1;
+      if (count > 0) await this.#commit(this.#units.splice(0, count));
+      const chunk = this.#units.length > 0 ? null : await this.#link.commands.read();
+      if (chunk === null) return;
+      this.#reader.add(chunk);
+      for (let args = this.#reader.next(); args !== undefined; args = this.#reader.next())
+        this.#add(args as string[]);
+    }
+  }
+
+  #add(args: readonly string[]): void {
+    const name = wordOf(args[0]);
+    if (name === 'select') this.#database = Number(args[1]);
+    else if (name === 'multi' || name === 'exec') this.#isInBlock = name === 'multi';
+    else if (name === 'function' && /^(load|restore)$/i.test(args[1] ?? ''))
+      console.error('warning: Redis has loaded functions, which kvraft does not support');
+    for (const write of translate(args, this.#database, this.#chosen)) this.#writes.push(write);
+    if (this.#isInBlock) return;
+    this.#units.push({
+      writes: this.#writes,
+      offset: this.#startOffset + this.#reader.position,
+      database: this.#database,
+    });
+    this.#writes = [];
+  }
+
+  /** Halves a refused batch, which either gets it within kvraft's limits or finds the command at fault. */
+  async #commit(units: readonly Unit[]): Promise<void> {
+    try {
+      await this.#send(units);
+    } catch (error) {
+      if (!(
+        error instanceof KvraftError && ['INVALID_ARGUMENT', 'WRONG_TYPE', 'TOO_LARGE'].includes(error.code)
+      ))
+        throw error;
+      if (units.length === 1)
+        throw new Diverged(
+          `kvraft cannot apply ${describe(units[0] as Unit)}: ${error.message.replace(/ is not a data command.*/, ' is not supported')}`,
+        );
+      await this.#commit(units.slice(0, units.length >> 1));
+      await this.#commit(units.slice(units.length >> 1));
+    }
+  }
+
+  async #send(units: readonly Unit[]): Promise<void> {
+    const writes = units.flatMap((unit) => unit.writes);
+    const expiries = await this.#absoluteExpiries(writes);
+    const commands: (readonly string[])[] = [];
+    // Redis propagates an expiry as a deletion. It must not look like an application that is still writing.
+    const ttlProbes: number[] = [];
+    let selected = 0;
+    for (const write of writes) {
+      const { database, args } = write;
+      if (database !== selected) commands.push(['SELECT', String((selected = database))]);
+      if (args.length === 2 && /^(del|unlink)$/i.test(args[0] as string))
+        ttlProbes.push(commands.push(['PEXPIRETIME', args[1] as string]) - 1);
+      commands.push(args);
+      if (expiries.has(write)) commands.push(['PEXPIREAT', args[1] as string, String(expiries.get(write))]);
+    }
+    const { offset, database } = units.at(-1) as Unit;
+    const replies = await this.#target.advance(
+      { ...this.#link.position, offset, database, isWhole: true, sinceMs: this.sinceMs },
+      commands,
+    );
+    const dueMs = timeOn(this.#source) + EXPIRY_TOLERANCE_MS;
+    const expired = ttlProbes.filter((at) => Number(replies[at]) > 0 && Number(replies[at]) <= dueMs);
+    if (writes.length > expired.length) this.lastWriteMs = performance.now();
+    this.offset = offset;
+    this.count += writes.length;
+    for (const { args } of writes) this.onWrite?.(args);
+  }
+
+  /**
+   * A relative TTL would end late by the lag, so this asks Redis when the key expires. If the command cannot have set that time, a
+   * later one has changed the key, and the latest possible time applies until then.
+   */
+  async #absoluteExpiries(writes: readonly Write[]): Promise<Map<Write, number>> {
+    const expiries = new Map<Write, number>();
+    const relative = writes.filter(({ args }) => relativeTtlMs(args) !== null);
+    for (const database of new Set(relative.map((write) => write.database))) {
+      const own = relative.filter((write) => write.database === database);
+      // If Redis has failed, its last writes must still be applied.
+      const keys = await describeKeys(
+        this.#source,
+        database,
+        own.map(({ args }) => args[1] as string),
+      ).catch(() => []);
+      for (const [at, write] of own.entries()) {
+        const [ttlMs, key] = [relativeTtlMs(write.args) as number, keys[at]];
+        const isPossible =
+          key !== undefined &&
+          key.type !== 'none' &&
+          key.expiresAtMs >= this.sinceMs + ttlMs - EXPIRY_TOLERANCE_MS;
+        expiries.set(
+          write,
+          Math.min(isPossible ? key.expiresAtMs : Number.MAX_SAFE_INTEGER, timeOn(this.#source) + ttlMs),
+        );
+      }
+    }
+    return expiries;
+  }
+}
+
+function describe({ writes }: Unit): string {
+  const start = JSON.stringify(writes[0]?.args.slice(0, 2).join(' ').slice(0, 100));
+  return writes.length === 1 ? `the command ${start}` : `the block that starts with ${start}`;
+}

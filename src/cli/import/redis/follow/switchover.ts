@@ -1,0 +1,41 @@
+import { KvraftError } from '../../../../base/errors.ts';
+
+/**
+ * Interprets the stop signal. Only Ctrl-C after the announcement completes the import: a supervisor's SIGTERM or a closed terminal
+ * does not mean that the writers have stopped.
+ */
+export class Switchover {
+  /** True once the operator has asked to complete the import. */
+  isRequested = false;
+  readonly #interrupted = new AbortController();
+  /** Aborted by any stop signal. */
+  readonly stop: AbortSignal;
+  #isReady = false;
+
+  constructor(stop: AbortSignal) {
+    this.stop = stop;
+    stop.addEventListener('abort', () => {
+      if (this.#isReady && stop.reason === 'SIGINT') this.isRequested = true;
+      else this.#interrupted.abort(stop.reason);
+    });
+  }
+
+  /** Aborted if the command must end without completing the import. */
+  get signal(): AbortSignal {
+    return this.#interrupted.signal;
+  }
+
+  announce(): void {
+    if (!this.#isReady) console.error('ready to switch: stop the writers of Redis, then press Ctrl-C');
+    this.#isReady = true;
+  }
+
+  withdraw(): void {
+    if (this.#isReady) console.error('NOT ready to switch');
+    this.#isReady = false;
+    if (this.stop.aborted) this.#interrupted.abort(this.stop.reason);
+  }
+}
+
+export const stillWritten = (): KvraftError =>
+  new KvraftError('ABORTED', 'applications are still writing to Redis, so the import is incomplete');
