@@ -6,7 +6,7 @@ import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';
 import { RespReader } from '../resp.ts';
 import { Diverged, type Checkpoint } from './checkpoint.ts';
 import type { ReplicationLink } from './replication-link.ts';
-import { relativeTtlMs, translate, wordOf, type Write } from './translate.ts';
+import { relativeTtlMs, translate, warningFor, wordOf, type Write } from './translate.ts';
 
 /** A command or a MULTI block, and the state of the stream after it. */
 interface Unit {
@@ -33,6 +33,7 @@ export class StreamApplier {
   readonly #reader = new RespReader();
   readonly #startOffset: number;
   readonly #units: Unit[] = [];
+  readonly #warnings = new Set<string>();
   #database: number;
   #writes: Write[] = [];
   #isInBlock = false;
@@ -70,8 +71,7 @@ export class StreamApplier {
     const name = wordOf(args[0]);
     if (name === 'select') this.#database = Number(args[1]);
     else if (name === 'multi' || name === 'exec') this.#isInBlock = name === 'multi';
-    else if (name === 'function' && /^(load|restore)$/i.test(args[1] ?? ''))
-      console.error('warning: Redis has loaded functions, which kvraft does not support');
+    else this.#warnOnce(warningFor(name, args));
     for (const write of translate(args, this.#database, this.#chosen)) this.#writes.push(write);
     if (this.#isInBlock) return;
     this.#units.push({
@@ -80,6 +80,12 @@ export class StreamApplier {
       database: this.#database,
     });
     this.#writes = [];
+  }
+
+  #warnOnce(warning: string | null): void {
+    if (warning === null || this.#warnings.has(warning)) return;
+    this.#warnings.add(warning);
+    console.error(`warning: ${warning}`);
   }
 
   /** Halves a refused batch, which either gets it within kvraft's limits or finds the command at fault. */

@@ -56,6 +56,17 @@ export function translate(args: Args, database: number, chosen: readonly number[
   return (REWRITES.get(name)?.(args) ?? [args]).map((each) => ({ database, args: each }));
 }
 
+/** Returns what the operator should know about a command that the import survives, or null. `name` is in lower case. */
+export function warningFor(name: string, args: Args): string | null {
+  if (name === 'function' && /^(load|restore)$/i.test(args[1] ?? ''))
+    return 'Redis has loaded functions, which kvraft does not support';
+  if (name === 'sort' && indexOfWord(args, 'by', 2) !== -1)
+    return 'SORT with BY can store elements of equal weight in another order than in Redis';
+  if (name === 'zremrangebylex' || (name === 'zrangestore' && indexOfWord(args, 'bylex', 5) !== -1))
+    return `${name.toUpperCase()} can select other members than in Redis unless their scores are equal`;
+  return null;
+}
+
 function isChosen(database: number, chosen: readonly number[] | null): boolean {
   if (chosen === null && database >= DATABASES)
     throw new Diverged(
