@@ -22,21 +22,21 @@ const CONNECT_MS_MAX = 2_000;
 export async function reconnecting(
   first: Client,
   command: Command,
-  signal: AbortSignal,
-): Promise<() => Promise<Client>> {
+  defaultSignal: AbortSignal,
+): Promise<(signal?: AbortSignal) => Promise<Client>> {
   let members: readonly ClusterServer[] = [];
   let { clusterId } = first;
-  const learnMembers = async (client: Client): Promise<void> => {
+  const learnMembers = async (client: Client, signal: AbortSignal): Promise<void> => {
     members = (await client.status({ signal })).servers;
     clusterId = client.clusterId;
   };
   // Fail at once if the cluster requires other credentials. The command retries after all other errors.
-  await learnMembers(first).catch((error: unknown) => {
+  await learnMembers(first, defaultSignal).catch((error: unknown) => {
     if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') throw error;
   });
   await first.close();
   // The configured servers may be down or replaced while the rest of the cluster works.
-  const connectToMember = async (error: unknown): Promise<Client> => {
+  const connectToMember = async (error: unknown, signal: AbortSignal): Promise<Client> => {
     if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
     for (const server of members) {
       const client = await tryServer(server, clusterId, command, signal);
@@ -44,9 +44,9 @@ export async function reconnecting(
     }
     throw error;
   };
-  return async () => {
-    const client = await connectBy(command, signal).catch(connectToMember);
-    await learnMembers(client).catch(async (error: unknown) => {
+  return async (signal = defaultSignal) => {
+    const client = await connectBy(command, signal).catch((error: unknown) => connectToMember(error, signal));
+    await learnMembers(client, signal).catch(async (error: unknown) => {
       await client.close();
       throw error;
     });
