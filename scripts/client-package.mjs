@@ -63,6 +63,9 @@ function copyTypes(files) {
   for (const file of files) copy(file);
 }
 
+/** The imports of the modules that need the server's native store. The commands find empty modules instead. */
+const SERVER_ONLY = ['./replay.js', '../import/redis/export/export-redis.js'];
+
 export function buildClientPackage() {
   rmSync(folder, { recursive: true, force: true });
   const library = bundle(
@@ -70,14 +73,16 @@ export function buildClientPackage() {
     join(folder, 'dist', 'library'),
   );
   const commands = bundle({ main: './dist/cli/client/main.js' }, join(folder, 'dist', 'commands'), {
-    external: [...Object.keys(manifest.peerDependencies), './replay.js'],
+    external: [...Object.keys(manifest.peerDependencies), ...SERVER_ONLY],
     // Bundled CommonJS packages need `require`.
     banner: {
       js: `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`,
     },
   });
-  // Replaying a continuous backup needs the server's native store, so the commands find an empty module instead.
-  writeFileSync(join(folder, 'dist', 'commands', 'replay.js'), 'export {};\n');
+  for (const file of SERVER_ONLY.map((path) => join(folder, 'dist', 'commands', path))) {
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, 'export {};\n');
+  }
   copyTypes(entries.map(([, { types }]) => join(root, types)));
 
   const { version, license, type, engines, keywords, peerDependencies, peerDependenciesMeta } = manifest;

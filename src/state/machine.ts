@@ -144,6 +144,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     recoverState(this.#parts, version, stampMs);
   }
 
+  /** Direct access to the stored data, for a replay outside the cluster. */
+  get internals(): Pick<Parts, 'storage' | 'keys' | 'leases' | 'redis' | 'restore'> {
+    return this.#parts;
+  }
+
   /** The cluster version. Commands from newer releases must not be proposed yet. */
   get release(): number {
     return this.#release;

@@ -11,6 +11,8 @@ import { exitCodes } from '../exit-codes.ts';
 import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';
 import { etcdExportOptions } from '../import/etcd/options.ts';
 import { KeyNames } from '../import/key-names.ts';
+import type { exportRedis } from '../import/redis/export/export-redis.ts';
+import { redisExportOptions, type RedisExportOptions } from '../import/redis/export/options.ts';
 import { consistency, staleOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
 import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
@@ -31,21 +33,26 @@ interface ExportOptions {
   readonly stale?: true;
 }
 
+type AllOptions = ExportOptions & EtcdExportOptions & RedisExportOptions;
+
 /**
- * `export etcd <endpoints>` is not a subcommand, because `export etcd` and `export help` write to files with those names.
- * The number of arguments distinguishes the two forms.
+ * `export etcd <endpoints>` and `export redis <url>` are not subcommands, because `export etcd` and `export help` write to files with those names.
+ * The number of arguments distinguishes the forms.
  */
 export function registerExport(program: Command, session: ClientSession): void {
-  const forEtcd = etcdExportOptions();
+  const [forEtcd, forRedis] = [etcdExportOptions(), redisExportOptions()];
   const exporting = session
     .addOptions(program.command('export'))
     .summary('write keys as JSON')
-    .usage('[options] [file]\n       kvraft export [options] etcd <endpoints>')
-    .description(
-      'export a consistent snapshot of all keys as JSON lines, or copy it to etcd with leases, users and roles',
+    .usage(
+      '[options] [file]\n       kvraft export [options] etcd <endpoints>\n       kvraft export [options] redis <url>',
     )
+    .description('export a consistent snapshot of all keys as JSON lines, or copy it to etcd or Redis')
     .argument('[file]', 'output file; - or none for standard output')
-    .argument('[endpoints]', 'after etcd: its endpoints, such as host:2379,host:2379')
+    .argument(
+      '[endpoints]',
+      'after etcd: its endpoints, such as host:2379,host:2379; after redis: its URL, such as redis://host:6379',
+    )
     .option('--prefix <prefix>', 'export only keys with this prefix')
     .addOption(
       new Option(
@@ -68,21 +75,27 @@ export function registerExport(program: Command, session: ClientSession): void {
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
     .option('--resume', 'resume an interrupted export from <file>.partial')
+    .option(
+      '--overwrite',
+      'write to an etcd that already has keys, users or roles, or replace the data of Redis',
+    )
     .addHelpText(
       'after',
       '\nA server keeps a snapshot for at most 60 s. A resumed export reads a new' +
         '\nsnapshot, so the two parts of the file come from different points in time.',
     )
     .action(
-      (
-        name: string | undefined,
-        endpoints: string | undefined,
-        options: ExportOptions & EtcdExportOptions,
-        command: Command,
-      ) => {
+      (name: string | undefined, endpoints: string | undefined, options: AllOptions, command: Command) => {
         checkFormat(options, endpoints === undefined);
-        if (endpoints !== undefined) return exportToEtcd(name, endpoints, options);
-        refuseOptions(command, forEtcd);
+        const store = endpoints === undefined ? undefined : name;
+        if (store !== 'etcd') refuseOptions(command, forEtcd, 'etcd <endpoints>');
+        if (store !== 'redis') refuseOptions(command, forRedis, 'redis <url>');
+        if (endpoints !== undefined) return exportToStore(name, endpoints, options, command);
+        if (options.overwrite)
+          throw new KvraftError(
+            'INVALID_ARGUMENT',
+            '--overwrite requires kvraft export etcd <endpoints> or redis <url>',
+          );
         if (options.format === 'rdb')
           return import('../rdb/export-rdb.ts').then(({ exportRdb }) =>
             exportRdb(session, command, name ?? '-', options),
@@ -117,29 +130,49 @@ export function registerExport(program: Command, session: ClientSession): void {
     );
   exporting.optionsGroup('Options for etcd:');
   for (const option of forEtcd) exporting.addOption(option);
+  exporting.optionsGroup('Options for Redis:');
+  for (const option of forRedis) exporting.addOption(option);
 }
 
-async function exportToEtcd(
+async function exportToStore(
   store: string | undefined,
   endpoints: string,
-  options: ExportOptions & EtcdExportOptions,
+  options: AllOptions,
+  command: Command,
 ): Promise<void> {
-  if (store !== 'etcd')
-    throw new KvraftError('INVALID_ARGUMENT', 'too many arguments: expected one file, or etcd <endpoints>');
+  if (store !== 'etcd' && store !== 'redis')
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'too many arguments: expected one file, or etcd <endpoints>, or redis <url>',
+    );
   if (options.resume ?? options.stale)
     throw new KvraftError('INVALID_ARGUMENT', '--resume and --stale apply only to an export to a file');
-  await (await import('../import/etcd/export-etcd.ts')).exportEtcd(endpoints, options);
+  if (store === 'etcd') return (await import('../import/etcd/export-etcd.ts')).exportEtcd(endpoints, options);
+  if (options.prefix !== undefined)
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'an export to Redis copies whole databases: use --db instead of --prefix',
+    );
+  const module: { readonly exportRedis?: typeof exportRedis } =
+    await import('../import/redis/export/export-redis.ts');
+  if (module.exportRedis === undefined)
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      'an export to Redis needs the kvraft package, instead of kvraft-client',
+    );
+  await module.exportRedis(endpoints, options, command);
 }
 
-function refuseOptions(command: Command, forEtcd: readonly Option[]): void {
-  const given = forEtcd.find((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
+function refuseOptions(command: Command, options: readonly Option[], form: string): void {
+  const given = options.find((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
   if (given !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `${given.long} requires kvraft export etcd <endpoints>`);
+    throw new KvraftError('INVALID_ARGUMENT', `${given.long} requires kvraft export ${form}`);
 }
 
 function destination(file: string | undefined): string {
   if (file?.endsWith('.rdb') === true) return ` to ${file} as JSON; for an RDB file, add --format rdb`;
   if (file === 'etcd') return ' to a file named etcd; to copy them to an etcd cluster, add its endpoints';
+  if (file === 'redis') return ' to a file named redis; to copy them to Redis, add its URL';
   return file === undefined ? '' : ` to ${file}`;
 }
 

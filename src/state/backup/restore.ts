@@ -130,6 +130,11 @@ export class Restore {
     return this.#metadata.value?.isOver === false;
   }
 
+  /** Identifies the last restore; 0 if there has been none. */
+  get attempt(): number {
+    return this.#metadata.value?.attempt ?? 0;
+  }
+
   load(): void {
     this.#metadata.load();
     this.#lastBackup.load();

@@ -14,7 +14,7 @@ export interface HashRange {
 }
 
 const HASHED = 'h';
-const HASH_BYTES = 4;
+export const HASH_BYTES = 4;
 const HASHES = 2 ** 32;
 /** The share of the working set that the entries of one range of hashes take, and that of one call of HSCAN. */
 const RANGE_SHARE = 1 / 64;

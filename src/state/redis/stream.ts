@@ -69,7 +69,7 @@ function encodeId(id: StreamId): string {
 }
 
 /** Decodes the id at the end of a key. */
-function decodeId(key: string): StreamId {
+export function decodeId(key: string): StreamId {
   for (let at = 0; at < ID_BYTES; at += 4)
     bits.setUint32(at, parseSortable32(key, key.length - ID_BYTES + at));
   return (bits.getBigUint64(0) << 64n) | bits.getBigUint64(8);
@@ -388,7 +388,8 @@ export class Stream {
   }
 }
 
-const prefixOf = ({ number }: { readonly number: number }): string =>
+/** How the keys of a group or consumer start in the trees. All prefixes have the same length. */
+export const prefixOf = ({ number }: { readonly number: number }): string =>
   sortable32(Math.floor(number / 0x1_0000_0000)).slice(2) + sortable32(number);
 
 function decodeGroup(name: string, value: string): Group {

@@ -59,6 +59,8 @@ export class ValueStorage implements StateStorage {
   isOn = false;
   /** True if the cluster version lets the history store the head of a retained value. */
   retainsHeads = false;
+  /** Called while a key still has its old value; `value` is null for a deletion. Only a replay outside the cluster sets this. */
+  beforeWrite: ((key: StateKey, value: Uint8Array | null) => void) | null = null;
   /** The files of other components. */
   readonly files: StateFiles;
   readonly #storage: StateStorage;
@@ -117,6 +119,7 @@ export class ValueStorage implements StateStorage {
   }
 
   put(key: StateKey, value: Uint8Array): void {
+    this.beforeWrite?.(key, value);
     // A value that looks like a reference must not stay in the storage below, even briefly.
     if (this.isOn && isReference(value)) return this.#putInFile(key, value);
     if (this.#mayRefer(key)) this.#replaceReference(key, null);
@@ -127,11 +130,13 @@ export class ValueStorage implements StateStorage {
   /** Like `put`, but a large value goes to a file at once instead of staying in memory until the next checkpoint. */
   putCold(key: StateKey, value: Uint8Array): void {
     if (!this.isOn || value.length < this.#options.separatedBytesMin) return this.put(key, value);
+    this.beforeWrite?.(key, value);
     this.#separatedBytes += value.length;
     this.#putInFile(key, value);
   }
 
   delete(key: StateKey): void {
+    this.beforeWrite?.(key, null);
     if (this.#mayRefer(key)) this.#replaceReference(key, null);
     this.#storage.delete(key);
   }

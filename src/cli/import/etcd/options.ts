@@ -23,6 +23,5 @@ export const etcdOptions = (): Option[] => [
 
 export const etcdExportOptions = (): Option[] => [
   new Option('--from <host:port,…>', 'EtcdPorts of this cluster (default: from the configuration)'),
-  new Option('--overwrite', 'write to an etcd that already has keys, or users or roles of the same names'),
   ...etcdOptions(),
 ];

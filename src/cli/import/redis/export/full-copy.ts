@@ -1,0 +1,92 @@
+/** Makes Redis equal to one state of kvraft, and verifies that. */
+import { databasePrefix, NO_ORIGIN } from '../../../../api/redis/request.ts';
+import {
+  parseAnswer,
+  ReplyError,
+  type RedisReply,
+  type Send,
+} from '../../../../base/collections/commands.ts';
+import type { KvStateMachine } from '../../../../state/machine.ts';
+import { counted } from '../../../counted.ts';
+import { sideOf, timeOn, type Side } from '../key-reader.ts';
+import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
+import { readInfo } from '../redis-info.ts';
+import { expiryOf } from './changes/change-tracker.ts';
+import { Diverged } from './failures.ts';
+import type { Mirror } from './mirror.ts';
+import { replyLikeRedis6 } from './redis-6.ts';
+import type { Target } from './target.ts';
+
+/** Runs read-only commands on a local state machine. A lease counts as a TTL, so that its keys also end without kvraft. */
+export function sendTo(machine: KvStateMachine, nowMs: () => number): Send {
+  return async (database, commands) => {
+    const request = { database, resp: 2, commands, watched: [] } as const;
+    const stampMs = nowMs() - (machine.epochMs ?? 0);
+    const replies = parseAnswer(machine.redis.read(request, NO_ORIGIN, stampMs, null).encoded);
+    if (replies instanceof ReplyError) throw replies;
+    return (replies as readonly RedisReply[]).map((reply, at) => {
+      const [name, key] = commands[at] as readonly string[];
+      if (name !== 'PEXPIRETIME' || machine.leaseCount === 0) return reply;
+      const record = machine.internals.keys.visible(databasePrefix(database) + key);
+      return (record && expiryOf(machine, record)) ?? reply;
+    });
+  };
+}
+
+/** Hides the checkpoint, and what this version of Redis cannot store. */
+function exportedPart(send: Send, target: Target): Send {
+  return async (database, commands) =>
+    (await send(database, commands)).map((reply, at) => {
+      const args = commands[at] as readonly string[];
+      if (args[0] !== 'SCAN' || reply instanceof ReplyError)
+        return target.isRedis6 ? replyLikeRedis6(args, reply) : reply;
+      const [cursor, names] = reply as [string, string[]];
+      return [cursor, names.filter((name) => target.isExported({ database, name }))];
+    });
+}
+
+/** Call this after `Target.beginCopy`. Throws `Diverged` if the sides differ afterwards. */
+export async function copyAll(
+  mirror: Pick<Mirror, 'machine' | 'position' | 'keyCount'>,
+  target: Target,
+  signal: AbortSignal,
+  isQuiet: boolean,
+): Promise<void> {
+  const ended = new AbortController();
+  using _end = { [Symbol.dispose]: () => ended.abort() };
+  // After a failure, the copies of other large keys must not continue into the next attempt.
+  const write: Send = async (database, commands) => {
+    ended.signal.throwIfAborted();
+    return target.write(database, commands);
+  };
+  const to = await sideOf({ send: exportedPart(target.send, target), write });
+  const send = exportedPart(
+    sendTo(mirror.machine, () => timeOn(to)),
+    target,
+  );
+  // With one clock for both sides, expiry times are copied unchanged.
+  const from: Side = { ...to, send, write: send, hasExpiryTimes: true };
+  const copy = new RedisCopy(from, to, signal);
+  const inEach = async (
+    what: string,
+    step: (database: number, onKeys: OnKeys) => Promise<void>,
+  ): Promise<void> => {
+    if (isQuiet) for (const database of target.databases) await step(database, () => undefined);
+    else await inDatabases(what, target.databases, mirror.keyCount(target.databases), step);
+  };
+  // Deletions come first, so that Redis does not need memory for both the old and the new keys.
+  for (const { database } of (await readInfo(target.send, 'keyspace')).databases)
+    if (target.databases.includes(database)) await copy.findOthers(database, true);
+  await inEach('copying', (database, onKeys) => copy.copy(database, true, onKeys));
+  for (const [reason, { count, text }] of copy.refused)
+    throw new Diverged(`could not copy ${counted(count, 'key')} (${reason}): ${text}`);
+  await inEach('verifying', (database, onKeys) => copy.verify(database, onKeys));
+  const { copied, others, verified, different } = copy;
+  if (different.count > 0)
+    throw new Diverged(`the copy in Redis differs in ${counted(different.count, 'key')}: ${different.text}`);
+  await target.apply(mirror.position);
+  if (!isQuiet)
+    console.error(
+      `copied ${counted(copied, 'key')}, deleted ${others.count} and verified ${verified} as of version ${mirror.position.version}`,
+    );
+}

@@ -1,0 +1,130 @@
+/** The checks that run before an export changes Redis. They catch the mistakes that would destroy its data. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { textOf } from '../../../../base/byte-strings.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import { timerDelay } from '../../../../base/node-clock.ts';
+import { LOAD_PREFIX } from '../../../../base/own-keys.ts';
+import type { Client } from '../../../../client/index.ts';
+import { recordValue } from '../../../../state/keys/records.ts';
+import { prefixRange } from '../../../../state/namespaces.ts';
+import { counted } from '../../../counted.ts';
+import { sideOf, type Side } from '../key-reader.ts';
+import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
+import { readInfo, refuseUnlessStandalone, type RedisInfo } from '../redis-info.ts';
+import { hasWritesSince, type WriteCount } from './checkpoint.ts';
+import { Refusal, replacedCluster } from './failures.ts';
+import type { Mirror } from './mirror.ts';
+import type { RedisExportOptions } from './options.ts';
+import type { Observation, Target } from './target.ts';
+
+/** A Redis that has keys must be without other writers for this long before the first write. */
+const QUIET_MS = 1_000;
+/** If Redis has this many times more keys than kvraft, the direction is probably wrong. */
+const KEY_RATIO_MAX = 10;
+const CLOCK_SKEW_MS_MAX = 2_000;
+/** Followed by the address of Redis. The value is its `WriteCount` at the end of the last export. */
+const NOTE_PREFIX = `${LOAD_PREFIX}export-redis/`;
+
+/** Redis before the export. */
+export interface Survey extends Observation, Pick<Side, 'clock'> {
+  /** In the exported databases, without the checkpoint. */
+  readonly keys: number;
+  /** By `performance.now`. */
+  readonly atMs: number;
+}
+
+const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
+
+/** Runs the checks that need no snapshot of kvraft. */
+export async function surveyTarget(target: Target, { overwrite }: RedisExportOptions): Promise<Survey> {
+  const info = await readInfo(target.send);
+  refuseServer(info);
+  const [clients] = await target.send(0, [['CLIENT', 'LIST']]);
+  if (typeof clients === 'string' && clients.includes(` name=${IMPORT_CLIENT_NAME} `))
+    throw invalid('kvraft import redis is still reading this Redis: stop it first');
+  const seen = await target.observe();
+  const keys = info.databases
+    .filter(({ database }) => target.databases.includes(database))
+    .reduce((sum, each) => sum + each.keys, seen.stored === null ? 0 : -1);
+  if (keys > 0 && !overwrite && seen.stored?.databases !== target.databases.join())
+    throw invalid(
+      `Redis already has ${counted(keys, 'key')}: use --overwrite to replace its data with that of kvraft, or kvraft import redis to copy it to kvraft`,
+    );
+  return { ...seen, keys, clock: (await sideOf(target)).clock, atMs: performance.now() };
+}
+
+function refuseServer(info: RedisInfo): void {
+  if (info.fields.has('kvraft_version')) throw invalid('the URL names a kvraft server, but must name Redis');
+  refuseUnlessStandalone(info);
+  if (info.fields.get('role') === 'slave') throw invalid('the URL names a replica, but must name its master');
+  const version = info.fields.get('redis_version') ?? '';
+  if (version.localeCompare('6.2', 'en', { numeric: true }) < 0)
+    throw invalid(`the export needs Redis 6.2 or later, but this is version ${version}`);
+}
+
+/** Runs the checks that compare the two sides. */
+export async function refuseMistakes(
+  survey: Survey,
+  target: Target,
+  mirror: Mirror,
+  options: RedisExportOptions,
+): Promise<void> {
+  if (!options.force) refuseClockSkew(survey, mirror);
+  if (survey.keys <= 0) return;
+  if (!options.force) {
+    refuseNewerData(survey, target, mirror, options);
+    const keys = mirror.keyCount(target.databases);
+    if (survey.keys > KEY_RATIO_MAX * keys)
+      throw new Refusal(
+        `Redis has ${counted(survey.keys, 'key')} and kvraft has only ${keys}: use --force to delete the others, or kvraft import redis to copy them to kvraft`,
+      );
+  }
+  // The first transaction fails if a client has written to Redis since the survey.
+  await sleep(timerDelay(Math.max(0, survey.atMs + QUIET_MS - performance.now())));
+}
+
+function refuseClockSkew({ clock }: Survey, { clockAheadMs }: Mirror): void {
+  const skewMs = Math.abs(clock.aheadMs - clockAheadMs);
+  if (skewMs > CLOCK_SKEW_MS_MAX + clock.errorMs)
+    throw new Refusal(
+      `the clocks of Redis and kvraft differ by ${Math.round(skewMs / 1_000)} s, so keys would expire at the wrong time: correct them, or use --force`,
+    );
+}
+
+function refuseNewerData(
+  { stored, count }: Survey,
+  target: Target,
+  mirror: Mirror,
+  { shared }: RedisExportOptions,
+): void {
+  if (stored !== null && stored.source !== mirror.position.source) throw replacedCluster();
+  const isUsed =
+    stored === null
+      ? hasWritesSinceNote(mirror, target.address, count)
+      : stored.state === 'abandoned' || (!shared && hasWritesSince(stored, count));
+  if (isUsed)
+    throw new Refusal(
+      'clients have written to Redis since the last export, so it may have newer data than kvraft: use --force to discard that',
+    );
+}
+
+/** A note matches by the process or by the address, because a server can have several addresses, and can restart. */
+function hasWritesSinceNote({ machine }: Mirror, address: string, now: WriteCount): boolean {
+  const notes = Array.from(
+    machine.internals.keys.visibleIn(prefixRange(NOTE_PREFIX), () => true),
+    ([key, record]) => {
+      const [runId = '', writes] = textOf(recordValue(record)).split(' ');
+      return { key, runId, writes: Number(writes) };
+    },
+  ).filter(({ key, runId }) => runId === now.runId || key === NOTE_PREFIX + address);
+  return notes.length > 0 && notes.every((note) => hasWritesSince(note, now));
+}
+
+/** Records the end of an export in kvraft, because nothing remains in Redis to distinguish it from a stale one. */
+export async function noteExport(
+  client: Client,
+  { address, count }: Target,
+  signal: AbortSignal,
+): Promise<void> {
+  await client.put(NOTE_PREFIX + address, `${count?.runId} ${count?.writes}`, { signal });
+}
