@@ -66,7 +66,7 @@ export class TargetRedis {
 }
 
 interface Tolerance {
-  /** The first copy sets idle times instead. */
+  /** Redis caps them at its own time, and a cluster's clock can be slightly ahead. */
   readonly ignoresDeliveryTimes?: boolean;
   /** Redis 6.2 has neither PEXPIRETIME nor the counters of streams. */
   readonly isRedis6?: boolean;

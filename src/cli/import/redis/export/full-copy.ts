@@ -8,7 +8,7 @@ import {
 } from '../../../../base/collections/commands.ts';
 import type { KvStateMachine } from '../../../../state/machine.ts';
 import { counted } from '../../../counted.ts';
-import { sideOf, timeOn, type Side } from '../key-reader.ts';
+import { sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { readInfo } from '../redis-info.ts';
 import { expiryOf } from './changes/change-tracker.ts';
@@ -18,10 +18,10 @@ import { replyLikeRedis6 } from './redis-6.ts';
 import type { Target } from './target.ts';
 
 /** Runs read-only commands on a local state machine. A lease counts as a TTL, so that its keys also end without kvraft. */
-export function sendTo(machine: KvStateMachine, nowMs: () => number): Send {
+export function sendTo(machine: KvStateMachine, nowMs: number): Send {
   return async (database, commands) => {
     const request = { database, resp: 2, commands, watched: [] } as const;
-    const stampMs = nowMs() - (machine.epochMs ?? 0);
+    const stampMs = nowMs - (machine.epochMs ?? 0);
     const replies = parseAnswer(machine.redis.read(request, NO_ORIGIN, stampMs, null).encoded);
     if (replies instanceof ReplyError) throw replies;
     return (replies as readonly RedisReply[]).map((reply, at) => {
@@ -45,6 +45,10 @@ function exportedPart(send: Send, target: Target): Send {
     });
 }
 
+/** The source reports idle times as of `nowMs`, however long the copy takes. */
+const withDeliveryTime = (args: readonly string[], nowMs: number): readonly string[] =>
+  args[0] === 'XCLAIM' && args[6] === 'IDLE' ? args.toSpliced(6, 2, 'TIME', String(nowMs - Number(args[7]))) : args;
+
 /** Call this after `Target.beginCopy`. Throws `Diverged` if the sides differ afterwards. */
 export async function copyAll(
   mirror: Pick<Mirror, 'machine' | 'position' | 'keyCount'>,
@@ -52,16 +56,17 @@ export async function copyAll(
   signal: AbortSignal,
   isQuiet: boolean,
 ): Promise<void> {
+  const nowMs = Date.parse(mirror.position.time);
   const ended = new AbortController();
   using _end = { [Symbol.dispose]: () => ended.abort() };
   // After a failure, the copies of other large keys must not continue into the next attempt.
   const write: Send = async (database, commands) => {
     ended.signal.throwIfAborted();
-    return target.write(database, commands);
+    return target.write(database, commands.map((args) => withDeliveryTime(args, nowMs)));
   };
   const to = await sideOf({ send: exportedPart(target.send, target), write });
   const send = exportedPart(
-    sendTo(mirror.machine, () => timeOn(to)),
+    sendTo(mirror.machine, nowMs),
     target,
   );
   // With one clock for both sides, expiry times are copied unchanged.
