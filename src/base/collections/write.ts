@@ -61,6 +61,7 @@ export class CollectionWriter {
   readonly #key: RedisKey;
   readonly #type: CollectionType;
   readonly #partial: string;
+  readonly #groups: Row[] = [];
   #isStarted = false;
 
   constructor(send: Send, key: RedisKey, type: CollectionType) {
@@ -82,6 +83,7 @@ export class CollectionWriter {
       ['EXISTS', partial],
       ...(isFirst && this.#type === 'stream' ? emptyStream : []),
       ...commandsFor(this.#type, partial, rows),
+      ...(this.#type === 'stream' ? this.#readCounts(rows) : []),
       ['PEXPIRE', partial, String(PARTIAL_TTL_MS)],
     );
     if (existed === 0 && !isFirst)
@@ -113,6 +115,21 @@ export class CollectionWriter {
       return this.#rename(commandsFor(this.#type, this.#partial, rows), ttlMs(), replaces);
     await this.add(rows);
     return this.finish(ttlMs(), replaces);
+  }
+
+  /** Redis 8 caps a group's count of read entries at that of the stream's added entries, so it is set again once that is known. */
+  #readCounts(rows: readonly Row[]): Commands {
+    this.#groups.push(...rows.filter(([kind, , , read]) => kind === 'group' && Number(read) > 0));
+    if (rows.at(-1)?.[0] !== 'stream') return [];
+    return this.#groups.map(([, name = '', id = '', read = '']) => [
+      'XGROUP',
+      'SETID',
+      this.#partial,
+      name,
+      id,
+      'ENTRIESREAD',
+      read,
+    ]);
   }
 
   async #rename(before: Commands, ttlMs: number | null, replaces: boolean): Promise<boolean> {

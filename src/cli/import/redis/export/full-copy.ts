@@ -1,11 +1,13 @@
 /** Makes Redis equal to one state of kvraft, and verifies that. */
 import { databasePrefix, NO_ORIGIN } from '../../../../api/redis/request.ts';
 import {
+  call,
   parseAnswer,
   ReplyError,
   type RedisReply,
   type Send,
 } from '../../../../base/collections/commands.ts';
+import { pairsOf } from '../../../../base/collections/read.ts';
 import type { KvStateMachine } from '../../../../state/machine.ts';
 import { counted } from '../../../counted.ts';
 import { sideOf, type Side } from '../key-reader.ts';
@@ -33,6 +35,21 @@ export function sendTo(machine: KvStateMachine, nowMs: number): Send {
   };
 }
 
+/** XGROUP SETID can give a group more read entries than its stream ever had. Redis 8 does not store such a count. */
+function withCappedReads(send: Send): Send {
+  return async (database, commands) => {
+    const [name, subcommand, key = ''] = commands[0] ?? [];
+    if (name !== 'XINFO' || subcommand !== 'GROUPS') return send(database, commands);
+    const [stream, groups, ...rest] = await call(send, database, ['XINFO', 'STREAM', key], ...commands);
+    const added = Number(new Map(pairsOf(stream as RedisReply[])).get('entries-added'));
+    const capped = ([field, value]: [RedisReply, RedisReply]): RedisReply[] => [
+      field,
+      field === 'entries-read' && Number(value) > added ? added : value,
+    ];
+    return [(groups as RedisReply[][]).map((group) => pairsOf(group).flatMap(capped)), ...rest];
+  };
+}
+
 /** Hides the checkpoint, and what this version of Redis cannot store. */
 function exportedPart(send: Send, target: Target): Send {
   return async (database, commands) =>
@@ -47,7 +64,9 @@ function exportedPart(send: Send, target: Target): Send {
 
 /** The source reports idle times as of `nowMs`, however long the copy takes. */
 const withDeliveryTime = (args: readonly string[], nowMs: number): readonly string[] =>
-  args[0] === 'XCLAIM' && args[6] === 'IDLE' ? args.toSpliced(6, 2, 'TIME', String(nowMs - Number(args[7]))) : args;
+  args[0] === 'XCLAIM' && args[6] === 'IDLE'
+    ? args.toSpliced(6, 2, 'TIME', String(nowMs - Number(args[7])))
+    : args;
 
 /** Call this after `Target.beginCopy`. Throws `Diverged` if the sides differ afterwards. */
 export async function copyAll(
@@ -62,13 +81,13 @@ export async function copyAll(
   // After a failure, the copies of other large keys must not continue into the next attempt.
   const write: Send = async (database, commands) => {
     ended.signal.throwIfAborted();
-    return target.write(database, commands.map((args) => withDeliveryTime(args, nowMs)));
+    return target.write(
+      database,
+      commands.map((args) => withDeliveryTime(args, nowMs)),
+    );
   };
   const to = await sideOf({ send: exportedPart(target.send, target), write });
-  const send = exportedPart(
-    sendTo(mirror.machine, nowMs),
-    target,
-  );
+  const send = exportedPart(withCappedReads(sendTo(mirror.machine, nowMs)), target);
   // With one clock for both sides, expiry times are copied unchanged.
   const from: Side = { ...to, send, write: send, hasExpiryTimes: true };
   const copy = new RedisCopy(from, to, signal);
