@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { textOf } from '../../../base/byte-strings.ts';
-import { assertPagedReplies, assertReplies } from '#test/support/state/redis/redis.js';
+import { assertPagedReplies, assertReplies, Redis, wordsOf } from '#test/support/state/redis/redis.js';
 
 const CITIES =
   'geoadd g 13.405 52.52 berlin 2.3522 48.8566 paris -0.1276 51.5072 london 4.9041 52.3676 amsterdam';
@@ -94,4 +94,17 @@ test('a search of a large index finds the closest and the farthest members', () 
 test('in RESP3, coordinates are doubles with 17 decimals', () => {
   const { value } = assertReplies([[CITIES, 4]]).send({ resp: 3, commands: [['geopos', 'g', 'paris']] });
   assert.equal(value && textOf(value), '*1\r\n*2\r\n,2.35219806432723999\r\n,48.8565995303492997\r\n');
+});
+
+test('a search that sorts on disk has the same order, also for members at the same position', () => {
+  const [inMemory, onDisk] = [new Redis(), new Redis({ workingSetBytes: 32 * 1024 })].map((redis) => {
+    assert.equal(redis.call(...wordsOf('geoadd g 400*(1.#1 2 a# 1.#1 2 b#)')), 800);
+    return redis.block([
+      'georadiusbymember g a7 200 km desc withdist',
+      'georadiusbymember g a7 200 km count 501 storedist out',
+      'zrange out 0 -1 withscores',
+    ]);
+  });
+  assert.deepEqual(onDisk, inMemory);
+  assert(Array.isArray(onDisk) && onDisk[1] === 501);
 });

@@ -24,7 +24,7 @@ import { addOptionsOf, addScored, sortedSetAt, storeSorted } from './sorted-sets
 /** The work of choosing the cells of a search, of computing a distance, and of printing a distance or a position. */
 const GEO_COST = { cells: 300, distance: 30, printing: 100 } as const;
 /** The approximate size of a distance, score or position in a reply. */
-const DETAIL_BYTES = 16;
+const DETAIL_BYTES = { withdist: 16, withhash: 16, withcoord: 64 } as const;
 
 export const geoCommands: readonly Command[] = since('geoCommands', [
   write('geoadd', -5, KEY, geoadd),
@@ -155,10 +155,11 @@ function answer(db: Database, sorted: SortedSet, query: Query, storeEvent: strin
 
 function listMatches(db: Database, sorted: SortedSet, query: Query): Reply {
   const details = DETAILS.filter((detail) => query.details.has(detail));
+  const detailBytes = details.reduce((sum, detail) => sum + DETAIL_BYTES[detail], 0);
   const replies: Reply[] = [];
   select(db, sorted, query, (member, score, meters) => {
     db.work.charge(GEO_COST.printing * details.length);
-    db.work.collect(member.length + DETAIL_BYTES * details.length);
+    db.work.collect(member.length + detailBytes);
     const items = details.map((detail): Reply => {
       if (detail === 'withdist') return distanceReply(meters / query.shape.unitMeters);
       return detail === 'withhash' ? BigInt(Math.trunc(score)) : pointReply(db, pointOf(score));

@@ -33,6 +33,7 @@ function unionOf(db: Database, keys: readonly string[]): { ranks: Uint8Array; is
   db.work.charge(COST_OF_REGISTERS);
   const union = { ranks: new Uint8Array(REGISTERS), isDense: false };
   for (const key of keys) {
+    if (db.typeOf(key) === null) continue;
     const sketch = new Sketch(db, key);
     sketch.mergeInto(union.ranks);
     union.isDense ||= sketch.isDense;
