@@ -56,6 +56,8 @@ const POPULATIONS: Readonly<Record<string, (key: string, withValues: boolean) =>
 };
 
 const nameOf = (args: Args): string => rowOf(args)?.name ?? '';
+/** The generator's scripts run these as a command. */
+const scriptArgumentsOf = (args: Args): Args => args.slice(3 + Math.max(0, Number(args[2]) || 0));
 const has = (args: Args, name: string): boolean => args.some((arg) => option(arg) === name);
 const scalarsOf = (frame: Frame): readonly Frame[] =>
   '*%~'.includes(frame.type) ? frame.items.flatMap(scalarsOf) : [frame];
@@ -120,8 +122,7 @@ export class Comparison {
   #canSend(args: Args): boolean {
     const name = nameOf(args);
     if (Object.values(differences).some(({ avoids }) => avoids?.(name, args))) return false;
-    if (name.startsWith('eval'))
-      return this.#canSendInScript(args.slice(3 + Math.max(0, Number(args[2]) || 0)));
+    if (name.startsWith('eval')) return this.#canSendInScript(scriptArgumentsOf(args));
     if (this.#sharesClock) return !relativeTtls(name, args).some((ms) => ms > 0 && ms < TTL_MS_MIN);
     const isShortIdle = (arg: string, at: number): boolean =>
       (option(args[at - 1]) === 'idle' || (at === 4 && name.endsWith('claim'))) && Number(arg) > 0;
@@ -129,7 +130,7 @@ export class Comparison {
     return !usesNow && !relativeTtls(name, args).some((ms) => ms > 0);
   }
 
-  /** A script's reply is compared exactly, so the command in its arguments must need no masks. */
+  /** A script can change the shape of a reply, so the command in its arguments must need no masks but those for scores. */
   #canSendInScript(args: Args): boolean {
     const name = nameOf(args);
     // See "Later options" among the differences.
@@ -202,7 +203,7 @@ export class Comparison {
   }
 
   #masked(args: Args, given: Frame): Frame {
-    let reply = given;
+    let reply = nameOf(args).startsWith('eval') ? this.#masked(scriptArgumentsOf(args), given) : given;
     for (const { masks } of Object.values(differences))
       reply = (masks?.(nameOf(args), args) || ((same) => same))(reply);
     return reply;
