@@ -66,6 +66,9 @@ test('a cluster serves every protocol over TLS, and keeps serving after its lead
   const redis = (await openTls({ ca })).connect({ host: '127.0.0.1', port: redisPort });
   redis.end('set a 1\r\nget a\r\n');
   assert.equal(await text(redis), '+OK\r\n$1\r\n1\r\n');
+  const caching = (await openTls({ ca })).connect({ host: '127.0.0.1', port: redisPort });
+  caching.end('hello 3\r\nclient tracking on\r\nget a\r\nset a 2\r\n');
+  assert.match(await text(caching), /invalidate\r\n\*1\r\n\$1\r\na\r\n$/);
 
   const tested = await kvraft('tester', ...config, '--only', 'basic/delete,order/half-closed');
   assert.match(tested.stdout, /2 passed/, tested.stdout + tested.stderr);

@@ -120,9 +120,13 @@ async function nearlyFill(cluster: ProcessCluster, id: number, disk: SmallDisk):
 }
 
 test('every protocol can remove data, but not add any, while a majority lacks space', { skip }, async () => {
-  const [RedisPort = 0, HttpPort = 0, MemcachedPort = 0, EtcdPort = 0] = await freePorts(4);
+  const [RedisPort = 0, HttpPort = 0, MemcachedPort = 0, EtcdPort = 0, otherPort = 0] = await freePorts(5);
   const ports = { RedisPort, HttpPort, MemcachedPort, EtcdPort };
-  await using cluster = await ProcessCluster.create(3, {}, (id) => (id === 2 ? ports : {}));
+  await using cluster = await ProcessCluster.create(
+    3,
+    {},
+    (id) => [{ RedisPort: otherPort }, {}, ports][id] ?? {},
+  );
   using first = mountFor(cluster, 0);
   using second = mountFor(cluster, 1);
   cluster.startAll();
@@ -172,6 +176,9 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
   assert.equal((await memcached.send('delete memcached\r\n')).line, 'DELETED');
   assert.equal((await http('DELETE', 'keys/http')).status, 204);
   assert.match(await etcd('deleterange', { key: 'etcd/', range_end: 'etcd0' }), /"deleted":"2"/);
+  using other = new RawRedis(otherPort);
+  const [, , cursor] = (await redis.call('SCAN 0 COUNT 5')).split(' ');
+  await other.expect([`SCAN ${cursor}`, '*2 $1 0 *1 $6 stream']);
   const consumer = "local job = redis.call('zpopmin', 'due')[1] return redis.call('rpush', 'active', job)";
   await redis.expect(
     ['SET new v', REFUSED],
