@@ -100,6 +100,8 @@ export const limits = {
   redisLoggedBytesMax: 30 * MIB,
   /** The replies and messages that a Redis client can leave unread. Many clients send a whole pipeline before they read. */
   redisUnsentBytesMax: 32 * MIB,
+  /** The entries of ACL LOG on one server. */
+  redisAclLogEntriesMax: 128,
   /** The distinct patterns that the clients of a server subscribe to, and the size of all distinct channel names and patterns. */
   redisPatternsMax: 1_024,
   redisTopicBytesMax: 4 * MIB,

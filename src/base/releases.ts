@@ -93,6 +93,10 @@ const FEATURES = {
   recovery: 4,
   /** The Redis commands DUMP and RESTORE. */
   serializedValues: 4,
+  /** The saved state includes the number of expiring keys in each Redis database. */
+  savedExpiryTotals: 4,
+  /** `redis.acl_check_cmd` knows all commands, ignores the number of arguments, and also checks channels and whole databases. */
+  completeAclChecks: 4,
   /** Replicated settings can be changed, and are part of a backup. */
   replicatedSettings: 4,
   /** A role can have the permission to take backups. */

@@ -19,11 +19,12 @@ export function registerDev(program: Command): void {
     .description(
       'run a single development server that accepts local connections and stores its data in ./data',
     )
+    .option('--sentinel', 'answer as a Redis Sentinel on port 26379, instead of on the Redis port')
     .addOption(logLevelOption('warn'))
-    .action(({ logLevel }: { logLevel: string }) =>
+    .action(({ logLevel, sentinel = false }: { logLevel: string; sentinel?: boolean }) =>
       serve(ALONE, logLevel, async (incarnation) => {
         const { config, server } = await startAlone(
-          { environment: process.env, usesDefaultPorts: true },
+          { environment: process.env, usesDefaultPorts: true, sentinel },
           (config) => startServer({ config, serverId: ALONE, rebuild: false, ...incarnation }),
         );
         const fault = multiServerError(config, server.status());

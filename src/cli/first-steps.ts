@@ -27,11 +27,13 @@ export function firstSteps(servers: readonly Serving[], config: TlsConfig | null
   const preferring = (protocol: keyof typeof DEFAULT_PORTS) =>
     offering(protocol).find(({ port }) => port === DEFAULT_PORTS[protocol]) ?? offering(protocol)[0];
   const [[http], etcd, redis] = [offering('http'), preferring('etcd'), preferring('redis')];
+  const [sentinel] = offering('sentinel');
   const lines = [
     http && `  curl${files} ${shellWord(`${scheme}://${addressText(http)}/v1/keys/greeting`)}`,
     etcd && `  etcdctl${files} --endpoints ${shellWord(`${scheme}://${addressText(etcd)}`)} get greeting`,
     redis &&
       `  redis-cli${tls === null ? '' : ' --tls'}${files}${redis.host === 'localhost' ? '' : ` -h ${redis.host}`} -p ${redis.port} incr visits`,
+    sentinel && `A Redis Sentinel is at ${addressText(sentinel)}`,
     http && `The web console is at ${scheme}://${addressText(http)}`,
   ];
   return lines.filter((line) => line !== undefined);

@@ -5,7 +5,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { parseConfig, type ClusterConfig } from '../server/config.ts';
-import { localServers, plainServers, type PlainServer } from '../server/plain-config.ts';
+import { localServers, plainServers, withSentinel, type PlainServer } from '../server/plain-config.ts';
 import { counted } from './counted.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 import { configOption } from './options.ts';
@@ -18,6 +18,7 @@ const SECRET_BYTES = 32;
 interface InitOptions {
   readonly config: string;
   readonly servers?: number;
+  readonly sentinel?: true;
   readonly force?: true;
 }
 
@@ -32,6 +33,7 @@ export function registerInit(program: Command): void {
       new Option('--servers <count>', 'number of servers to run on this machine').argParser(parseSize),
     )
     .addOption(configOption())
+    .option('--sentinel', 'give each server a Redis port and a separate Sentinel port')
     .option('--force', 'overwrite an existing configuration file')
     .action((hosts: readonly string[], options: InitOptions) => {
       const { config: file, servers = hosts.length || 1, force = false } = options;
@@ -39,7 +41,8 @@ export function registerInit(program: Command): void {
         const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
         throw new KvraftError('INVALID_ARGUMENT', message);
       }
-      const text = fileText(hosts.length > 0 ? plainServers(hosts) : localServers(servers));
+      const entries = hosts.length > 0 ? plainServers(hosts) : localServers(servers);
+      const text = fileText(options.sentinel ? entries.map(withSentinel) : entries);
       const config = parseConfig(text, file);
       write(file, text, force);
       writeSecret(join(dirname(file), SECRET_FILE));

@@ -106,6 +106,7 @@ function addPortOptions(command: Command): Command {
     .option('--http-port <port>', 'port for HTTP clients', parsePort)
     .option('--etcd-port <port>', 'port for etcd clients', parsePort)
     .option('--redis-port <port>', 'port for Redis clients', parsePort)
+    .option('--sentinel-port <port>', 'port for Redis Sentinel clients', parsePort)
     .addOption(listen);
 }
 

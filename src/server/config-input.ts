@@ -17,6 +17,8 @@ export interface ServerInput {
   readonly httpPort?: number;
   readonly etcdPort?: number;
   readonly redisPort?: number;
+  /** A port that answers as a Redis Sentinel. The `redisPort` then does not. */
+  readonly sentinelPort?: number;
   readonly dialect?: TextDialectName;
   /** Additional client ports, each as `<dialect or protocol>:<port>`. */
   readonly listen?: readonly string[];
@@ -78,6 +80,10 @@ export interface ConfigInput {
   readonly etcdMemberPrefix?: string;
   /** The master name under which Redis Sentinel clients find the cluster. Default: `kvraft`. */
   readonly redisMasterName?: string;
+  /** The addresses at which clients reach the Redis ports, each as `[id=]host[:port]`. `{id}` in a host is the server's id. */
+  readonly redisAnnounce?: readonly string[];
+  /** Likewise for the Sentinel ports. By default, they have the hosts of the Redis ports. */
+  readonly sentinelAnnounce?: readonly string[];
   /** The longest pause between two checks of a server's files for damage; 0 disables them. Default: 6 hours. */
   readonly scrubIntervalMs?: number;
   /**

@@ -10,7 +10,7 @@ import {
 import type { ConfigFields } from './config-fields.ts';
 
 /** The client protocols that a server supports. */
-export type Protocol = 'text' | 'rpc' | 'memcached' | 'http' | 'etcd' | 'redis';
+export type Protocol = 'text' | 'rpc' | 'memcached' | 'http' | 'etcd' | 'redis' | 'sentinel';
 
 /** One port that a server opens for clients. */
 export type ListenerConfig =
@@ -24,6 +24,7 @@ const portFields = {
   HttpPort: 'http',
   EtcdPort: 'etcd',
   RedisPort: 'redis',
+  SentinelPort: 'sentinel',
 } as const satisfies Record<string, Protocol>;
 
 const LISTENERS_MAX = 16;

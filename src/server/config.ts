@@ -6,6 +6,7 @@ import { limits } from '../base/limits.ts';
 import type { HistoryLimits } from '../state/history/history.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../replication/replica/options.ts';
 import type { TextDialectName } from './protocols/text/wire/text-dialects.ts';
+import { parseAnnouncements, type Announcement } from './config-announce.ts';
 import { parseHost, resolveHost, type HostEntry, type HostConfig } from './config-bind.ts';
 import { ConfigFields, Variables, type TopFields, type Environment } from './config-fields.ts';
 import { parseConfigJson } from './config-json.ts';
@@ -62,6 +63,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly etcdMemberPrefix: string;
   /** The master name under which Redis Sentinel clients find the cluster. */
   readonly redisMasterName: string;
+  readonly redisAnnounce: readonly Announcement[];
+  readonly sentinelAnnounce: readonly Announcement[];
   readonly replica: ReplicaOptions;
   /** Null if TLS is disabled. */
   readonly tls: TlsConfig | null;
@@ -164,6 +167,8 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     etcdCompacts: top.flag('etcdCompacts', true),
     etcdMemberPrefix: parseName(top, 'etcdMemberPrefix', ETCD_MEMBER_PREFIX),
     redisMasterName: parseName(top, 'redisMasterName', REDIS_MASTER_NAME),
+    redisAnnounce: parseAnnouncements(top, 'redisAnnounce'),
+    sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce'),
     replica: parseReplicaOptions(top),
     tls: parseTls(top, dirname(file)),
     secret: parseSecret(top, dirname(file)),

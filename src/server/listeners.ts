@@ -71,13 +71,21 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
       return etcdListener({ ...options, ...served });
     });
   },
-  redis: ({ port }, options, context) =>
-    new LazyListener(async () => {
-      const { RedisListener } = await import('./protocols/redis/redis-listener.ts');
-      const valueBytesMax = context.config.redisValueBytesMax;
-      return new RedisListener({ ...options, valueBytesMax, cluster: redisCluster(port, context) });
-    }),
+  redis: redisListener,
+  sentinel: redisListener,
 };
+
+function redisListener(
+  listener: ListenerConfig,
+  options: RequestListenerOptions,
+  context: FactoryContext,
+): Listener {
+  return new LazyListener(async () => {
+    const { RedisListener } = await import('./protocols/redis/redis-listener.ts');
+    const valueBytesMax = context.config.redisValueBytesMax;
+    return new RedisListener({ ...options, valueBytesMax, cluster: redisCluster(listener, context) });
+  });
+}
 
 /** The host names that clients may use for the servers. */
 const namesOf = ({ httpHosts }: ClusterConfig, { servers }: Directory): string[] => [

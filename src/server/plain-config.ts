@@ -7,16 +7,30 @@ export interface PlainServer {
   readonly HttpPort: number;
   readonly EtcdPort?: number;
   readonly RedisPort?: number;
+  readonly SentinelPort?: number;
 }
 
 /** The ports of the first server on a machine. Further servers on that machine use the following ports. */
 export const FIRST_PORTS = { ClientPort: 8_000, LogPort: 9_000, HttpPort: 8_100 } as const;
 
 /** The ports that etcd and Redis clients use by default. A real etcd or Redis may have them. */
-export const DEFAULT_PORTS = { etcd: 2_379, redis: 6_379 } as const;
+export const DEFAULT_PORTS = { etcd: 2_379, redis: 6_379, sentinel: 26_379 } as const;
 
 /** The first etcd and Redis ports of local servers, which do not conflict with a real etcd or Redis. */
 export const LOCAL_PORTS = { EtcdPort: 8_700, RedisPort: 8_800 } as const;
+
+export const LOCAL_SENTINEL_PORT = 8_900;
+
+/** Adds a Sentinel port to an entry, and the Redis port that it requires. */
+export function withSentinel(server: PlainServer): PlainServer {
+  const before = server.ClientPort - FIRST_PORTS.ClientPort;
+  if (server.RedisPort !== undefined) return { ...server, SentinelPort: LOCAL_SENTINEL_PORT + before };
+  return {
+    ...server,
+    RedisPort: DEFAULT_PORTS.redis + before,
+    SentinelPort: DEFAULT_PORTS.sentinel + before,
+  };
+}
 
 /** Creates the entries of a cluster on this machine. */
 export const localServers = (count: number): PlainServer[] =>

@@ -1,46 +1,72 @@
-import { memoryUsage } from '../base/memory-usage.ts';
-import type { RedisAddress, RedisCluster } from './protocols/redis/redis-client.ts';
-import { askAll } from './admin/client.ts';
+import { KvraftError } from '../base/errors.ts';
+import type {
+  PeerProgress,
+  RedisAddress,
+  RedisCluster,
+  RedisServer,
+} from './protocols/redis/redis-client.ts';
+import { askAll, statusRow } from './admin/client.ts';
 import { majorityOf } from './cluster/resilience.ts';
+import { announced } from './config-announce.ts';
+import type { ListenerConfig } from './config-listeners.ts';
+import type { ClusterConfig } from './config.ts';
+import type { NamedServer } from './configured-address.ts';
 import type { ListenerContext } from './listener-context.ts';
-import { programVersion } from './program-version.ts';
+import { processInfo, processParameters } from './redis-facts.ts';
+import type { StatusRow } from './status.ts';
 
-const MS_PER_S = 1_000;
-const US_PER_S = 1_000_000;
-const MIB = 1_024 * 1_024;
+/** Null if the server has no Redis port. */
+function redisServer({ id, hostname, listeners }: NamedServer, config: ClusterConfig): RedisServer | null {
+  const [port, sentinelPort] = ['redis', 'sentinel'].map(
+    (name) => listeners.find(({ protocol }) => protocol === name)?.port,
+  );
+  if (port === undefined) return null;
+  const data = announced(config.redisAnnounce, id, port) ?? { host: hostname, port };
+  if (sentinelPort === undefined) return { id, data, sentinel: null };
+  return {
+    id,
+    data,
+    sentinel: announced(config.sentinelAnnounce, id, sentinelPort) ?? { ...data, port: sentinelPort },
+  };
+}
 
-/** What the Redis listener on this port needs to know about its server and the cluster. */
-export function redisCluster(port: number, context: ListenerContext): RedisCluster {
-  const { config, directory, own, clock, replicator, admin } = context;
-  const startedMs = clock.monotonicMs();
-  const address: RedisAddress = { id: own.id, host: own.hostname, port };
+/** The directory can still list a removed server, as long as the configuration does. */
+function otherMembers({ directory, own, measured }: ListenerContext): NamedServer[] {
+  const { voters, learners } = measured().replica.engine.status();
+  return directory.servers.filter(
+    ({ id }) => id !== own.id && (voters.includes(id) || learners.includes(id)),
+  );
+}
+
+const progressOf = (row: StatusRow): PeerProgress | null =>
+  row.up && row.integrity?.isQuarantined !== true
+    ? { hasLeader: row.leaderId !== null, appliedIndex: row.lastApplied }
+    : null;
+
+/** What a Redis or Sentinel listener needs to know about its server and the cluster. Throws `INVALID_CONFIG`. */
+export function redisCluster(listener: ListenerConfig, context: ListenerContext): RedisCluster {
+  const { config, directory, own, replicator, admin } = context;
+  const address: RedisAddress = { id: own.id, host: own.hostname, port: listener.port };
+  const self = redisServer({ ...own, listeners: [listener, ...own.listeners] }, config);
+  if (self === null)
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      `server ${own.id} has a SentinelPort, which requires a RedisPort`,
+    );
   return {
     masterName: config.redisMasterName,
+    mode: listener.protocol === 'sentinel' ? 'sentinel' : self.sentinel === null ? 'combined' : 'data',
+    failureTimeoutMs:
+      config.engine === 'raft'
+        ? config.replica.electionTimeoutMs
+        : config.timings.pingIntervalMs * config.timings.deadPings,
     own: () => address,
-    others: () =>
-      directory.servers.flatMap(({ id, hostname: host, listeners }) => {
-        const port = listeners.find(({ protocol }) => protocol === 'redis')?.port;
-        return id === own.id || port === undefined ? [] : { id, host, port };
-      }),
+    servers: () => [self, ...otherMembers(context).flatMap((server) => redisServer(server, config) ?? [])],
     leader: () => replicator.leaderServer(),
+    progress: () => ({ term: replicator.term, appliedIndex: context.measured().store.position.index }),
     quorum: () => majorityOf(context.status().voters.length),
-    info(section) {
-      if (section === 'Server') {
-        const uptime = Math.floor((clock.monotonicMs() - startedMs) / MS_PER_S);
-        return {
-          ...{ kvraft_version: programVersion, kvraft_server_id: own.id, process_id: process.pid },
-          ...{ uptime_in_seconds: uptime, uptime_in_days: Math.floor(uptime / 86_400) },
-        };
-      }
-      if (section === 'Memory') {
-        const { rss, heapUsed, external } = memoryUsage();
-        const used = heapUsed + external;
-        return { used_memory: used, used_memory_human: `${(used / MIB).toFixed(2)}M`, used_memory_rss: rss };
-      }
-      if (section !== 'CPU') return {};
-      const { user, system } = process.cpuUsage();
-      return { used_cpu_sys: (system / US_PER_S).toFixed(6), used_cpu_user: (user / US_PER_S).toFixed(6) };
-    },
+    info: processInfo(context),
+    parameters: processParameters(listener.port, context),
     askAll(request, done) {
       const servers = [...new Set([own.id, ...directory.servers.map(({ id }) => id)])];
       // A field without a value would arrive as null, which is not a valid filter.
@@ -52,9 +78,6 @@ export function redisCluster(port: number, context: ListenerContext): RedisClust
       );
     },
     probe: (server, done) =>
-      void admin.ask(server, { ask: 'process' }).then(
-        () => done(true),
-        () => done(false),
-      ),
+      void statusRow(server, (message) => admin.ask(server, message)).then((row) => done(progressOf(row))),
   };
 }

@@ -2,7 +2,14 @@ import { KvraftError } from '../base/errors.ts';
 import { isTakenPort } from '../base/listening-port.ts';
 import type { Environment } from './config-fields.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from './config.ts';
-import { DEFAULT_PORTS, FIRST_PORTS, LOCAL_PORTS, plainServers, type PlainServer } from './plain-config.ts';
+import {
+  DEFAULT_PORTS,
+  FIRST_PORTS,
+  LOCAL_PORTS,
+  LOCAL_SENTINEL_PORT,
+  plainServers,
+  type PlainServer,
+} from './plain-config.ts';
 import type { ServerStatus } from './status.ts';
 
 export interface AloneOptions {
@@ -11,6 +18,8 @@ export interface AloneOptions {
   readonly environment?: Environment;
   /** Use the default ports of etcd and Redis. A real etcd or Redis that starts later then cannot have them. */
   readonly usesDefaultPorts?: boolean;
+  /** Also open a Sentinel port. */
+  readonly sentinel?: boolean;
 }
 
 /** The Id of a server without a configuration. */
@@ -65,6 +74,7 @@ async function configAlone({
   dataDir,
   environment = {},
   usesDefaultPorts,
+  sentinel,
 }: AloneOptions): Promise<ClusterConfig> {
   const configWith = (server: PlainServer): ClusterConfig => {
     const text = JSON.stringify({ ...(dataDir !== undefined && { path: dataDir }), servers: [server] });
@@ -72,12 +82,13 @@ async function configAlone({
   };
   const [usual] = plainServers(['localhost']) as [PlainServer];
   const { bind = null } = configWith(usual).servers[0] ?? {};
-  const ports: Record<keyof typeof FIRST_PORTS | keyof typeof LOCAL_PORTS, number> = {
+  const ports: Record<string, number> = {
     ...FIRST_PORTS,
     ...(usesDefaultPorts ? { EtcdPort: DEFAULT_PORTS.etcd, RedisPort: DEFAULT_PORTS.redis } : LOCAL_PORTS),
+    ...(sentinel && { SentinelPort: usesDefaultPorts ? DEFAULT_PORTS.sentinel : LOCAL_SENTINEL_PORT }),
   };
-  for (const name of Object.keys(ports) as (keyof typeof ports)[])
-    while (await isTakenPort({ port: ports[name], host: bind })) ports[name]++;
+  for (const [name, first] of Object.entries(ports))
+    for (let port = first; await isTakenPort({ port, host: bind });) ports[name] = ++port;
   return configWith({ ...usual, ...ports });
 }
 

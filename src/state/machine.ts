@@ -74,7 +74,17 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly listings: Listings;
   /** Answers read-only Redis requests. */
-  readonly redis: Pick<RedisExecutor, 'read' | 'peek' | 'scriptCount' | 'reportAccesses' | 'onException'>;
+  readonly redis: Pick<
+    RedisExecutor,
+    | 'read'
+    | 'peek'
+    | 'scriptCount'
+    | 'keyStatistics'
+    | 'expiriesOf'
+    | 'countExpiries'
+    | 'reportAccesses'
+    | 'onException'
+  >;
   readonly pubsub: PubSubView;
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */
@@ -408,7 +418,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();
     this.#parts.quotas.save();
-    this.#parts.redis.save();
+    this.#parts.redis.save(supports(this.#release, 'savedExpiryTotals'));
     this.#parts.redisExecutor.spentMs = 0;
     this.#parts.history.save();
     saveHeader(this.#parts.storage, this.#header());

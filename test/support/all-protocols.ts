@@ -60,7 +60,10 @@ export async function allProtocols(t: TestContext): Promise<AllProtocols> {
   };
   const rpcService = new RpcService({ ...options, engine, serverId: 0, servers: () => [ADDRESS] });
   const cluster = {
-    ...{ masterName: 'kvraft', own: () => ADDRESS, others: () => [], leader: () => 0, quorum: () => 1 },
+    ...{ masterName: 'kvraft', own: () => ADDRESS, leader: () => 0, quorum: () => 1 },
+    ...{ mode: 'combined' as const, failureTimeoutMs: 0, parameters: {} },
+    servers: () => [{ id: 0, data: ADDRESS, sentinel: null }],
+    progress: () => ({ term: 1, appliedIndex: 0 }),
     ...{ info: () => ({}), askAll: () => undefined, probe: () => undefined },
   };
   const facts = { general: () => [], settings: () => [], items: () => 0 };

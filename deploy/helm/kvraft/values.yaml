@@ -32,6 +32,7 @@ ports:
   peer: 9000
   etcd: 0
   redis: 0
+  sentinel: 0
   memcached: 0
 
 # The Service for clients.

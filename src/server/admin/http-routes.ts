@@ -47,6 +47,7 @@ const changeShape = record({
   httpPort: port,
   etcdPort: port,
   redisPort: port,
+  sentinelPort: port,
   /** For `add`: add a read replica, which never votes. */
   copy: optional(flag),
   /** Dry run: report the effects without changing anything. */

@@ -26,9 +26,13 @@ export interface CreateServerOptions {
 }
 
 /** Options for a standalone server: a single-server cluster that needs no configuration. */
-export type ServerAloneOptions = Pick<CreateServerOptions, 'dataDir' | 'logger' | 'signal'>;
+export type ServerAloneOptions = Pick<CreateServerOptions, 'dataDir' | 'logger' | 'signal'> & {
+  /** Answer as a Redis Sentinel on port 8900 or the next free one, instead of on the Redis port. */
+  readonly sentinel?: boolean;
+};
 
-const optionNames = names<CreateServerOptions>({
+const optionNames = names<CreateServerOptions & ServerAloneOptions>({
+  sentinel: true,
   id: true,
   config: true,
   dataDir: true,
@@ -57,6 +61,8 @@ export async function createServer(
 ): Promise<EmbeddedServer> {
   checkOptions(options, optionNames);
   if (!isOfCluster(options)) return createAlone(options);
+  if ('sentinel' in options)
+    throw invalid('sentinel: with a configuration, give each server a sentinelPort instead');
   if (!Number.isInteger(options.id)) throw invalid(`id: ${String(options.id)} is not a valid server id`);
   return start(clusterConfig(options), options);
 }
@@ -65,10 +71,12 @@ const isOfCluster = (options: CreateServerOptions | ServerAloneOptions): options
   'id' in options || 'config' in options || 'rebuild' in options;
 
 async function createAlone(options: ServerAloneOptions): Promise<EmbeddedServer> {
-  const { dataDir } = options;
+  const { dataDir, sentinel = false } = options;
+  if (typeof sentinel !== 'boolean') throw invalid('sentinel: must be true or false');
   checkDataDir(dataDir);
-  const { config, server } = await startAlone({ ...(dataDir !== undefined && { dataDir }) }, (config) =>
-    start(config, { id: ALONE, ...options }),
+  const { config, server } = await startAlone(
+    { sentinel, ...(dataDir !== undefined && { dataDir }) },
+    (config) => start(config, { id: ALONE, ...options }),
   );
   const fault = multiServerError(config, await server.status());
   if (fault === null) return server;

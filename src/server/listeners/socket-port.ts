@@ -24,7 +24,7 @@ export interface SocketPortOptions extends ClientPortOptions {
 }
 
 /** TCP keep-alive detects a client that vanished without closing after about this long. */
-const keepAliveDelayMs = 60_000;
+export const keepAliveDelayMs = 60_000;
 
 /** The number of connections that the kernel queues until they are accepted. */
 const backlog = 1_024;

@@ -13,6 +13,7 @@ export interface NamedPorts {
   readonly httpPort?: number | undefined;
   readonly etcdPort?: number | undefined;
   readonly redisPort?: number | undefined;
+  readonly sentinelPort?: number | undefined;
   readonly listen?: readonly ListenerConfig[];
 }
 
@@ -55,9 +56,10 @@ const furtherPorts = ({
   httpPort: http,
   etcdPort: etcd,
   redisPort: redis,
+  sentinelPort: sentinel,
   listen = [],
 }: NamedPorts): string[] => [
-  ...Object.entries({ rpc, memcached, http, etcd, redis }).flatMap(([name, port]) =>
+  ...Object.entries({ rpc, memcached, http, etcd, redis, sentinel }).flatMap(([name, port]) =>
     port === undefined ? [] : [`${name}:${port}`],
   ),
   ...listen.map((listener) => `${listenerName(listener)}:${listener.port}`),

@@ -43,6 +43,8 @@ const shared: Required<
   etcdCompacts: false,
   etcdMemberPrefix: 'etcd-',
   redisMasterName: 'mymaster',
+  redisAnnounce: ['kv-{id}.example.com'],
+  sentinelAnnounce: ['0=example.com:36379'],
   scrubIntervalMs: 3_600_000,
   uncommittedBytesMax: 4_000_000,
   founding: 'all',

@@ -1,4 +1,5 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
+import type { Announcement } from '../config-announce.ts';
 import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
 import { ETCD_MEMBER_PREFIX, REDIS_MASTER_NAME, SCRUB_INTERVAL_MS, type ClusterConfig } from '../config.ts';
@@ -56,10 +57,15 @@ const settings: Settings = {
   // These defaults are left out, because earlier releases reject the settings.
   etcdMemberPrefix: ({ etcdMemberPrefix: prefix }) => (prefix === ETCD_MEMBER_PREFIX ? undefined : prefix),
   redisMasterName: ({ redisMasterName: name }) => (name === REDIS_MASTER_NAME ? undefined : name),
+  redisAnnounce: ({ redisAnnounce }) => textsOf(redisAnnounce),
+  sentinelAnnounce: ({ sentinelAnnounce }) => textsOf(sentinelAnnounce),
   scrubIntervalMs: ({ scrubIntervalMs: ms }) => (ms === SCRUB_INTERVAL_MS ? undefined : ms),
   founding: ({ replica }) => (replica.foundingWaitMs === Infinity ? 'all' : 'majority'),
   finishUpgrade: ({ replica }) => (replica.finishUpgradeMs === Infinity ? 'manual' : 'automatic'),
 };
+
+const textsOf = (entries: readonly Announcement[]): string[] | undefined =>
+  entries.length === 0 ? undefined : entries.map(({ text }) => text);
 
 const auditInput = ({ fileAsNamed, reads, writes }: AuditConfig): AuditInput => {
   const texts = (prefixes: readonly string[]): string[] => prefixes.map((prefix) => decodeUtf8(prefix));

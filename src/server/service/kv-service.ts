@@ -10,6 +10,7 @@ export type KvService = Omit<Service, 'self'>;
 export type { StateBackup } from '../../state/backup/backup.ts';
 export type { LeaderView } from '../../replication/replica/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
+export type { DeniedRequest, LoggedDenial } from './redis/acl-log.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';

@@ -7,6 +7,8 @@ import type { KeyChange } from '../../state/history/key-changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
 import { timeBase, type RecordView } from '../../state/keys/records.ts';
+import type { Permissions } from '../../state/access/permissions.ts';
+import type { DatabaseExpiries } from '../../state/redis/expiry-totals.ts';
 import { describeRedis } from './refusals.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
@@ -128,6 +130,23 @@ export class ReadView {
   get redisScriptCount(): number {
     this.#admit(AUTHENTICATED);
     return this.#source.machine.redis.scriptCount;
+  }
+
+  /** The size of a Redis database, or null if the principal cannot read all of it. */
+  redisDatabase(database: number): (DatabaseExpiries & { readonly keys: number }) | null {
+    const { reply: keys } = this.redis({ database, resp: 2, commands: [['dbsize']] });
+    return typeof keys === 'number'
+      ? { keys, ...this.#source.machine.redis.expiriesOf(database, this.stampMs) }
+      : null;
+  }
+
+  /** The permissions of all users for an administrator, and otherwise only the principal's. */
+  userPermissions(): Map<string, Permissions> {
+    this.#admit(AUTHENTICATED);
+    const { access } = this.#source.machine;
+    const { enforcedPermissions, user } = this.#principal;
+    const names = enforcedPermissions?.mayAll('manage') === false ? [user] : [...access.users.keys()];
+    return new Map(names.map((name) => [name, access.permissionsOf(name)]));
   }
 
   /** The last changes of a key below version `before`, newest first. */

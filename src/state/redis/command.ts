@@ -17,6 +17,8 @@ export interface KeySpec {
   readonly last: number;
   readonly step: number;
   readonly find?: (args: readonly string[]) => readonly string[];
+  /** The index of the argument that counts the keys which `find` returns, if there is one. */
+  readonly countAt?: number;
   /** If present, a write changes only the key at this position among its keys, and reads the others. */
   readonly destination?: number;
 }
@@ -78,6 +80,7 @@ export const STORE_KEYS: KeySpec = { ...ALL_KEYS, destination: 0 };
 /** The keys that follow their count, which is at index `at`. */
 export const countedKeys = (at: number, before = NO_KEYS): KeySpec => ({
   ...before,
+  countAt: at,
   find(args) {
     const count = parseInteger(args[at] ?? '') ?? 0;
     return count > 0 && at + count < args.length ? args.slice(at + 1, at + 1 + count) : [];
@@ -129,10 +132,10 @@ function checkSizes(db: Database, args: readonly string[]): void {
 export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
   db.work.charge(COST.command + args.length);
   let position = 0;
-  for (const key of keysOf(command, args)) db.require(rightOf(command, position++), key);
+  const keys = keysOf(command, args);
+  for (const key of keys) db.require(rightOf(command, position++), key);
   const { observer } = db.context.state;
-  if (observer !== null && command.access === 'read')
-    for (const key of keysOf(command, args)) observer.read(db.prefix, key);
+  if (observer !== null && command.access === 'read') for (const key of keys) observer.read(db.prefix, key);
   // Checked up front, so that a command never fails after it has stored some of its arguments.
   if (command.access === 'write') checkSizes(db, args);
   // A script drops each reply before its next command, while a block keeps them all.
@@ -143,6 +146,8 @@ export function runCommand(db: Database, command: Command, args: readonly string
   const reply = isRemoval
     ? db.work.removing(() => command.run(db, args as Args))
     : command.run(db, args as Args);
+  if (command.access === 'read' || command.name.startsWith('get'))
+    for (const key of keys) db.countLookup(key, command.access === 'write');
   if (typeof reply !== 'string') return reply;
   // A block or a script can read one large value many times.
   db.work.charge(costOfBytes(reply.length) >>> 3);

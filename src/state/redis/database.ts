@@ -226,6 +226,15 @@ export class Database {
     return this.#slot(key).type;
   }
 
+  /** Counts a hit or a miss for INFO, if the request has looked up the key. A command that `hasChanged` it counts its stored record. */
+  countLookup(key: string, hasChanged: boolean): void {
+    const slot = this.#known[this.index]?.get(key);
+    if (slot?.usedBy !== this) return;
+    const { keyStatistics } = this.context.state;
+    if (hasChanged ? slot.record === undefined : slot.type === null) keyStatistics.misses++;
+    else keyStatistics.hits++;
+  }
+
   /** The key's value of any type. */
   value(key: string): Value | undefined {
     return this.#decoded(this.#slot(key));

@@ -39,13 +39,15 @@ import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from 
 import {
   databasePrefix,
   NO_ORIGIN,
+  REDIS_PREFIX,
   type Blocked,
   type KeyAccess,
   type RedisRequest,
   type RequestOrigin,
   type WatchedKey,
 } from '../../api/redis/request.ts';
-import type { RedisState } from './state.ts';
+import type { DatabaseExpiries } from './expiry-totals.ts';
+import type { KeyStatistics, RedisState } from './state.ts';
 import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
 import { Aborted, COST, LimitExceeded, Work } from './work.ts';
 
@@ -258,6 +260,23 @@ export class RedisExecutor {
 
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
+  }
+
+  get keyStatistics(): KeyStatistics {
+    return this.#parts.state.keyStatistics;
+  }
+
+  /** Covers only some of the keys until `countExpiries` has returned true. */
+  expiriesOf(database: number, stampMs: number): DatabaseExpiries {
+    return this.#parts.state.expiries.of(database, stampMs, this.#parts.clock.offsets);
+  }
+
+  /** Adds up to `limit` keys to the totals of a state that was saved without them. Returns true once they are complete. */
+  countExpiries(limit: number): boolean {
+    const { state, keys } = this.#parts;
+    const start = state.expiries.uncountedFrom;
+    if (start !== null) state.countExpiries(keys.storedIn({ start, end: rangeOf(REDIS_PREFIX).end }), limit);
+    return state.expiries.uncountedFrom === null;
   }
 
   /** Describes the collection at a key of the store, for waking blocked clients. Null if there is none. */

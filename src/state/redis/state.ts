@@ -11,17 +11,31 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
 import type { KeyObserver } from '../keys/key-observer.ts';
 import type { StateHash } from '../state-hash.ts';
-import { encodeNumber, hashText, Reader } from '../../api/redis/encoding.ts';
+import { encodeNumber, encodeText, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
+import { ExpiryTotals } from './expiry-totals.ts';
 import { PubSub } from './pubsub.ts';
-import { databaseOf, databasePrefix, DATABASES, type RequestOrigin } from '../../api/redis/request.ts';
+import {
+  databaseOf,
+  databasePrefix,
+  DATABASES,
+  REDIS_PREFIX,
+  type RequestOrigin,
+} from '../../api/redis/request.ts';
 
-/** The counters in the order of `counters`, and then the versions of `#created`. */
+/** The counters in the order of `counters`, the versions of `#created`, and optionally the `expiries`. */
 const HEADER_KEY: StateKey = `${namespaces.machine}redis`;
 
 const BUCKETS = 4_096;
 /** The pause between batches of discarded pages, in log time. */
 const REMOVAL_INTERVAL_MS = 20;
+
+/** What this server has seen of the keys, for INFO. */
+export interface KeyStatistics {
+  hits: number;
+  misses: number;
+  expired: number;
+}
 
 export class RedisState {
   readonly #storage: StateStorage;
@@ -44,6 +58,8 @@ export class RedisState {
   isAudited = false;
   /** Null unless a client of this server uses client-side caching. */
   observer: KeyObserver | null = null;
+  readonly keyStatistics: KeyStatistics = { hits: 0, misses: 0, expired: 0 };
+  expiries = new ExpiryTotals(null);
 
   constructor(storage: PageStorage, hash: StateHash, options?: PageOptions) {
     this.#storage = storage;
@@ -66,6 +82,7 @@ export class RedisState {
     this.#databases = Array.from({ length: DATABASES }, () => ({ keys: 0, flushedThrough }));
     this.#created = new Float64Array(BUCKETS).fill(version);
     this.#createdSum = 0;
+    this.expiries = new ExpiryTotals(null);
     for (const [key, record] of records) this.#count(key, undefined, record);
   }
 
@@ -85,6 +102,18 @@ export class RedisState {
   /** Null while the keys are not counted. */
   keyCount(database: number): number | null {
     return this.#databases[database]?.keys ?? null;
+  }
+
+  /** Adds up to `limit` of the `records`, which start at `expiries.uncountedFrom`, to the totals. */
+  countExpiries(records: Iterable<readonly [key: string, record: Uint8Array]>, limit: number): void {
+    this.expiries.uncountedFrom = null;
+    let left = limit;
+    for (const [key, record] of records) {
+      if (left-- === 0) return void (this.expiries.uncountedFrom = key);
+      const index = databaseOf(key) ?? DATABASES;
+      if (recordVersion(record) > (this.#databases[index]?.flushedThrough ?? Infinity))
+        this.expiries.count(index, key, record, 1);
+    }
   }
 
   /** False if the key has certainly not been created after this version. */
@@ -110,19 +139,22 @@ export class RedisState {
     for (const [index, database] of this.#databases.entries()) {
       const { start, end } = rangeOf(databasePrefix(index));
       const isCovered = range.start <= start && (range.end === null || range.end >= (end as string));
-      if (isCovered) Object.assign(database, { keys: 0, flushedThrough: version });
+      if (!isCovered) continue;
+      Object.assign(database, { keys: 0, flushedThrough: version });
+      this.expiries.clear(index);
     }
   }
 
   expired(key: string): void {
-    const database = this.onEvent === null ? null : databaseOf(key);
-    if (database !== null)
-      this.onEvent?.({
-        group: 'x',
-        event: 'expired',
-        database,
-        key: key.slice(databasePrefix(database).length),
-      });
+    const database = databaseOf(key);
+    if (database === null) return;
+    this.keyStatistics.expired++;
+    this.onEvent?.({
+      group: 'x',
+      event: 'expired',
+      database,
+      key: key.slice(databasePrefix(database).length),
+    });
   }
 
   /** Called before any record is written or removed. Returns true if that left pages to remove. */
@@ -154,9 +186,12 @@ export class RedisState {
     return [this.#epochMs, this.#removalDueMs, lastId, discardedCount, this.#createdSum, ...databases];
   }
 
-  save(): void {
-    if (this.isOn)
-      this.#storage.put(HEADER_KEY, bytesOf([...this.counters, ...this.#created].map(encodeNumber).join('')));
+  save(withExpiries: boolean): void {
+    if (!this.isOn) return;
+    const numbers = [...this.counters, ...this.#created].map(encodeNumber).join('');
+    const expiries =
+      withExpiries && this.expiries.uncountedFrom === null ? encodeText(this.expiries.saved) : '';
+    this.#storage.put(HEADER_KEY, bytesOf(numbers + expiries));
   }
 
   load(): void {
@@ -175,13 +210,19 @@ export class RedisState {
       flushedThrough: next(),
     }));
     this.#created = Float64Array.from({ length: this.isOn ? BUCKETS : 0 }, next);
+    this.expiries =
+      reader?.isAtEnd === true ? new ExpiryTotals(REDIS_PREFIX) : new ExpiryTotals(null, reader?.text());
   }
 
   #count(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): void {
-    const database = this.#databases[databaseOf(key) ?? DATABASES];
+    const index = databaseOf(key) ?? DATABASES;
+    const database = this.#databases[index];
     if (database === undefined) return;
     const wasCounted = old !== undefined && recordVersion(old) > database.flushedThrough;
     database.keys += Number(record !== undefined) - Number(wasCounted);
+    if (wasCounted) this.expiries.count(index, key, old, -1);
+    if (record !== undefined && recordVersion(record) > database.flushedThrough)
+      this.expiries.count(index, key, record, 1);
     if (wasCounted || record === undefined) return;
     const bucket = hashText(key) % BUCKETS;
     this.#created[bucket] = Math.max(this.#created[bucket] as number, recordVersion(record));

@@ -41,7 +41,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   hyperloglog: hyperLogLogCommands,
   geo: geoCommands,
   pubsub: pubsubCommands,
-  scripting: scriptCommands(findCommandAt),
+  scripting: scriptCommands({ find: findCommandAt, rowOf }),
 };
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();
@@ -62,17 +62,20 @@ export const containersOf = (rows: readonly { readonly name: string }[]): Readon
 
 const containers = containersOf(commands);
 
+/** The row that a command names, whatever the number of its arguments. */
+export function rowOf(args: readonly string[]): Command | undefined {
+  const name = args[0] ?? '';
+  return (
+    byName.get(name) ?? byName.get(option(name)) ?? subcommands.get(`${option(name)}|${option(args[1])}`)
+  );
+}
+
 /** Returns the row for a command, an error if its subcommand or number of arguments is wrong, or null if the name is unknown. */
 export function findCommand(args: readonly string[]): Command | RedisError | null {
-  const name = args[0] ?? '';
-  let command = byName.get(name) ?? byName.get(option(name));
-  if (command === undefined) {
-    const container = option(name);
-    if (!containers.has(container)) return null;
-    command = subcommands.get(`${container}|${option(args[1])}`);
-    if (command === undefined) return unknownSubcommand(container, args[1]);
-  }
-  return hasArity(command, args) ? command : arityError(command.name);
+  const command = rowOf(args);
+  if (command !== undefined) return hasArity(command, args) ? command : arityError(command.name);
+  const container = option(args[0]);
+  return containers.has(container) ? unknownSubcommand(container, args[1]) : null;
 }
 
 /** The features of the commands and containers that were added after the first release with Redis commands. */

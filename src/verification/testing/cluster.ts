@@ -78,10 +78,12 @@ export class TestCluster implements AsyncDisposable {
   /** Clients that are still open. */
   readonly #clients = new Set<Client>();
   #redisPorts: Promise<RedisPorts> | null = null;
+  readonly #hasSentinels: boolean;
   #isClosed = false;
 
   /** Use `startTestCluster` to create a cluster. */
-  constructor(size: number, seed: number) {
+  constructor(size: number, seed: number, hasSentinels = false) {
+    this.#hasSentinels = hasSentinels;
     const prng = createPrng(seed);
     const fork = (): ReturnType<typeof createPrng> => createPrng(prng.uint32());
     this.#network = new SimNetwork(realTime, fork(), peerWireFormat(), NETWORK);
@@ -119,16 +121,29 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Resolves with the URL of a server's Redis port, such as `redis://127.0.0.1:41234`. The first call opens a loopback port
-   * for each server. Each port also answers as a Sentinel, with the master name `kvraft`.
+   * for each server. Without the option `sentinel`, each port also answers as a Sentinel, with the master name `kvraft`.
    */
-  async redisUrl(server = 0): Promise<string> {
+  redisUrl(server = 0): Promise<string> {
+    return this.#urlOf(server, false);
+  }
+
+  /** Like `redisUrl`, for the port at which the server answers as a Sentinel. */
+  sentinelUrl(server = 0): Promise<string> {
+    return this.#urlOf(server, this.#hasSentinels);
+  }
+
+  async #urlOf(server: number, isSentinel: boolean): Promise<string> {
     const { id } = this.#server(server);
     this.#redisPorts ??= import('./redis-ports.ts').then(async ({ RedisPorts }) => {
-      const ports = new RedisPorts(this.#servers, REQUEST_TIMEOUT_MS);
+      const ports = new RedisPorts(this.#servers, {
+        requestTimeoutMs: REQUEST_TIMEOUT_MS,
+        electionTimeoutMs: WORLD.replica.electionTimeoutMs,
+        hasSentinels: this.#hasSentinels,
+      });
       await ports.open();
       return ports;
     });
-    const { host, port } = (await this.#redisPorts).addressOf(id);
+    const { host, port } = (await this.#redisPorts).addressOf(id, isSentinel);
     return `redis://${host}:${port}`;
   }
 
@@ -271,9 +286,11 @@ export interface TestClientOptions extends Pick<
 export interface TestClusterOptions {
   /** The number of servers, from 1 to 9. Default: 3. */
   readonly servers?: number;
+  /** Gives each server a Sentinel port besides its Redis port. Default: false. */
+  readonly sentinel?: boolean;
 }
 
-const optionNames = new Set(['servers']);
+const optionNames = new Set(['servers', 'sentinel']);
 
 /**
  * Starts a cluster for testing a program that uses kvraft. It runs the real server code in this process,
@@ -282,11 +299,12 @@ const optionNames = new Set(['servers']);
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkNames(options, optionNames);
-  const { servers = 3 } = options;
+  const { servers = 3, sentinel = false } = options;
+  if (typeof sentinel !== 'boolean') throw invalid('sentinel: must be true or false');
   if (!Number.isInteger(servers) || servers < 1 || servers > limits.serversMax) {
     throw invalid(`servers: must be an integer from 1 to ${limits.serversMax}, got ${String(servers)}`);
   }
-  const cluster = new TestCluster(servers, randomInt(PRNG_SEED_MAX));
+  const cluster = new TestCluster(servers, randomInt(PRNG_SEED_MAX), sentinel);
   await cluster.founded();
   return cluster;
 }

@@ -18,10 +18,14 @@ export interface ServerProcess {
   close(): Promise<void>;
 }
 
-export async function startRedis(program: string, findPorts: FindPorts): Promise<ServerProcess> {
+export async function startRedis(
+  program: string,
+  findPorts: FindPorts,
+  options: readonly string[] = [],
+): Promise<ServerProcess> {
   const [port = 0] = await findPorts(1);
   const config = `bind ${HOST}\nport ${port}\nsave ""\nloglevel warning\nlocale-collate C\n`;
-  return start([program, 'config'], config, port);
+  return start([program, 'config', ...options], config, port);
 }
 
 /** `build` is the directory of a built kvraft. */

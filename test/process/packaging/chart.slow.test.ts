@@ -105,6 +105,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       [{ ports: { redis: 80 } }, /ports\/redis/],
       [{ ports: { http: 0 } }, /ports\/http/],
       [{ ports: { redis: 8000 } }, /ports.client and ports.redis are both 8000/],
+      [{ ports: { sentinel: 26379 } }, /ports.sentinel requires ports.redis/],
       [{ config: { founding: 'majority' } }, /'founding' not allowed/],
       [{ config: { auditLog: { file: '/var/log/audit.log' } } }, /config\/auditLog\/file/],
       [{ podDisruptionBudget: { maxUnavailable: 2 } }, /must be at most 1.*quorum of 3 servers/],

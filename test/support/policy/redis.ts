@@ -92,6 +92,7 @@ const keyRows: Readonly<Record<string, Row>> = {
   'get, between writes': ['read', READS, 'get KEY;del other/key'],
   'config|set': ['admin', [], 'config set notify-keyspace-events K'],
   'config|set, a replicated setting': ['admin', [], 'config set redisWorkMsMax 30000'],
+  'acl|log': ['admin', ['totals'], 'acl log'],
   'config|resetstat': ['admin', [], 'config resetstat'],
 };
 

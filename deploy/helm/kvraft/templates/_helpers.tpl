@@ -35,7 +35,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 
 {{/* The configuration from which kvraft pod derives config.json. It must not depend on the number of replicas. */}}
 {{- define "kvraft.template" -}}
-{{- $names := dict "client" "ClientPort" "http" "HttpPort" "etcd" "EtcdPort" "redis" "RedisPort" "memcached" "MemcachedPort" }}
+{{- $names := dict "client" "ClientPort" "http" "HttpPort" "etcd" "EtcdPort" "redis" "RedisPort" "sentinel" "SentinelPort" "memcached" "MemcachedPort" }}
 {{- $server := dict "Id" 0 "LogPort" .Values.ports.peer }}
 {{- range $name, $port := include "kvraft.clientPorts" . | fromJson }}
 {{- $_ := set $server (get $names $name) $port }}

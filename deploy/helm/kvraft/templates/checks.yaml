@@ -17,6 +17,10 @@
 {{- fail (printf "podDisruptionBudget.maxUnavailable must be at most %d, or evictions could take the quorum of %d servers" $tolerated (int .Values.replicas)) }}
 {{- end }}
 
+{{- if and .Values.ports.sentinel (not .Values.ports.redis) }}
+{{- fail "ports.sentinel requires ports.redis" }}
+{{- end }}
+
 {{- if hasKey (.Values.podLabels | default dict) "app" }}
 {{- fail "podLabels cannot set the label app, which selects the servers" }}
 {{- end }}

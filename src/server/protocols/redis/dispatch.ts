@@ -13,8 +13,10 @@ import {
 } from '../../../state/redis/table.ts';
 import { clientsCommands } from './commands/clients.ts';
 import { connectionCommands } from './commands/connection.ts';
+import { aclCommands } from './commands/acl.ts';
+import { describeAll, type Descriptions } from './commands/descriptions.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
-import { sentinelCommands } from './commands/sentinel.ts';
+import { isOffered, sentinelCommands } from './commands/sentinel.ts';
 import { serverCommands } from './commands/server.ts';
 import { subscribeCommands } from './commands/subscribe.ts';
 import { trackingCommands } from './commands/tracking.ts';
@@ -24,6 +26,7 @@ import {
   NO_LOGIN,
   type ResultOrTask,
   type PortCommand,
+  type PortMode,
   type RedisClient,
   type Result,
   type MultiBlock,
@@ -61,14 +64,21 @@ export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>>
   transactions: basicCommands.slice(3),
   pubsub: subscribeCommands,
   sentinel: sentinelCommands,
-  server: [...serverCommands, ...introspectionCommands(() => portCommandGroups)],
+  server: [...serverCommands, ...aclCommands(commandsOf), ...introspectionCommands(commandsOf)],
 };
 
 const listed = Object.values(portCommandGroups).flat();
-export const portCommands: readonly PortCommand[] = [
-  ...listed,
-  ...helpCommands([...dataCommands, ...listed]),
-];
+const helpRows = helpCommands([...dataCommands, ...listed]);
+export const portCommands: readonly PortCommand[] = [...listed, ...helpRows];
+
+const described: Partial<Record<PortMode, Descriptions>> = {};
+
+/** The commands of the client's port. */
+function commandsOf({ setup: { cluster } }: RedisClient): Descriptions {
+  return (described[cluster.mode] ??= new Map(
+    [...describeAll(portCommandGroups, helpRows)].filter(([name]) => isOffered(cluster.mode, name)),
+  ));
+}
 
 const byName = new Map(portCommands.map((row) => [row.name, row]));
 const containers = containersOf(portCommands);
@@ -107,6 +117,7 @@ export function plan(client: RedisClient, args: Args | RespFault): Step {
 
 function planCommand(client: RedisClient, args: Args): Step {
   const { transaction } = client;
+  if (!isOffered(client.setup.cluster.mode, args[0] ?? '')) return reject(client, args, unknownCommand(args));
   const command = lookUp(args, transaction !== null);
   if (command instanceof RedisError) return reject(client, args, command);
   client.lastCommand = command.name;

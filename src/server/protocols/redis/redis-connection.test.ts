@@ -132,7 +132,7 @@ test('connection and server commands reply as in Redis', async (t) => {
     ['CONFIG SET list-max-listpack-size 5 maxmemory 0', '+OK'],
     ['CONFIG SET maxmemory 100', /^-ERR CONFIG SET failed/],
     ['CONFIG SET requirepass x', /^-ERR Unknown option/],
-    ['COMMAND INFO get nosuch', '*2 *10 $3 get :2 *1 +readonly :1 :1 :1 *0 *0 *0 *0 $-1'],
+    ['COMMAND INFO get nosuch', /^\*2 \*10 \$3 get :2 \*2 \+readonly \+fast :1 :1 :1 .* \$-1$/],
     ['COMMAND GETKEYS ZUNIONSTORE to 2 a b', '*3 $2 to $1 a $1 b'],
     ['COMMAND DOCS get', '*2 $3 get *2 $5 group $6 string'],
     ['XINFO HELP', /^\*\d+ \+XINFO <subcommand>.* \+GROUPS/],

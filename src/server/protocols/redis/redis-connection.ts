@@ -24,9 +24,11 @@ import { describeClient } from './commands/clients.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
 import { DataRequest, type Wait } from './data-request.ts';
+import { logIfDenied } from './denials.ts';
 import { plan, type Step } from './dispatch.ts';
 import { EagerStep } from './eager-step.ts';
 import { readWith, RedisClient, type ResultOrTask, type RedisSetup, type Result } from './redis-client.ts';
+import { messageFor } from './sentinel/events.ts';
 import { RespParser } from './wire/resp-parser.ts';
 import { error, Confirmations, RespOutput } from './wire/resp-replies.ts';
 
@@ -89,6 +91,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   constructor(setup: RedisSetup, stream: ConnectionStream) {
     this.#setup = setup;
     this.#stream = stream;
+    setup.service.redis.statistics.totals.connections++;
     this.principal = setup.service.gate.principal(stream.peer, 'redis');
     this.#state = new RedisClient(setup, this.principal, this);
     this.#reads = new RedisReads(setup.admission.longAnswers);
@@ -111,6 +114,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   opened(): void {
     const { leader, redis } = this.#setup.service;
     redis.clients.connected.add(this);
+    redis.statistics.totals.admitted++;
     // Waiting for the next tick would leave time to answer a health check, or to name this server as the master.
     if (leader.isLost) this.#end();
     else this.#unregister = leader.onLost(this.principal.guard, () => this.#end());
@@ -125,6 +129,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   received(chunk: Buffer): void {
     if (this.#hasInputEnded) return;
     this.#flow.received(chunk.length);
+    this.#setup.service.redis.statistics.countInput(chunk.length);
     this.#parser.push(chunk);
     this.#needsInput = false;
     this.#run();
@@ -181,6 +186,10 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     return this.#state.isSubscribed ? 'pubsub' : 'normal';
   }
 
+  get isWatching(): boolean {
+    return this.#state.watched !== null;
+  }
+
   get address(): string {
     return this.#state.address;
   }
@@ -235,14 +244,15 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   // The Subscriber interface.
 
   /** As in Redis, a subscriber that falls too far behind is closed. */
-  deliver(message: Message, pattern: string | null): void {
-    if (!this.isOpen) return;
+  deliver(published: Message, pattern: string | null): void {
+    const message = messageFor(this.#state, published);
+    if (message === null || !this.isOpen) return;
     const bytes = encodeMessage(this.#state.resp, message, pattern);
     const isBehind = this.#stream.unsentBytes > 0;
     if (isBehind && !this.#flow.hasCapacity(this.#output.length, bytes.length)) return this.kill();
     if (this.#output.length + bytes.length < longAnswerBytes) return this.#output.add(bytes);
     this.#send();
-    this.#stream.write(bytes);
+    this.#transmit(bytes);
     this.flush();
   }
 
@@ -264,7 +274,12 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (this.#output.length === 0) return;
     const bytes = this.#output.take();
     if (bytes.length >= longAnswerBytes) this.#setup.admission.longAnswers.spent();
-    if (!this.#flow.isGone) this.#stream.write(bytes);
+    if (!this.#flow.isGone) this.#transmit(bytes);
+  }
+
+  #transmit(bytes: Uint8Array): void {
+    this.#setup.service.redis.statistics.countOutput(bytes.length);
+    this.#stream.write(bytes);
   }
 
   /** Drops all remaining commands, and closes the connection after the replies so far. */
@@ -413,8 +428,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const step = this.#steps[this.#next];
     const command = this.#commands[this.#next++] ?? null;
     if (this.#hasEnded) return;
-    if (reply !== null)
-      service.redis.statistics.countReply(command, reply, clock.monotonicMs() - this.#startMs);
+    if (
+      reply !== null &&
+      service.redis.statistics.countReply(command, reply, clock.monotonicMs() - this.#startMs)
+    )
+      logIfDenied(state, step instanceof DataRequest ? step.request : null, asText(reply));
     state.tracker?.deliver();
     if (reply !== null && (state.mutedCommands === 0 || isPushed)) this.#output.add(reply);
     this.#untrack(step);

@@ -1,17 +1,17 @@
 import type { Timer } from '../../../base/clock.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';
-import { announceFailovers } from './commands/sentinel.ts';
 import type { RedisSetup } from './redis-client.ts';
 import { RedisConnection } from './redis-connection.ts';
+import { startTicks, withMonitor } from './redis-setup.ts';
 
 /** Serves the Redis protocol on one port. */
 export class RedisListener extends SocketListener implements Listener {
   readonly #setup: RedisSetup;
-  #announcements: Timer | null = null;
+  #ticks: Timer | null = null;
 
-  constructor(options: ListenerOptions & Omit<RedisSetup, 'masters'>) {
-    const setup = { ...options, masters: new Map() };
+  constructor(options: ListenerOptions & Omit<RedisSetup, 'monitor'>) {
+    const setup = withMonitor(options);
     super({
       ...options,
       connect: (stream) => new RedisConnection(setup, stream),
@@ -22,11 +22,11 @@ export class RedisListener extends SocketListener implements Listener {
 
   override async start(): Promise<void> {
     await super.start();
-    this.#announcements = announceFailovers(this.#setup);
+    this.#ticks = startTicks(this.#setup);
   }
 
   override stop(done: () => void): void {
-    this.#announcements?.cancel();
+    this.#ticks?.cancel();
     super.stop(done);
   }
 }

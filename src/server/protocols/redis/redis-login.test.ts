@@ -117,3 +117,51 @@ test('a denial names the command that requires an administrator', async (t) => {
     ['CONFIG RESETSTAT', /^-NOPERM .* run config\|resetstat, which requires an administrator$/],
   );
 });
+
+test('ACL shows permissions without credentials, predicts denials and logs them', async (t) => {
+  const { ada, app } = await withUsers(t);
+  await ada.expect(
+    [
+      'ACL LIST',
+      /user ada on \S+ ~\* &\* \+@all \S+ user app on \S+ ~app:\* resetchannels &__key\* &app:\* \+@all -acl\|log/,
+    ],
+    ['ACL GETUSER app', / passwords \*0 /],
+  );
+  await app.expect(
+    ['ACL USERS', '*1 $3 app'],
+    ['ACL GETUSER ada', '$-1'],
+    ['ACL DRYRUN ada ping', /not found$/],
+  );
+  const check = (command: string): string[] => [
+    'EVAL',
+    'return redis.acl_check_cmd(unpack(ARGV))',
+    '0',
+    ...command.split(' '),
+  ];
+  for (const command of ['SET app:a 1', 'PUBLISH app:c m', 'INFO', 'KEYS *', 'PUBSUB NUMPAT'])
+    await app.expect([`ACL DRYRUN app ${command}`, '+OK'], [check(command), ':1'], [command, /^[^-]/]);
+  for (const [command, reason, object] of [
+    ['MGET app:a x', 'key', 'x'],
+    ['WATCH w', 'key', 'w'],
+    ['PUBLISH __key m', 'channel', '__key'],
+    ['SUBSCRIBE c', 'channel', 'c'],
+    ['FLUSHDB', 'command', 'flushdb'],
+    ['DBSIZE', 'command', 'dbsize'],
+    ['ACL LOG', 'command', 'acl.log'],
+  ] as const) {
+    await app.expect(
+      [`ACL DRYRUN app ${command}`, new RegExp(`'${object}' ${reason}$`)],
+      [check(command), '$-1'],
+      [command, /^-NOPERM/],
+    );
+    await ada.expect([
+      'ACL LOG 1',
+      new RegExp(` ${reason} .* toplevel \\$6 object \\S+ ${object} \\$8 username \\$3 app `),
+    ]);
+  }
+  await app.expect([['EVAL', "redis.call('get', 'y')", '0'], /ACL failure/], ['INFO keyspace', /Keyspace $/]);
+  await ada.expect(
+    ['ACL LOG 1', / lua \$6 object \$1 y /],
+    ['INFO stats', /_cmd:3 \w+_key:3 \w+_channel:2 /],
+  );
+});

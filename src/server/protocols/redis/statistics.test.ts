@@ -63,3 +63,15 @@ test('INFO counts the stored scripts, and a limited number of their error codes'
     ['INFO memory', /number_of_cached_scripts:0 /],
   );
 });
+
+test('INFO counts expiring keys, network bytes and watching clients', async (t) => {
+  const redis = await (await redisStage(t)).open();
+  await redis.expect(['PING', '+PONG']);
+  await redis.expect(['INFO', /total_net_input_bytes:28 total_net_output_bytes:7 /]);
+  await redis.expect(
+    ['SET a 1', '+OK'],
+    ['SET b 1 EX 900', '+OK'],
+    ['WATCH a', '+OK'],
+    ['INFO', /watching_clients:1 .* db0:keys=2,expires=1,avg_ttl=(8\d{5}|900000) $/],
+  );
+});

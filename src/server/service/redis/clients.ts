@@ -19,6 +19,7 @@ export interface ListedClient extends CacheOwner {
   /** Unique among the connections of all servers. */
   readonly id: number;
   readonly type: 'normal' | 'pubsub';
+  readonly isWatching: boolean;
   /** The client's address and port. */
   readonly address: string;
   /** The client's line in CLIENT LIST. */

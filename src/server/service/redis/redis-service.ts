@@ -4,6 +4,7 @@ import { supports } from '../../../base/releases.ts';
 import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
 import type { WriteOp, WriteOutcome } from '../requests.ts';
 import type { WatchHub } from '../watch/hub.ts';
+import { AclLog } from './acl-log.ts';
 import { RedisClients } from './clients.ts';
 import { ScanCursors } from './cursors.ts';
 import { RedisStatistics } from './statistics.ts';
@@ -14,21 +15,28 @@ import { Waiters } from './waiters.ts';
 /** The timeout for updating the subscription counts or the cursors. It outlasts an election, after which a cut-off server closes its connections. */
 const UPDATE_MS_MAX = 30_000;
 
+/** Counting this many keys takes a few milliseconds. */
+const COUNTED_KEYS_MAX = 2_000;
+
 /** Executes an operation of the server itself, in a batch of its own. */
 export type WriteAlone = (op: WriteOp, deadlineMs: number, done: (outcome: WriteOutcome) => void) => void;
 
 /** What all Redis ports of one server share: their clients, and those among them that wait for keys or messages. */
 export class RedisService {
   readonly clients = new RedisClients();
-  readonly statistics = new RedisStatistics();
+  readonly statistics: RedisStatistics;
+  readonly aclLog = new AclLog();
   readonly waiters: Waiters;
   readonly subscriptions: Subscriptions;
   readonly tracking: Tracking;
   readonly cursors: ScanCursors;
   readonly #write: WriteAlone;
+  readonly #machine: WatchHub['machine'];
 
   constructor(hub: WatchHub, clock: Clock, serverId: number, write: WriteAlone) {
     this.#write = write;
+    this.#machine = hub.machine;
+    this.statistics = new RedisStatistics(hub.machine.redis.keyStatistics);
     this.waiters = new Waiters(hub);
     this.subscriptions = new Subscriptions(hub, clock, (isComplete, counts, done) =>
       this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
@@ -42,6 +50,11 @@ export class RedisService {
       this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);
     });
     hub.machine.pubsub.onCursors = (fields) => this.cursors.learn(fields);
+  }
+
+  /** Takes one step in counting the expiring keys of a state from an earlier release. Returns true if none is left. */
+  countExpiries(): boolean {
+    return this.#machine.redis.countExpiries(COUNTED_KEYS_MAX);
   }
 
   /** Sets `notify-keyspace-events` for the cluster. The caller must have authorized the change. */

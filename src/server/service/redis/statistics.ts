@@ -1,4 +1,6 @@
 import { textOf } from '../../../base/byte-strings.ts';
+import type { KeyStatistics } from '../../../state/redis/state.ts';
+import { Latencies } from './latencies.ts';
 
 /** As in Redis, the number of error codes is limited, because a script can return any. */
 const ERROR_CODES_MAX = 128;
@@ -7,6 +9,12 @@ const ERROR_CODE = /^-([A-Z][A-Z0-9_]{0,30})[ \r]/;
 /** A reply's first bytes of this length contain its code. */
 const ERROR_HEAD_BYTES = 33;
 const ERROR_TYPE = '-'.charCodeAt(0);
+/** Rates are averages over at least this time. */
+const SAMPLE_MS_MIN = 900;
+
+type Traffic = Readonly<Record<'calls' | 'inputBytes' | 'outputBytes', number>>;
+
+const NO_TRAFFIC: Traffic = { calls: 0, inputBytes: 0, outputBytes: 0 };
 
 export interface CommandStatistics {
   received: number;
@@ -16,6 +24,7 @@ export interface CommandStatistics {
   failed: number;
   /** The total time from parsing to the reply. For a command that blocked, it starts when the command was last woken. */
   durationMs: number;
+  readonly latencies: Latencies;
 }
 
 /** The commands and errors of all Redis ports of one server, since it started or since CONFIG RESETSTAT. */
@@ -25,31 +34,78 @@ export class RedisStatistics {
   readonly errors = new Map<string, number>();
   /** The number of all error replies. */
   errorCount = 0;
+  /** `connections` includes those that were not `admitted`. `reads` and `writes` are those of sockets. */
+  readonly totals = { connections: 0, admitted: 0, inputBytes: 0, outputBytes: 0, reads: 0, writes: 0 };
+  readonly denials = { auth: 0, command: 0, key: 0, channel: 0 };
+  readonly keys: KeyStatistics;
+  /** Per second, between the last two samples. */
+  rates = NO_TRAFFIC;
+  #sampled = NO_TRAFFIC;
+  #sampledMs = -Infinity;
+
+  constructor(keys: KeyStatistics) {
+    this.keys = keys;
+  }
+
+  /** The number of executed commands. */
+  get callCount(): number {
+    return [...this.commands.values()].reduce((sum, { received, rejected }) => sum + received - rejected, 0);
+  }
+
+  countInput(bytes: number): void {
+    this.totals.reads++;
+    this.totals.inputBytes += bytes;
+  }
+
+  countOutput(bytes: number): void {
+    this.totals.writes++;
+    this.totals.outputBytes += bytes;
+  }
+
+  /** Must be called regularly, to update the `rates`. */
+  sample(nowMs: number): void {
+    const elapsedMs = nowMs - this.#sampledMs;
+    if (elapsedMs < SAMPLE_MS_MIN) return;
+    const now: Traffic = { ...this.totals, calls: this.callCount };
+    const rate = (name: keyof Traffic): number =>
+      (1_000 * Math.max(0, now[name] - this.#sampled[name])) / elapsedMs;
+    this.rates = { calls: rate('calls'), inputBytes: rate('inputBytes'), outputBytes: rate('outputBytes') };
+    this.#sampled = now;
+    this.#sampledMs = nowMs;
+  }
 
   /** `name` must be that of a row in a command table. */
   countCommand(name: string): CommandStatistics {
     let command = this.commands.get(name);
     if (command === undefined)
-      this.commands.set(name, (command = { received: 0, rejected: 0, failed: 0, durationMs: 0 }));
+      this.commands.set(
+        name,
+        (command = { received: 0, rejected: 0, failed: 0, durationMs: 0, latencies: new Latencies() }),
+      );
     command.received++;
     return command;
   }
 
-  /** Counts an encoded reply. `command` is null if the command is unknown, or has been counted as rejected. */
-  countReply(command: CommandStatistics | null, reply: string | Uint8Array, durationMs: number): void {
+  /** Counts an encoded reply, and returns true if it is an error. `command` is null if the command is unknown, or has been counted as rejected. */
+  countReply(command: CommandStatistics | null, reply: string | Uint8Array, durationMs: number): boolean {
+    command?.latencies.add(durationMs);
     if (command !== null) command.durationMs += durationMs;
-    if ((typeof reply === 'string' ? reply.charCodeAt(0) : reply[0]) !== ERROR_TYPE) return;
+    if ((typeof reply === 'string' ? reply.charCodeAt(0) : reply[0]) !== ERROR_TYPE) return false;
     if (command !== null) command.failed++;
     const head = typeof reply === 'string' ? reply : textOf(reply.subarray(0, ERROR_HEAD_BYTES));
     const code = ERROR_CODE.exec(head)?.[1] ?? 'ERR';
     const count = this.errors.get(code) ?? 0;
     this.errorCount++;
     if (count > 0 || this.errors.size < ERROR_CODES_MAX) this.errors.set(code, count + 1);
+    return true;
   }
 
   reset(): void {
     this.commands.clear();
     this.errors.clear();
     this.errorCount = 0;
+    this.rates = this.#sampled = NO_TRAFFIC;
+    for (const counters of [this.totals, this.denials, this.keys])
+      for (const name of Object.keys(counters)) Reflect.set(counters, name, 0);
   }
 }

@@ -23,8 +23,11 @@ const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
 /** The commands that can publish a message while keyspace notifications are off. */
 const PUBLISHING = /^(s?publish|eval|evalsha)$/i;
 
-/** The channels on which a server announces a failover to Sentinel clients. They need no permission. */
-export const FAILOVER_CHANNELS: readonly string[] = ['+sdown', '+switch-master'];
+/** The channels that Sentinel clients subscribe to. They need no permission. */
+export const FAILOVER_CHANNELS: readonly string[] = [
+  ...['+switch-master', '+sdown', '-sdown', '+odown', '-odown', '+slave', '+sentinel', '+reboot'],
+  ...['+slave-reconf-done', '+replica-reconf-done'],
+];
 
 export interface Subscriber {
   readonly principal: Principal;

@@ -3,6 +3,7 @@ import { supports } from '../../../base/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
 import type { Database } from '../database.ts';
+import { denialOf } from '../dry-run.ts';
 import type { LuaEngine } from '../lua/engine.ts';
 import { luaEngine } from '../lua/load.ts';
 import type { ScriptHost } from '../lua/redis-library.ts';
@@ -10,7 +11,11 @@ import * as store from '../lua/script-store.ts';
 import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
 import { COST, costOfBytes } from '../work.ts';
 
-type FindCommand = (release: number, args: readonly string[]) => Command | RedisError | null;
+/** The lookups of the command table, which cannot be imported because it contains these commands. */
+interface Table {
+  readonly find: (release: number, args: readonly string[]) => Command | RedisError | null;
+  readonly rowOf: (args: readonly string[]) => Command | undefined;
+}
 
 const { MODE } = store;
 /** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
@@ -23,6 +28,10 @@ const NOT_IN_SCRIPTS = new Set([
   'fcall_ro', 'function', 'hello', 'monitor', 'multi', 'psubscribe', 'punsubscribe', 'quit', 'reset', 'role', 'save',
   'script', 'shutdown', 'ssubscribe', 'subscribe', 'sunsubscribe', 'unsubscribe', 'unwatch', 'watch',
 ]);
+
+/** The other commands of the port, as `name|first argument`. */
+const OF_THE_PORT =
+  /^(command|info|lastsave|module|pubsub|readonly|readwrite|wait|waitaof)\||^(memory|object|xgroup|xinfo)\|help$/;
 
 /** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
 function parseShebang(db: Database, text: string): { mode: string; source: string } {
@@ -70,14 +79,25 @@ function add(db: Database, sha: string, text: string, pool: store.Pool): store.S
 
 const isScripting = ({ name }: Command): boolean => name.startsWith('eval') || name.startsWith('script|');
 
-function refuse(args: readonly string[], found: ReturnType<FindCommand>): never {
+function refuse(args: readonly string[], found: ReturnType<Table['find']>): never {
   if (found instanceof RedisError && found.message.startsWith('ERR wrong number'))
     fail('Wrong number of args calling Redis command from script');
   if (NOT_IN_SCRIPTS.has(option(args[0]))) fail('This Redis command is not allowed from script');
   fail('Unknown Redis command called from script');
 }
 
-function hostOf(db: Database, find: FindCommand): ScriptHost {
+/** See `ScriptHost.isAllowed`. */
+function isAllowed(db: Database, command: Command | undefined, args: readonly string[]): boolean | null {
+  const { permissions, release } = db.context;
+  const name = option(args[0]);
+  const isKnown =
+    command === undefined
+      ? NOT_IN_SCRIPTS.has(name) || OF_THE_PORT.test(`${name}|${option(args[1])}`)
+      : supports(release, command.feature);
+  return isKnown ? permissions === null || denialOf(permissions, db.prefix, command, args) === null : null;
+}
+
+function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
   return {
     call(args, resp) {
       try {
@@ -96,6 +116,7 @@ function hostOf(db: Database, find: FindCommand): ScriptHost {
     },
     isAllowed(args) {
       db.work.charge(COST.error);
+      if (supports(db.context.release, 'completeAclChecks')) return isAllowed(db, rowOf(args), args);
       const command = find(db.context.release, args);
       if (command === null) return NOT_IN_SCRIPTS.has(option(args[0])) ? true : null;
       if (command instanceof RedisError) return null;
@@ -116,7 +137,7 @@ function hostOf(db: Database, find: FindCommand): ScriptHost {
   };
 }
 
-function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean, isReadOnly: boolean): Reply {
+function evaluate(db: Database, args: Args, table: Table, hasText: boolean, isReadOnly: boolean): Reply {
   if (!hasText && args[1].length !== 40) throw noScript();
   const keyCount = integer(args[2]);
   if (keyCount > args.length - 3) fail(`Number of keys can't be greater than number of args`);
@@ -140,7 +161,7 @@ function evaluate(db: Database, args: Args, find: FindCommand, hasText: boolean,
     { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
     args.slice(3, 3 + keyCount),
     args.slice(3 + keyCount),
-    hostOf(db, find),
+    hostOf(db, table),
   );
   db.isInScript = db.isInReadOnlyScript = false;
   db.quota.endScript();
@@ -184,13 +205,12 @@ const HELP = [
   '    Print this help.',
 ];
 
-/** `find` looks up the commands that a script calls. */
-export const scriptCommands = (find: FindCommand): readonly Command[] => [
+export const scriptCommands = (table: Table): readonly Command[] => [
   // The read-only forms go through the log too, because a leader sends heartbeats during long work only there.
-  logged('eval', -3, countedKeys(2), (db, args) => evaluate(db, args, find, true, false)),
-  logged('eval_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, find, true, true)),
-  logged('evalsha', -3, countedKeys(2), (db, args) => evaluate(db, args, find, false, false)),
-  logged('evalsha_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, find, false, true)),
+  logged('eval', -3, countedKeys(2), (db, args) => evaluate(db, args, table, true, false)),
+  logged('eval_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, table, true, true)),
+  logged('evalsha', -3, countedKeys(2), (db, args) => evaluate(db, args, table, false, false)),
+  logged('evalsha_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, table, false, true)),
   logged('script|load', 3, NO_KEYS, load),
   logged('script|flush', -2, NO_KEYS, flush),
   read('script|exists', -3, NO_KEYS, (db, args) =>

@@ -3,6 +3,7 @@ import { Admission } from '../../../server/listeners/admission.ts';
 import type { ConnectionStream } from '../../../server/listeners/client-connection.ts';
 import type { RedisSetup } from '../../../server/protocols/redis/redis-client.ts';
 import { RedisConnection } from '../../../server/protocols/redis/redis-connection.ts';
+import { withMonitor } from '../../../server/protocols/redis/redis-setup.ts';
 import type { AcceptedConnection } from '../../../server/protocols/rpc/rpc-service.ts';
 import { SimFailure } from '../failure.ts';
 import type { PipeServer } from '../pipe-server-end.ts';
@@ -22,20 +23,24 @@ export function redisPortOf(server: ClientServer, requestTimeoutMs: number): Pip
     const { process, service } = server;
     if (process === null || service === null) return null;
     const { clock } = process;
-    const setup = setups.get(process) ?? {
-      service,
-      clock,
-      requestTimeoutMs,
-      valueBytesMax: limits.valueBytesCeiling,
-      admission: new Admission({ clock }),
-      masters: new Map(),
-      cluster: {
-        masterName: 'kvraft',
-        own: () => ({ id, host: String(id), port: 6379 }),
-        ...{ others: unsupported, leader: unsupported, quorum: unsupported },
-        ...{ info: unsupported, askAll: unsupported, probe: unsupported },
-      },
-    };
+    const setup =
+      setups.get(process) ??
+      withMonitor({
+        service,
+        clock,
+        requestTimeoutMs,
+        valueBytesMax: limits.valueBytesCeiling,
+        admission: new Admission({ clock }),
+        cluster: {
+          masterName: 'kvraft',
+          mode: 'combined',
+          failureTimeoutMs: 0,
+          parameters: {},
+          own: () => ({ id, host: String(id), port: 6379 }),
+          ...{ servers: unsupported, progress: unsupported, leader: unsupported, quorum: unsupported },
+          ...{ info: unsupported, askAll: unsupported, probe: unsupported },
+        },
+      });
     setups.set(process, setup);
     const connection = new RedisConnection(setup, stream);
     if (!setup.admission.join(connection)) return null;

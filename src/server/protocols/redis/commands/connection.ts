@@ -10,6 +10,8 @@ import {
   type PortCommand,
   type RedisClient,
 } from '../redis-client.ts';
+import { logDenial } from '../denials.ts';
+import { helloFields } from '../sentinel/roles.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { unsubscribeAll } from './subscribe.ts';
 import { stopTracking } from './tracking.ts';
@@ -52,8 +54,13 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
         if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
         if (refusal === null) return done(succeed());
         if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
-        if (gate.access.isOn || name !== DEFAULT_USER) return done(WRONG_PASSWORD);
-        done(user === null ? NO_PASSWORD : succeed());
+        if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
+        logDenial(
+          client,
+          { reason: 'auth', context: 'toplevel', object: client.lastCommand.toUpperCase() },
+          user ?? DEFAULT_USER,
+        );
+        done(WRONG_PASSWORD);
       },
     );
 }
@@ -84,7 +91,7 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
     client.resp = resp;
     client.name = name;
     const fields = { server: 'redis', version: REDIS_VERSION, proto: resp, id: client.id };
-    return map([...Object.entries(fields).flat(), 'mode', 'standalone', 'role', 'master', 'modules', []]);
+    return map([...Object.entries(fields).flat(), ...helloFields(client), 'modules', []]);
   };
   if (login !== null) return logIn(client, ...login, greet);
   return client.principal.isAuthenticated ? greet() : HELLO_WITHOUT_LOGIN;

@@ -1,10 +1,12 @@
 /** COMMAND, which describes the command tables, and the errors for the Redis commands that kvraft does not have. */
 import { option } from '../../../../state/redis/arguments.ts';
-import { hasArity, keysAt, keysOf, NO_KEYS, type Command } from '../../../../state/redis/command.ts';
+import { hasArity, keysOf } from '../../../../state/redis/command.ts';
 import { map, set, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
-import { commandGroups, containersOf } from '../../../../state/redis/table.ts';
-import type { PortCommand } from '../redis-client.ts';
+import { containersOf } from '../../../../state/redis/table.ts';
+import type { PortCommand, RedisClient } from '../redis-client.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
+import type { Description, Descriptions } from './descriptions.ts';
+import { keyFlags, keySpecs } from './key-specs.ts';
 
 /** The reason for each command or subcommand that is left out. */
 const reasons = new Map(
@@ -15,15 +17,18 @@ const reasons = new Map(
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
-    'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof lastsave',
+    'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
-    'use kvraft user and kvraft role': 'acl',
+    'use kvraft user and kvraft role': 'acl|setuser acl|deluser acl|load acl|save',
     'use kvraft slow-requests or the metrics': 'slowlog latency',
     'change the configuration file':
-      'config|rewrite sentinel|set sentinel|monitor sentinel|remove sentinel|config',
+      'config|rewrite sentinel|set sentinel|monitor sentinel|remove sentinel|config sentinel|flushconfig',
+    'the servers elect their leader themselves':
+      'sentinel|reset sentinel|debug sentinel|simulate-failure sentinel|info-cache ' +
+      'sentinel|is-master-down-by-addr sentinel|is-primary-down-by-addr',
     'use kvraft member': 'sentinel|failover',
     'kvraft has no equivalent':
-      'debug monitor shutdown swapdb lolwut client|pause client|unpause command|getkeysandflags ' +
+      'debug monitor shutdown swapdb lolwut client|pause client|unpause ' +
       'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
@@ -31,7 +36,7 @@ const reasons = new Map(
 /** Returns the error for a Redis command that kvraft leaves out, or null. Call it only if the tables have no such command. */
 export function leftOut([first, second]: readonly string[]): RedisError | null {
   // Clients recognize a server without Redis Cluster by this text.
-  if (/^(cluster|asking|readonly|readwrite)$/.test(option(first)))
+  if (/^(cluster|asking)$/.test(option(first)))
     return error('ERR This instance has cluster support disabled');
   const name = [`${option(first)}|${option(second)}`, option(first)].find((each) => reasons.has(each));
   if (name === undefined) return null;
@@ -39,52 +44,14 @@ export function leftOut([first, second]: readonly string[]): RedisError | null {
   return error(`ERR unknown ${kind} '${name.replace('|', ' ')}' in kvraft: ${reasons.get(name)}`);
 }
 
-/** A command, or a container of subcommands. */
-interface Description extends Pick<Command, 'name' | 'arity' | 'keys'> {
-  readonly group: string;
-  readonly flags: readonly string[];
-  readonly subcommands: Description[];
+function infoOf(command: Description): Reply {
+  const { name, arity, flags, keys, categories, tips, subcommands } = command;
+  return [
+    ...[name, arity, set(flags.map(status)), keys.first, keys.last, keys.step],
+    ...[set(categories.map((category) => status(`@${category}`))), set(tips), set(keySpecs(command))],
+    subcommands.length === 0 ? set([]) : subcommands.map(infoOf),
+  ];
 }
-
-function flagsOf(row: Command | PortCommand): string[] {
-  const flags =
-    'access' in row
-      ? {
-          ...{
-            write: row.access === 'write',
-            readonly: row.access === 'read',
-            may_replicate: row.access === 'logged',
-          },
-          ...{ blocking: row.isBlocking, movablekeys: row.keys.find !== undefined },
-        }
-      : { no_auth: row.needs === 'nothing', no_multi: row.inMulti === 'refused' };
-  return Object.entries(flags).flatMap(([flag, isSet]) => (isSet ? flag : []));
-}
-
-type Groups = Readonly<Record<string, readonly (Command | PortCommand)[]>>;
-
-function describeAll(portGroups: Groups): ReadonlyMap<string, Description> {
-  const all = new Map<string, Description>();
-  for (const [group, rows] of [...Object.entries(commandGroups), ...Object.entries(portGroups)]) {
-    for (const row of rows) {
-      const { name, arity } = row;
-      const keys = 'keys' in row ? row.keys : name === 'watch' ? keysAt(1, -1) : NO_KEYS;
-      const description = { name, arity, keys, group, flags: flagsOf(row), subcommands: [] };
-      all.set(name, description);
-      const [container = ''] = name.split('|');
-      if (!all.has(container))
-        all.set(container, { name: container, arity: -2, keys: NO_KEYS, group, flags: [], subcommands: [] });
-      if (container !== name) all.get(container)?.subcommands.push(description);
-    }
-  }
-  return all;
-}
-
-/** The empty lists are ACL categories, tips and key specifications. */
-const infoOf = ({ name, arity, flags, keys, subcommands }: Description): Reply => [
-  ...[name, arity, set(flags.map(status)), keys.first, keys.last, keys.step],
-  ...[set([]), set([]), set([]), subcommands.map(infoOf)],
-];
 
 const docsOf = ({ name, group, subcommands }: Description): Reply[] => [
   name,
@@ -103,44 +70,58 @@ export function helpCommands(rows: readonly { readonly name: string }[]): PortCo
   });
 }
 
-/** `portGroups` includes the returned rows, so it is called only when a command runs. */
-export function introspectionCommands(portGroups: () => Groups): PortCommand[] {
-  let described: ReadonlyMap<string, Description> | undefined;
-  const all = (): ReadonlyMap<string, Description> => (described ??= describeAll(portGroups()));
-  const topLevel = (): Description[] => [...all().values()].filter(({ name }) => !name.includes('|'));
-  const named = (args: readonly string[]): (Description | undefined)[] =>
-    args.length > 2 ? args.slice(2).map((name) => all().get(name.toLowerCase())) : topLevel();
-  const row = (name: string, arity: number, run: (args: readonly string[]) => Reply): PortCommand => ({
+type Args = readonly string[];
+
+const topLevel = (all: Descriptions): Description[] =>
+  [...all.values()].filter(({ name }) => !name.includes('|'));
+
+const named = (all: Descriptions, args: Args): (Description | undefined)[] =>
+  args.length > 2 ? args.slice(2).map((name) => all.get(name.toLowerCase())) : topLevel(all);
+
+function list(all: Descriptions, [, , ...filter]: Args): Reply {
+  const [keyword, kind, value = ''] = filter.map((word) => word.toLowerCase());
+  if (filter.length === 0) return [...all.keys()];
+  if (filter.length !== 3 || keyword !== 'filterby') return SYNTAX_ERROR;
+  if (kind === 'pattern') return matching([...all.keys()], [value]);
+  if (kind === 'aclcat')
+    return [...all.values()].flatMap(({ name, categories }) => (categories.includes(value) ? name : []));
+  return kind === 'module' ? [] : SYNTAX_ERROR;
+}
+
+function getKeys(all: Descriptions, [, subcommand, ...args]: Args): Reply {
+  const found = all.get(`${option(args[0])}|${option(args[1])}`) ?? all.get(option(args[0]));
+  if (found === undefined) return error('ERR Invalid command specified');
+  if (found.keys.first === 0 && found.keys.find === undefined)
+    return error('ERR The command has no key arguments');
+  if (!hasArity(found, args)) return error('ERR Invalid number of arguments specified for command');
+  const keys = keysOf(found, args);
+  if (keys.length === 0 && !found.name.startsWith('eval'))
+    return error('ERR Invalid arguments specified for command');
+  if (option(subcommand) === 'getkeys') return keys;
+  const [ofFirst, ofOthers] = [keyFlags(found, args, 0), keyFlags(found, args, 1)];
+  return keys.map((key, at) => [key, at === 0 ? ofFirst : ofOthers]);
+}
+
+export function introspectionCommands(commandsOf: (client: RedisClient) => Descriptions): PortCommand[] {
+  const row = (name: string, arity: number, run: (all: Descriptions, args: Args) => Reply): PortCommand => ({
     ...{ name, arity },
-    run: (_client, args) =>
-      args.length > 1_024 && name !== 'command|getkeys' ? error('ERR too many arguments') : run(args),
+    run: (client, args) =>
+      args.length > 1_024 && run !== getKeys
+        ? error('ERR too many arguments')
+        : run(commandsOf(client), args),
   });
   return [
-    row('command', -1, () => topLevel().map(infoOf)),
-    row('command|count', 2, () => topLevel().length),
-    row('command|info', -2, (args) => named(args).map((found) => (found ? infoOf(found) : null))),
+    row('command', -1, (all) => topLevel(all).map(infoOf)),
+    row('command|count', 2, (all) => topLevel(all).length),
+    row('command|info', -2, (all, args) => named(all, args).map((found) => (found ? infoOf(found) : null))),
     // If this fails, redis-cli uses its own help, which also has the summaries and arguments.
-    row('command|docs', -2, (args) =>
+    row('command|docs', -2, (all, args) =>
       args.length === 2
         ? error('ERR kvraft has no summaries of commands: name the commands, or use COMMAND INFO')
-        : map(named(args).flatMap((found) => (found ? docsOf(found) : []))),
+        : map(named(all, args).flatMap((found) => (found ? docsOf(found) : []))),
     ),
-    row('command|list', -2, ([, , ...filter]) => {
-      const [keyword, kind, pattern = '*'] = filter;
-      const isPattern = filter.length === 3 && option(keyword) === 'filterby' && option(kind) === 'pattern';
-      if (filter.length > 0 && !isPattern) return SYNTAX_ERROR;
-      return matching([...all().keys()], [pattern.toLowerCase()]);
-    }),
-    row('command|getkeys', -3, ([, , ...args]) => {
-      const found = all().get(`${option(args[0])}|${option(args[1])}`) ?? all().get(option(args[0]));
-      if (found === undefined) return error('ERR Invalid command specified');
-      if (found.keys.first === 0 && found.keys.find === undefined)
-        return error('ERR The command has no key arguments');
-      if (!hasArity(found, args)) return error('ERR Invalid number of arguments specified for command');
-      const keys = keysOf(found, args);
-      return keys.length > 0 || found.name.startsWith('eval')
-        ? keys
-        : error('ERR Invalid arguments specified for command');
-    }),
+    row('command|list', -2, list),
+    row('command|getkeys', -3, getKeys),
+    row('command|getkeysandflags', -3, getKeys),
   ];
 }

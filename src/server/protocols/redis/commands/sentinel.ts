@@ -2,51 +2,112 @@
  * Every server is also a Sentinel. All servers accept all commands, but naming the leader saves a client's writes one
  * network hop.
  */
-import { createHash } from 'node:crypto';
-import type { Timer } from '../../../../base/clock.ts';
-import { CHANNEL } from '../../../../state/redis/pubsub.ts';
-import { map, NULL_ARRAY, type Reply } from '../../../../api/redis/reply.ts';
-import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
-import type { ResultOrTask, PortCommand, RedisAddress, RedisClient, RedisSetup } from '../redis-client.ts';
+import { map, NULL_ARRAY, status, type Reply } from '../../../../api/redis/reply.ts';
+import type {
+  Endpoint,
+  Fields,
+  ResultOrTask,
+  PortCommand,
+  PortMode,
+  RedisClient,
+  RedisServer,
+} from '../redis-client.ts';
+import { nameOf, reachable, runIdOf, sentinelOf } from '../sentinel/addresses.ts';
+import { masterOf } from '../sentinel/monitor.ts';
+import { REPLICA_PRIORITY, replicasFor, sentinelsFor } from '../sentinel/roles.ts';
 import { error } from '../wire/resp-replies.ts';
 
-const CHECK_EVERY_MS = 500;
+const ON_SENTINEL_PORT =
+  /^(acl|auth|client|command|hello|info|ping|p?(un)?subscribe|quit|role|sentinel)(\||$)/i;
 
-/** The leader if it has a known Redis port, and otherwise this server. */
-function masterOf({ cluster, masters }: RedisSetup): RedisAddress {
-  const leader = cluster.leader();
-  const master = cluster.others().find(({ id }) => id === leader) ?? cluster.own();
-  masters.set(master.id, master);
-  return master;
+/** Whether a port has the command or subcommand with this name, provided that it exists. */
+export function isOffered(mode: PortMode, name: string): boolean {
+  if (mode === 'sentinel') return ON_SENTINEL_PORT.test(name);
+  return mode === 'combined' || name.length < 'sentinel'.length || !/^sentinel(\||$)/i.test(name);
 }
 
-/** Clients distinguish Sentinels by this id. */
-const runIdOf = ({ host, port }: RedisAddress): string =>
-  createHash('sha1').update(`${host}:${port}`).digest('hex');
+const namedMaster = ({ setup }: RedisClient): RedisServer => setup.monitor.named(masterOf(setup.cluster));
 
-function describe(server: RedisAddress, name: string, more: Record<string, string | number>): Reply {
-  const fields = { name, ip: server.host, port: server.port, runid: runIdOf(server), ...more };
-  return map(Object.entries(fields).flat().map(String));
+function describe(client: RedisClient, name: string, endpoint: Endpoint, more: Fields): Reply {
+  const { host: ip, port } = reachable(client, endpoint);
+  return map(
+    Object.entries({ name, ip, port, runid: runIdOf(endpoint), ...more })
+      .flat()
+      .map(String),
+  );
+}
+
+function healthFields({ setup }: RedisClient, role: string, server: number): Fields {
+  const { isDown, seenMs } = setup.monitor.healthOf(server);
+  const silentMs = Math.round(setup.clock.monotonicMs() - seenMs);
+  return {
+    // The election decides whether the master is down, and the last probe can be older than that.
+    flags: isDown && role !== 'master' ? `s_down,${role},disconnected` : role,
+    ...{ 'last-ok-ping-reply': silentMs, 'last-ping-reply': silentMs },
+    'down-after-milliseconds': setup.cluster.failureTimeoutMs,
+  };
 }
 
 function describeMaster(client: RedisClient): Reply {
   const { cluster } = client.setup;
-  return describe(masterOf(client.setup), cluster.masterName, {
-    ...{ flags: 'master', 'role-reported': 'master', 'num-slaves': 0 },
-    ...{ 'num-other-sentinels': cluster.others().length, quorum: cluster.quorum() },
+  const { id, data } = namedMaster(client);
+  return describe(client, cluster.masterName, data, {
+    ...healthFields(client, 'master', id),
+    ...{ 'role-reported': 'master', 'config-epoch': cluster.progress().term },
+    ...{ 'num-slaves': replicasFor(client).length, 'num-other-sentinels': sentinelsFor(client).length },
+    quorum: cluster.quorum(),
   });
 }
 
-const describeSentinels = (client: RedisClient): Reply =>
-  client.setup.cluster.others().map((server) => describe(server, runIdOf(server), { flags: 'sentinel' }));
-
-function masterAddress({ setup }: RedisClient, [, , name]: readonly string[]): ResultOrTask {
-  const { host, port } = masterOf(setup);
-  return name === setup.cluster.masterName ? [host, String(port)] : NULL_ARRAY;
+function describeReplica(client: RedisClient, { id, data }: RedisServer): Reply {
+  const { isDown, appliedIndex } = client.setup.monitor.healthOf(id);
+  const master = reachable(client, namedMaster(client).data);
+  return describe(client, nameOf(reachable(client, data)), data, {
+    ...healthFields(client, 'slave', id),
+    ...{ 'role-reported': 'slave', 'master-link-status': isDown ? 'err' : 'ok' },
+    ...{ 'master-host': master.host, 'master-port': master.port },
+    ...{ 'slave-priority': REPLICA_PRIORITY, 'slave-repl-offset': appliedIndex, 'replica-announced': 1 },
+  });
 }
 
+const afterProbes =
+  ({ setup, principal }: RedisClient, reply: () => Reply): ResultOrTask =>
+  (done) =>
+    setup.monitor.whenProbed(() => principal.guard.run(() => done(reply())));
+
+function describeReplicas(client: RedisClient): ResultOrTask {
+  if (replicasFor(client).length === 0) return [];
+  return afterProbes(client, () => replicasFor(client).map((server) => describeReplica(client, server)));
+}
+
+const describeSentinels = (client: RedisClient): Reply =>
+  sentinelsFor(client).map((server) =>
+    describe(
+      client,
+      runIdOf(sentinelOf(server)),
+      sentinelOf(server),
+      healthFields(client, 'sentinel', server.id),
+    ),
+  );
+
+function checkQuorum(client: RedisClient): Reply {
+  const { cluster, monitor } = client.setup;
+  const usable = 1 + sentinelsFor(client).filter(({ id }) => !monitor.healthOf(id).isDown).length;
+  return cluster.leader() === null
+    ? error(`NOQUORUM ${usable} usable Sentinels. The cluster has no leader`)
+    : status(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
+}
+
+function masterAddress(client: RedisClient, [, , name]: readonly string[]): Reply {
+  const { host, port } = reachable(client, namedMaster(client).data);
+  return name === client.setup.cluster.masterName ? [host, String(port)] : NULL_ARRAY;
+}
+
+const ownId = ({ setup: { cluster } }: RedisClient): string =>
+  runIdOf(sentinelOf(cluster.servers().find(({ id }) => id === cluster.own().id) as RedisServer));
+
 /** A subcommand whose argument is the master name. */
-const ofMaster = (name: string, reply: (client: RedisClient) => Reply): PortCommand => ({
+const ofMaster = (name: string, reply: (client: RedisClient) => ResultOrTask): PortCommand => ({
   name: `sentinel|${name}`,
   arity: 3,
   run: (client, args) =>
@@ -55,39 +116,15 @@ const ofMaster = (name: string, reply: (client: RedisClient) => Reply): PortComm
 
 export const sentinelCommands: readonly PortCommand[] = [
   { name: 'sentinel|get-master-addr-by-name', arity: 3, run: masterAddress },
+  { name: 'sentinel|get-primary-addr-by-name', arity: 3, run: masterAddress },
   { name: 'sentinel|masters', arity: 2, run: (client) => [describeMaster(client)] },
-  { name: 'sentinel|myid', arity: 2, run: ({ setup }) => runIdOf(setup.cluster.own()) },
+  { name: 'sentinel|primaries', arity: 2, run: (client) => [describeMaster(client)] },
+  { name: 'sentinel|myid', arity: 2, run: ownId },
+  { name: 'sentinel|pending-scripts', arity: 2, run: () => [] },
   ofMaster('master', describeMaster),
+  ofMaster('primary', describeMaster),
   ofMaster('sentinels', describeSentinels),
-  ofMaster('replicas', () => []),
-  ofMaster('slaves', () => []),
+  ofMaster('replicas', describeReplicas),
+  ofMaster('slaves', describeReplicas),
+  ofMaster('ckquorum', (client) => afterProbes(client, () => checkQuorum(client))),
 ];
-
-/**
- * Notifies this server's subscribers when a former leader stops responding: node-redis listens for `+sdown`, and ioredis for
- * `+switch-master`. A change of the leader alone is not announced, because clients would drop working connections and send
- * their commands twice.
- */
-export function announceFailovers(setup: RedisSetup): Timer {
-  const { cluster, clock, service, masters } = setup;
-  const { subscriptions } = service.redis;
-  const publish = (channel: string, payload: string): void =>
-    subscriptions.publishLocally({ kind: CHANNEL, channel, payload, key: null });
-  const check = (): void => {
-    timer = clock.setTimer(CHECK_EVERY_MS, check);
-    if (cluster.leader() === null) return;
-    const master = masterOf(setup);
-    if (!FAILOVER_CHANNELS.some((channel) => subscriptions.hasSubscribers(channel))) return;
-    for (const { id, host, port } of masters.values()) {
-      if (id === master.id || id === cluster.own().id) continue;
-      cluster.probe(id, (isUp) => {
-        if (isUp || !masters.delete(id)) return;
-        const former = `${cluster.masterName} ${host} ${port}`;
-        publish('+sdown', `master ${former}`);
-        publish('+switch-master', `${former} ${master.host} ${master.port}`);
-      });
-    }
-  };
-  let timer = clock.setTimer(CHECK_EVERY_MS, check);
-  return { cancel: () => timer.cancel() };
-}

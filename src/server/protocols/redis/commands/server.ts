@@ -1,124 +1,33 @@
 /** The commands that describe and configure the server. They report only values that are true of kvraft. */
 import { parseInteger } from '../../../../api/redis/numbers.ts';
-import { CHANNEL, normalizeEvents, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
+import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
 import { settingFault, settingNamed, SETTINGS, type SettingName } from '../../../../api/settings.ts';
 import { parseBytes } from '../../../../base/input/parse-bytes.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
-import type { CommandStatistics, ReadView } from '../../../service/kv-service.ts';
+import { limits } from '../../../../base/limits.ts';
 import {
-  REDIS_VERSION,
+  type Fields,
   type ResultOrTask,
   type PortCommand,
   type RedisClient,
   type Result,
 } from '../redis-client.ts';
-import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR, verbatim } from '../wire/resp-replies.ts';
+import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
+import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
+import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';
 
-type Fields = Readonly<Record<string, string | number>>;
-
-/** The sections of INFO. `view` is null while a restore is incomplete. */
-const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | null) => Fields>> = {
-  Server: ({ setup }) => ({
-    ...{ redis_version: REDIS_VERSION, redis_mode: 'standalone', server_name: 'kvraft' },
-    ...{ tcp_port: setup.cluster.own().port, server_time_usec: Math.round(setup.clock.wallMs() * 1_000) },
-  }),
-  Clients: ({ setup: { service, admission } }) => ({
-    connected_clients: service.redis.clients.connected.size,
-    maxclients: admission.connectionsMax,
-    blocked_clients: service.redis.waiters.count,
-    total_blocking_keys: service.redis.waiters.keyCount,
-    total_blocking_keys_on_nokey: service.redis.waiters.neededKeyCount,
-  }),
-  Memory: (_client, view) => ({
-    ...(view !== null && { number_of_cached_scripts: view.redisScriptCount }),
-    maxmemory: 0,
-    maxmemory_policy: 'noeviction',
-  }),
-  Persistence: (_client, view) => ({
-    loading: Number(view === null),
-    rdb_bgsave_in_progress: 0,
-    aof_enabled: 1,
-    aof_rewrite_in_progress: 0,
-  }),
-  Stats({ setup }) {
-    const { clients, subscriptions, statistics } = setup.service.redis;
-    return {
-      total_connections_received: clients.accepted,
-      total_commands_processed: [...statistics.commands.values()].reduce(
-        (sum, each) => sum + callsOf(each),
-        0,
-      ),
-      total_error_replies: statistics.errorCount,
-      evicted_keys: 0,
-      pubsub_channels: subscriptions.topicCount(CHANNEL),
-      pubsub_patterns: subscriptions.topicCount(PATTERN),
-      pubsubshard_channels: subscriptions.topicCount(SHARD_CHANNEL),
-    };
-  },
-  Replication: () => ({ role: 'master', connected_slaves: 0 }),
-  CPU: () => ({}),
-  Commandstats: ({ setup }) =>
-    Object.fromEntries(
-      [...setup.service.redis.statistics.commands].map(([name, each]) => [
-        `cmdstat_${name}`,
-        describeCalls(each),
-      ]),
-    ),
-  Errorstats: ({ setup }) =>
-    Object.fromEntries(
-      [...setup.service.redis.statistics.errors].map(([code, count]) => [
-        `errorstat_${code}`,
-        `count=${count}`,
-      ]),
-    ),
-  Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: (_client, view) => (view === null ? {} : databaseSizes(view)),
-};
-
-const callsOf = ({ received, rejected }: CommandStatistics): number => received - rejected;
-
-function describeCalls(command: CommandStatistics): string {
-  const calls = callsOf(command);
-  const usec = Math.round(command.durationMs * 1_000);
-  const times = `usec=${usec},usec_per_call=${(usec / Math.max(1, calls)).toFixed(2)}`;
-  return `calls=${calls},${times},rejected_calls=${command.rejected},failed_calls=${command.failed}`;
-}
-
-/** Omits the databases that are empty, or that the user cannot read completely. */
-function databaseSizes(view: ReadView): Fields {
-  const sizes: Record<string, string> = {};
-  for (let database = 0; database < DATABASES; database++) {
-    const { reply } = view.redis({ database, resp: 2, commands: [['dbsize']] });
-    if (typeof reply === 'number' && reply > 0) sizes[`db${database}`] = `keys=${reply}`;
-  }
-  return sizes;
-}
-
-/** INFO uses the local state, so that it also answers during an election. */
-function info(client: RedisClient, args: readonly string[]): ResultOrTask {
-  const { setup, principal } = client;
-  const wanted = new Set(args.length === 1 ? ['default'] : args.slice(1).map((name) => name.toLowerCase()));
-  const isWanted = (name: string): boolean =>
-    [name, 'all', 'everything', ...(name === 'commandstats' ? [] : ['default'])].some((each) =>
-      wanted.has(each),
-    );
-  const describe = (view: ReadView | null): string[] =>
-    Object.entries(sections).flatMap(([title, fieldsOf]) => {
-      if (!isWanted(title.toLowerCase())) return [];
-      const fields = Object.entries({ ...fieldsOf(client, view), ...setup.cluster.info(title) });
-      return `# ${title}\r\n${fields.map(([name, value]) => `${name}:${value}\r\n`).join('')}`;
-    });
-  return (done) =>
-    setup.service.read(
-      principal,
-      0,
-      (view) => done(verbatim(describe(view.ok ? view : null).join('\r\n'))),
-      true,
-    );
-}
-
+/** Redis's name for `redisTrackedKeysMax`. */
+const TRACKED_KEYS = 'tracking-table-max-keys';
 const EVENTS = 'notify-keyspace-events';
+
+/** Redis accepts each parameter about replicas under an older name too. */
+const withOldNames = (fields: Fields): Fields =>
+  Object.fromEntries(
+    Object.entries(fields).flatMap(([name, value]) =>
+      [name, name.replace('replica', 'slave')].map((each) => [each, value]),
+    ),
+  );
 
 /** The parameters that have a fixed value. */
 const fixedParameters = ({ setup }: RedisClient): Fields => ({
@@ -130,6 +39,17 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
     timeout: 0,
   },
   ...{ appendonly: 'yes', appendfsync: 'always', save: '', 'cluster-enabled': 'no' },
+  ...{ 'no-appendfsync-on-rewrite': 'no', daemonize: 'no', unixsocket: '', 'protected-mode': 'no' },
+  ...{ 'enable-debug-command': 'no', 'enable-module-command': 'no', activedefrag: 'no' },
+  ...{ 'acllog-max-len': limits.redisAclLogEntriesMax, 'acl-pubsub-default': 'resetchannels', aclfile: '' },
+  ...{ 'latency-tracking': 'yes', 'latency-tracking-info-percentiles': LATENCY_PERCENTILES.join(' ') },
+  'client-query-buffer-limit': setup.service.store.settings.redisCommandBytesMax,
+  'client-output-buffer-limit': `normal 0 0 0 slave 0 0 0 pubsub ${limits.redisUnsentBytesMax} 0 0`,
+  ...withOldNames({
+    ...{ 'replica-read-only': 'no', 'replica-serve-stale-data': 'no', 'replica-priority': REPLICA_PRIORITY },
+    'min-replicas-to-write': setup.cluster.quorum() - 1,
+  }),
+  ...setup.cluster.parameters,
 });
 
 /** Parameters that only tune Redis's encodings, background work and persistence. Setting one has no effect. */
@@ -145,6 +65,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     const all: Fields = {
       ...fixedParameters(client),
       ...Object.fromEntries(settings),
+      [TRACKED_KEYS]: client.setup.service.store.settings.redisTrackedKeysMax,
       [EVENTS]: view.redisEvents,
     };
     const names = matching(Object.keys(all), patterns);
@@ -162,7 +83,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     const name = given.toLowerCase();
     const failed = (reason: string): Reply =>
       error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
-    const setting = settingNamed(name);
+    const setting = name === TRACKED_KEYS ? 'redisTrackedKeysMax' : settingNamed(name);
     if (setting !== undefined) {
       const amount = SETTINGS[setting].unit === 'bytes' ? parseBytes(value) : parseInteger(value);
       const fault = settingFault(setting, (settings[setting] = amount ?? NaN));
@@ -176,7 +97,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     else if (value.toLowerCase() !== String(fixed[name]))
       return failed(`in kvraft, its value is always '${fixed[name]}'`);
   }
-  return configure(client, 'config|set', (done) => {
+  return asAdministrator(client, 'config|set', (done) => {
     const { setup, principal, deadlineMs } = client;
     const setEvents = (): void => {
       if (events === null) return done(OK);
@@ -195,21 +116,21 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   });
 }
 
-/** Makes a change that requires an administrator. `action` names the command in a denial and in the audit log. */
-function configure(
+/** Runs a command that requires an administrator. `action` names the command in a denial and in the audit log. */
+export function asAdministrator(
   client: RedisClient,
   action: string,
-  change: (done: (result: Result) => void) => void,
+  run: (done: (result: Result) => void) => void,
 ): ResultOrTask {
   const { setup, principal, deadlineMs } = client;
   return (done) =>
     setup.service.authorize(principal, { type: 'admin', action }, deadlineMs, (denial) =>
-      denial === null ? change(done) : done(denial),
+      denial === null ? run(done) : done(denial),
     );
 }
 
 const resetStatistics = (client: RedisClient): ResultOrTask =>
-  configure(client, 'config|resetstat', (done) => {
+  asAdministrator(client, 'config|resetstat', (done) => {
     client.setup.service.redis.statistics.reset();
     done(OK);
   });
@@ -230,7 +151,11 @@ export const serverCommands: readonly PortCommand[] = [
   { name: 'config|get', arity: -3, run: getParameters },
   { name: 'config|set', arity: -4, run: setParameters },
   { name: 'config|resetstat', arity: 2, run: resetStatistics },
-  { name: 'role', arity: 1, run: () => ['master', 0, []] },
+  { name: 'role', arity: 1, run: role },
+  { name: 'lastsave', arity: 1, run: lastSave },
+  // Every server accepts reads and writes.
+  { name: 'readonly', arity: 1, run: () => OK },
+  { name: 'readwrite', arity: 1, run: () => OK },
   // There are never any modules or functions.
   { name: 'module|list', arity: 2, run: () => [] },
   { name: 'function|list', arity: -2, run: () => [] },

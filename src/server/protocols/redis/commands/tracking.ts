@@ -89,7 +89,9 @@ function findTarget(client: RedisClient, id: number | null): CacheOwner | RedisE
       (client.isAdministrator || other.principal.user === client.principal.user)
     )
       return other;
-  const isElsewhere = id > SERVER_IDS && cluster.others().some((server) => server.id === id % SERVER_IDS);
+  const home = id % SERVER_IDS;
+  const isElsewhere =
+    id > SERVER_IDS && home !== cluster.own().id && cluster.servers().some((server) => server.id === home);
   const hint = isElsewhere ? ' on this server: connect both clients to the same server, or use RESP3' : '';
   return error(`ERR The client ID you want redirect to does not exist${hint}`);
 }

@@ -79,8 +79,8 @@ export interface RedisStage {
 }
 
 /** Starts a cluster that stops when the test ends. */
-export async function redisStage(t: TestContext, servers = 1): Promise<RedisStage> {
-  const cluster = await startTestCluster({ servers });
+export async function redisStage(t: TestContext, servers = 1, sentinel = false): Promise<RedisStage> {
+  const cluster = await startTestCluster({ servers, sentinel });
   const clients: RawRedis[] = [];
   t.after(() => {
     for (const client of clients) client[Symbol.dispose]();

@@ -1,0 +1,175 @@
+/** The reading ACL commands, which show kvraft's users and their permissions in Redis's terms. They never show credentials. */
+import { randomBytes } from 'node:crypto';
+import { parseInteger } from '../../../../api/redis/numbers.ts';
+import { double, map, OK, set, type Reply } from '../../../../api/redis/reply.ts';
+import { databasePrefix } from '../../../../api/redis/request.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
+import { ALL_PERMISSIONS, type Permissions } from '../../../../state/access/permissions.ts';
+import { arityError, option } from '../../../../state/redis/arguments.ts';
+import { hasArity } from '../../../../state/redis/command.ts';
+import { ADMIN_COMMANDS, denialOf } from '../../../../state/redis/dry-run.ts';
+import { channelKey } from '../../../../state/redis/pubsub.ts';
+import { rowOf } from '../../../../state/redis/table.ts';
+import type { LoggedDenial, ReadView } from '../../../service/kv-service.ts';
+import { DEFAULT_USER, type PortCommand, type RedisClient, type ResultOrTask } from '../redis-client.ts';
+import { error, NOT_AN_INTEGER } from '../wire/resp-replies.ts';
+import { patternsOf } from './acl-patterns.ts';
+import { CATEGORIES, type Descriptions } from './descriptions.ts';
+import { asAdministrator } from './server.ts';
+
+type Args = readonly string[];
+
+const PASSWORD_BITS = 256;
+const PASSWORD_BITS_MAX = 4_096;
+const LOG_ENTRIES = 10;
+
+const tooManyArguments = ([, name]: Args): Reply =>
+  error(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ACL HELP.`);
+
+/** Until authentication is enabled, every client is the user `default`, which needs no password. */
+const isOpenUser = ({ principal }: RedisClient, name: string): boolean =>
+  name === DEFAULT_USER && principal.enforcedPermissions === null;
+
+/** The users that the client is allowed to see, by their Unicode names. */
+function usersOf(client: RedisClient, view: ReadView): Map<string, Permissions> {
+  const users = view.userPermissions();
+  return isOpenUser(client, DEFAULT_USER) ? users.set(DEFAULT_USER, ALL_PERMISSIONS) : users;
+}
+
+/** Redis's rules do not name a database, so the keys are those of the selected one. */
+function rulesOf(
+  client: RedisClient,
+  name: string,
+  permissions: Permissions,
+): Record<'flags' | 'keys' | 'channels' | 'commands', string[]> {
+  const prefix = databasePrefix(client.db);
+  const writable = new Set(patternsOf(permissions, 'write', prefix));
+  const readable = patternsOf(permissions, 'read', prefix).filter((pattern) => !writable.has(pattern));
+  return {
+    flags: ['on', ...(isOpenUser(client, name) ? ['nopass'] : []), 'sanitize-payload'],
+    keys: [
+      ...Array.from(writable, (pattern) => `~${pattern}`),
+      ...readable.map((pattern) => `%R~${pattern}`),
+    ],
+    channels: patternsOf(permissions, 'read', channelKey('')).map((pattern) => `&${pattern}`),
+    commands: [
+      '+@all',
+      ...(permissions.mayAll('manage') ? [] : ADMIN_COMMANDS.map((command) => `-${command}`)),
+    ],
+  };
+}
+
+function listUsers(client: RedisClient, view: ReadView): Reply {
+  const lines = Array.from(usersOf(client, view), ([name, permissions]) => {
+    const { flags, keys, channels, commands } = rulesOf(client, name, permissions);
+    const reset = channels.includes('&*') ? [] : ['resetchannels'];
+    return ['user', encodeUtf8(name), ...flags, ...keys, ...reset, ...channels, ...commands].join(' ');
+  });
+  return lines.sort();
+}
+
+function getUser(client: RedisClient, view: ReadView, [, , name = '']: Args): Reply {
+  const permissions = usersOf(client, view).get(decodeUtf8(name));
+  if (permissions === undefined) return null;
+  const { flags, keys, channels, commands } = rulesOf(client, name, permissions);
+  return map([
+    ...['flags', set(flags), 'passwords', [], 'commands', commands.join(' ')],
+    ...['keys', keys.join(' '), 'channels', channels.join(' '), 'selectors', []],
+  ]);
+}
+
+function dryRun(
+  client: RedisClient,
+  view: ReadView,
+  [, , user = '', ...args]: Args,
+  all: Descriptions,
+): Reply {
+  const permissions = usersOf(client, view).get(decodeUtf8(user));
+  if (permissions === undefined) return error(`ERR User '${user}' not found`);
+  const command = all.get(`${option(args[0])}|${option(args[1])}`) ?? all.get(option(args[0]));
+  if (command === undefined || (command.subcommands.length > 0 && args.length > 1))
+    return error(`ERR Command '${args[0]}' not found`);
+  if (!hasArity(command, args)) return arityError(command.name);
+  const denial = denialOf(permissions, databasePrefix(client.db), rowOf(args), args);
+  if (denial === null) return OK;
+  const { reason, object } = denial;
+  return `User ${user} has no permissions to ${reason === 'command' ? 'run' : 'access'} the '${object}' ${reason}`;
+}
+
+function listCategories(args: Args, all: Descriptions): Reply {
+  const [, , name] = args;
+  if (args.length > 3) return tooManyArguments(args);
+  if (name === undefined) return CATEGORIES;
+  if (!CATEGORIES.includes(option(name))) return error(`ERR Unknown category '${name.slice(0, 128)}'`);
+  return [...all.values()].flatMap((command) =>
+    command.categories.includes(option(name)) ? command.name : [],
+  );
+}
+
+function generatePassword(_client: RedisClient, args: Args): Reply {
+  if (args.length > 3) return tooManyArguments(args);
+  const bits = args[2] === undefined ? PASSWORD_BITS : parseInteger(args[2]);
+  if (bits === null) return NOT_AN_INTEGER;
+  if (bits <= 0 || bits > PASSWORD_BITS_MAX)
+    return error(
+      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${PASSWORD_BITS_MAX}`,
+    );
+  return randomBytes(Math.ceil(bits / 8))
+    .toString('hex')
+    .slice(0, Math.ceil(bits / 4));
+}
+
+function describeEntry(
+  { count, reason, context, object, user, client, id, firstMs, lastMs }: LoggedDenial,
+  nowMs: number,
+): Reply {
+  const fields = {
+    ...{ count, reason, context, object, username: user, 'age-seconds': double((nowMs - lastMs) / 1_000) },
+    ...{
+      'client-info': client,
+      'entry-id': id,
+      'timestamp-created': firstMs,
+      'timestamp-last-updated': lastMs,
+    },
+  };
+  return map(Object.entries(fields).flat());
+}
+
+function readLog({ setup }: RedisClient, args: Args): Reply {
+  const { aclLog } = setup.service.redis;
+  if (args.length > 3) return tooManyArguments(args);
+  if (option(args[2]) === 'reset') return (aclLog.clear(), OK);
+  const count = args[2] === undefined ? LOG_ENTRIES : parseInteger(args[2]);
+  if (count === null) return NOT_AN_INTEGER;
+  const nowMs = Math.floor(setup.clock.wallMs());
+  return aclLog.newestFirst.slice(0, Math.max(0, count)).map((entry) => describeEntry(entry, nowMs));
+}
+
+const reading =
+  (reply: (client: RedisClient, view: ReadView, args: Args) => Reply) =>
+  (client: RedisClient, args: Args): ResultOrTask =>
+    client.read((view) => reply(client, view, args));
+
+export const aclCommands = (commandsOf: (client: RedisClient) => Descriptions): PortCommand[] => [
+  { name: 'acl|cat', arity: -2, run: (client, args) => listCategories(args, commandsOf(client)) },
+  {
+    name: 'acl|users',
+    arity: 2,
+    run: reading((client, view) =>
+      Array.from(usersOf(client, view).keys(), (name) => encodeUtf8(name)).sort(),
+    ),
+  },
+  { name: 'acl|list', arity: 2, run: reading(listUsers) },
+  { name: 'acl|getuser', arity: 3, run: reading(getUser) },
+  {
+    name: 'acl|dryrun',
+    arity: -4,
+    run: reading((client, view, args) => dryRun(client, view, args, commandsOf(client))),
+  },
+  { name: 'acl|genpass', arity: -2, run: generatePassword },
+  {
+    name: 'acl|log',
+    arity: -2,
+    run: (client, args) => asAdministrator(client, 'acl|log', (done) => done(readLog(client, args))),
+  },
+];

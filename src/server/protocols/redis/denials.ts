@@ -1,0 +1,51 @@
+/** Finds out what a denied request was denied, for ACL LOG. Only a request that has failed pays for this. */
+import { databasePrefix, type RedisRequest } from '../../../api/redis/request.ts';
+import { denialOf, type Denial } from '../../../state/redis/dry-run.ts';
+import { rowOf } from '../../../state/redis/table.ts';
+import type { DeniedRequest } from '../../service/kv-service.ts';
+import type { RedisClient } from './redis-client.ts';
+
+/** The error of a key or channel that was checked only when the command ran. */
+const LATE_DENIAL = /^-(NOPERM|ERR ACL failure in script:) .*? to access the '(.*)' (key|channel)/;
+
+/** The policy's error for a key of the store. */
+const POLICY_DENIAL = / is not allowed to (?:read|write) "redis\/(channels|\d+)\/(.*)"\r/;
+
+function namedIn(reply: string): Denial | null {
+  const [, database, name] = POLICY_DENIAL.exec(reply) ?? [];
+  const [, , object = name, reason = database] = LATE_DENIAL.exec(reply) ?? [];
+  return object === undefined ? null : { reason: reason?.startsWith('channel') ? 'channel' : 'key', object };
+}
+
+/** Records a denial for INFO and ACL LOG. */
+export function logDenial(
+  client: RedisClient,
+  denial: Omit<DeniedRequest, 'user' | 'client'>,
+  user = client.userName,
+): void {
+  const { service, clock } = client.setup;
+  service.redis.statistics.denials[denial.reason]++;
+  service.redis.aclLog.add(
+    { ...denial, user, client: client.connection.describe().trimEnd() },
+    Math.floor(clock.wallMs()),
+  );
+}
+
+/** Logs an error reply if it is a denial. `request` is null for a command of the port. */
+export function logIfDenied(client: RedisClient, request: RedisRequest | null, reply: string): void {
+  const permissions = client.principal.enforcedPermissions;
+  const isInScript = reply.startsWith('-ERR ACL failure in script:');
+  if (permissions === null || !(isInScript || reply.startsWith('-NOPERM '))) return;
+  const commands = request?.commands ?? [client.lastCommand.split('|')];
+  let denial: Denial | null = null;
+  for (const args of commands)
+    denial ??= denialOf(permissions, databasePrefix(request?.database ?? client.db), rowOf(args), args);
+  denial ??= namedIn(reply.slice(0, 1_024)) ?? {
+    reason: 'command',
+    object: request?.commands[0]?.[0]?.toLowerCase() ?? client.lastCommand,
+  };
+  logDenial(client, {
+    ...denial,
+    context: isInScript ? 'lua' : request?.watched === undefined ? 'toplevel' : 'multi',
+  });
+}

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Endpoint, PortMode, RedisClient } from '../redis-client.ts';
+import { messageFor, SentinelEvent } from './events.ts';
+
+function hostFor(
+  localAddress: string,
+  endpoint: Omit<Endpoint, 'port'>,
+  mode: PortMode = 'sentinel',
+): string | undefined {
+  const client = { principal: { peer: { localAddress } }, setup: { cluster: { mode } } } as RedisClient;
+  const server = { id: 0, data: { ...endpoint, port: 1 }, sentinel: null };
+  return messageFor(client, SentinelEvent.switchMaster('name', server, server))?.payload.split(' ')[3];
+}
+
+test('a remote client of a Sentinel port is not sent to its own machine, unless the configuration says so', () => {
+  for (const host of ['localhost', '127.0.0.1', '::1', '0.0.0.0', '::'])
+    assert.equal(hostFor('::ffff:192.0.2.1', { host }), '192.0.2.1');
+  assert.equal(hostFor('192.0.2.1', { host: 'kv.test' }), 'kv.test');
+  assert.equal(hostFor('127.0.0.1', { host: 'localhost' }), 'localhost');
+  assert.equal(hostFor('192.0.2.1', { host: 'localhost', isAnnounced: true }), 'localhost');
+  assert.equal(hostFor('192.0.2.1', { host: 'localhost' }, 'combined'), 'localhost');
+});

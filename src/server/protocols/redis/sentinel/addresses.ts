@@ -1,0 +1,26 @@
+/** The addresses and names under which Sentinel clients know the servers. */
+import { createHash } from 'node:crypto';
+import type { Endpoint, RedisClient, RedisServer } from '../redis-client.ts';
+
+/** The hosts that lead every client to its own machine. */
+const LOCAL_HOST = /^((.*\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?)$/i;
+
+/**
+ * Replaces a local host by the address at which the client has reached this machine. Servers without a Sentinel port do not,
+ * because `localhost` is right for the clients of a container with published ports, and existing configurations depend on that.
+ */
+export function reachable({ principal, setup }: RedisClient, endpoint: Endpoint): Endpoint {
+  const host = principal.peer.localAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
+  if (setup.cluster.mode === 'combined' || endpoint.isAnnounced === true || host === '') return endpoint;
+  return LOCAL_HOST.test(endpoint.host) && !LOCAL_HOST.test(host) ? { host, port: endpoint.port } : endpoint;
+}
+
+/** The port at which a server answers as a Sentinel. */
+export const sentinelOf = ({ data, sentinel }: RedisServer): Endpoint => sentinel ?? data;
+
+export const nameOf = ({ host, port }: Endpoint): string =>
+  `${host.includes(':') ? `[${host}]` : host}:${port}`;
+
+/** Clients distinguish Sentinels by this id. */
+export const runIdOf = ({ host, port }: Endpoint): string =>
+  createHash('sha1').update(`${host}:${port}`).digest('hex');

@@ -1,0 +1,157 @@
+/** What a server knows as a Sentinel: which servers respond, and which ones its clients take for the master. */
+import type { Clock } from '../../../../base/clock.ts';
+import { FAILOVER_CHANNELS, type Subscriptions } from '../../../service/redis/subscriptions.ts';
+import type { PeerProgress, RedisCluster, RedisServer } from '../redis-client.ts';
+import { SentinelEvent } from './events.ts';
+
+const PROBE_EVERY_MS = 1_000;
+
+/** The outcome of the probes of one server. */
+export interface PeerHealth {
+  readonly isDown: boolean;
+  /** True if the server knew no leader although this server did. */
+  readonly isCutOff: boolean;
+  readonly appliedIndex: number;
+  /** The monotonic time of the last response, or else of the first probe. */
+  readonly seenMs: number;
+}
+
+/** The leader if it has a known Redis port, and otherwise this server. */
+export function masterOf(cluster: RedisCluster): RedisServer {
+  const servers = cluster.servers();
+  const withId = (wanted: number | null): RedisServer | undefined => servers.find(({ id }) => id === wanted);
+  return withId(cluster.leader()) ?? (withId(cluster.own().id) as RedisServer);
+}
+
+/** One monitor serves all Redis ports of a server. */
+export class SentinelMonitor {
+  readonly #cluster: RedisCluster;
+  readonly #clock: Clock;
+  readonly #subscriptions: Subscriptions;
+  readonly #health = new Map<number, PeerHealth>();
+  /** The servers that clients may have been sent to as the master, by id. */
+  readonly #masters = new Map<number, RedisServer>();
+  /** The servers of the last round of probes. A server that is removed must still be announced as down. */
+  #known: readonly RedisServer[] = [];
+  readonly #probing = new Set<number>();
+  #roundDueMs = 0;
+  /** Without a Sentinel port, only former masters are probed until a client asks for replicas. */
+  #probesAll: boolean;
+  /** The requests that wait for the first round of probes; null after it. */
+  #waiting: (() => void)[] | null = [];
+
+  constructor(cluster: RedisCluster, clock: Clock, subscriptions: Subscriptions) {
+    this.#cluster = cluster;
+    this.#clock = clock;
+    this.#subscriptions = subscriptions;
+    this.#probesAll = cluster.mode !== 'combined';
+  }
+
+  /** A server that has not been probed counts as healthy. */
+  healthOf(server: number): PeerHealth {
+    const appliedIndex = server === this.#cluster.own().id ? this.#cluster.progress().appliedIndex : 0;
+    const seenMs = this.#clock.monotonicMs();
+    return this.#health.get(server) ?? { isDown: false, isCutOff: false, appliedIndex, seenMs };
+  }
+
+  /** Records that a client has been told of this master. */
+  named(master: RedisServer): RedisServer {
+    this.#masters.set(master.id, master);
+    return master;
+  }
+
+  /** Calls back once all servers have been probed. Only the first calls wait, because clients give a Sentinel little time. */
+  whenProbed(done: () => void): void {
+    if (this.#waiting === null) return done();
+    this.#waiting.push(done);
+    this.#probesAll = true;
+    this.tick();
+  }
+
+  /** Must be called regularly. */
+  tick(): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#probesAll && nowMs >= this.#roundDueMs) {
+      this.#roundDueMs = nowMs + PROBE_EVERY_MS;
+      this.#probeAll();
+    }
+    if (this.#cluster.leader() === null) return;
+    const master = this.named(masterOf(this.#cluster));
+    for (const { id } of this.#masters.values()) {
+      if (id === master.id) continue;
+      // Without a Sentinel port, a former leader still calls itself the master. An event would make its clients drop working
+      // connections and send their commands twice.
+      if (this.#cluster.mode !== 'combined') this.#switchFrom(id);
+      else if (FAILOVER_CHANNELS.some((name) => this.#subscriptions.hasSubscribers(name))) this.#probe(id);
+    }
+  }
+
+  #probeAll(): void {
+    const servers = this.#cluster.servers();
+    for (const server of this.#known.filter(({ id }) => !servers.some((each) => each.id === id))) {
+      this.#health.delete(server.id);
+      this.#announce('+sdown', '+sdown', server);
+    }
+    this.#known = servers;
+    for (const { id } of servers) this.#probe(id);
+    this.#endFirstRound();
+  }
+
+  #probe(id: number): void {
+    if (id === this.#cluster.own().id || this.#probing.has(id)) return;
+    this.#probing.add(id);
+    this.#cluster.probe(id, (progress) => {
+      this.#probing.delete(id);
+      if (progress === null && this.#cluster.leader() !== null) this.#switchFrom(id, true);
+      const server = this.#known.find((each) => each.id === id);
+      if (server !== undefined) this.#record(server, progress);
+      this.#endFirstRound();
+    });
+  }
+
+  #endFirstRound(): void {
+    if (!this.#probesAll || this.#probing.size > 0) return;
+    const waiting = this.#waiting ?? [];
+    this.#waiting = null;
+    for (const done of waiting) done();
+  }
+
+  #record(server: RedisServer, progress: PeerProgress | null): void {
+    const isNew = !this.#health.has(server.id);
+    const before = this.healthOf(server.id);
+    const isCutOff = progress?.hasLeader === false && this.#cluster.leader() !== null;
+    // A single probe can arrive just before the news of an election.
+    const isDown = progress === null || (isCutOff && (before.isCutOff || before.isDown));
+    const seen = progress && { appliedIndex: progress.appliedIndex, seenMs: this.#clock.monotonicMs() };
+    this.#health.set(server.id, { ...before, ...seen, isDown, isCutOff });
+    if (this.#waiting !== null) return;
+    if (isNew) this.#announce('+slave', '+sentinel', server);
+    const change = isDown ? '+sdown' : '-sdown';
+    if (isDown !== before.isDown) this.#announce(change, change, server);
+  }
+
+  /** ioredis and go-redis listen for `+switch-master`, and node-redis for `+sdown` and `+slave`. */
+  #switchFrom(id: number, isDown = this.healthOf(id).isDown): void {
+    const former = this.#masters.get(id);
+    const master = masterOf(this.#cluster);
+    if (former === undefined || id === master.id) return;
+    this.#masters.delete(id);
+    const { masterName } = this.#cluster;
+    if (isDown) this.#publish(SentinelEvent.about('+sdown', 'master', former, masterName, master));
+    this.#publish(SentinelEvent.switchMaster(masterName, former, master));
+    if (!isDown) this.#publish(SentinelEvent.about('+slave', 'slave', former, masterName, master));
+  }
+
+  /** Publishes an event for each of the two roles of a server. */
+  #announce(asReplica: string, asSentinel: string, server: RedisServer): void {
+    const { masterName } = this.#cluster;
+    const master = masterOf(this.#cluster);
+    const role = server.id === master.id ? 'master' : 'slave';
+    this.#publish(SentinelEvent.about(asReplica, role, server, masterName, master));
+    this.#publish(SentinelEvent.about(asSentinel, 'sentinel', server, masterName, master));
+  }
+
+  #publish(event: SentinelEvent): void {
+    this.#subscriptions.publishLocally(event);
+  }
+}

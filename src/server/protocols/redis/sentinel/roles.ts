@@ -1,0 +1,107 @@
+/**
+ * The role that a server reports. Every server accepts every command, so the role only directs clients: with a Sentinel port the
+ * followers are replicas, and without one every server is a master (docs/adr/0053-sentinel-port.md).
+ */
+import type { Reply } from '../../../../api/redis/reply.ts';
+import type { Fields, RedisClient, RedisServer } from '../redis-client.ts';
+import { nameOf, reachable } from './addresses.ts';
+import { masterOf } from './monitor.ts';
+
+export const REPLICA_PRIORITY = 100;
+
+/** The libraries that can use a replica which calls itself a master. Others, such as Predis, would fail where they now read from the master. */
+const TOLERANT_LIBRARY = /^(ioredis|node-redis|redis-py|go-redis)\b/;
+
+export const isReplica = ({ setup: { cluster } }: RedisClient): boolean =>
+  cluster.mode === 'data' && masterOf(cluster).id !== cluster.own().id;
+
+/** The servers that this client is offered as replicas. */
+export function replicasFor({ setup: { cluster }, libraryName }: RedisClient): RedisServer[] {
+  if (cluster.mode === 'combined' && !TOLERANT_LIBRARY.test(libraryName)) return [];
+  const master = masterOf(cluster);
+  return cluster.servers().filter(({ id }) => id !== master.id);
+}
+
+/** The other Sentinels. A Sentinel port lists only its like, because clients can require that a Sentinel identifies itself. */
+export const sentinelsFor = ({ setup: { cluster } }: RedisClient): RedisServer[] =>
+  cluster
+    .servers()
+    .filter(
+      ({ id, sentinel }) => id !== cluster.own().id && (sentinel !== null || cluster.mode === 'combined'),
+    );
+
+/** The replicas that a master lists. */
+function connectedReplicas(
+  client: RedisClient,
+): { host: string; port: number; offset: number; lag: number }[] {
+  const { cluster, monitor, clock } = client.setup;
+  if (cluster.mode !== 'data' || isReplica(client)) return [];
+  return replicasFor(client).flatMap(({ id, data }) => {
+    const { isDown, appliedIndex: offset, seenMs } = monitor.healthOf(id);
+    const lag = Math.floor((clock.monotonicMs() - seenMs) / 1_000);
+    return isDown ? [] : { ...reachable(client, data), offset, lag };
+  });
+}
+
+export function role(client: RedisClient): Reply {
+  const { cluster } = client.setup;
+  if (cluster.mode === 'sentinel') return ['sentinel', [cluster.masterName]];
+  const { appliedIndex } = cluster.progress();
+  const master = reachable(client, masterOf(cluster).data);
+  if (isReplica(client)) return ['slave', master.host, master.port, 'connected', appliedIndex];
+  return [
+    'master',
+    appliedIndex,
+    connectedReplicas(client).map(({ host, port, offset }) => [host, port, offset].map(String)),
+  ];
+}
+
+/** The names and values with which HELLO describes the port. */
+export const helloFields = (client: RedisClient): string[] =>
+  client.setup.cluster.mode === 'sentinel'
+    ? ['mode', 'sentinel']
+    : ['mode', 'standalone', 'role', isReplica(client) ? 'replica' : 'master'];
+
+/** The Replication section of INFO. Offsets are log indexes. */
+export function replicationInfo(client: RedisClient): Fields {
+  const replicas = connectedReplicas(client).map(
+    ({ host, port, offset, lag }, at) =>
+      [`slave${at}`, `ip=${host},port=${port},state=online,offset=${offset},lag=${lag}`] as const,
+  );
+  return {
+    ...roleInfo(client),
+    connected_slaves: replicas.length,
+    ...Object.fromEntries(replicas),
+    master_failover_state: 'no-failover',
+    master_repl_offset: client.setup.cluster.progress().appliedIndex,
+  };
+}
+
+function roleInfo(client: RedisClient): Fields {
+  const { cluster } = client.setup;
+  const master = masterOf(cluster);
+  if (master.id === cluster.own().id) return { role: 'master' };
+  // ioredis compares the role in its first INFO with the one that it wants, which could be either here. It accepts a reply without one.
+  if (cluster.mode === 'combined')
+    return client.libraryName.startsWith('ioredis') && !client.hasReadInfo ? {} : { role: 'master' };
+  const { host, port } = reachable(client, master.data);
+  const { appliedIndex } = cluster.progress();
+  return {
+    ...{ role: 'slave', master_host: host, master_port: port, master_link_status: 'up' },
+    ...{ master_sync_in_progress: 0, slave_read_repl_offset: appliedIndex, slave_repl_offset: appliedIndex },
+    ...{ slave_priority: REPLICA_PRIORITY, slave_read_only: 0, replica_announced: 1 },
+  };
+}
+
+/** The Sentinel section of INFO. */
+export function sentinelInfo(client: RedisClient): Fields {
+  const { cluster } = client.setup;
+  const status = cluster.leader() === null ? 'sdown' : 'ok';
+  const address = nameOf(reachable(client, masterOf(cluster).data));
+  const counts = `slaves=${replicasFor(client).length},sentinels=${sentinelsFor(client).length + 1}`;
+  return {
+    ...{ sentinel_masters: 1, sentinel_tilt: 0, sentinel_tilt_since_seconds: -1, sentinel_total_tilt: 0 },
+    ...{ sentinel_running_scripts: 0, sentinel_scripts_queue_length: 0, sentinel_simulate_failure_flags: 0 },
+    master0: `name=${cluster.masterName},status=${status},address=${address},${counts}`,
+  };
+}

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
+import { createPrng } from '../../base/prng.ts';
+
+function assertTotals(redis: Redis): void {
+  const ttls = (redis.call('keys', '*') as string[])
+    .map((key) => redis.call('pttl', key) as number)
+    .filter((ttl) => ttl >= 0);
+  const averageTtlMs = Math.round(ttls.reduce((sum, ttl) => sum + ttl, 0) / Math.max(1, ttls.length));
+  assert.deepEqual(redis.opened.machine.redis.expiriesOf(0, redis.nowMs), {
+    expiring: ttls.length,
+    averageTtlMs,
+  });
+}
+
+for (const release of [3, 4])
+  test(`the totals follow all changes and restarts at cluster version ${release}`, () => {
+    const redis = new Redis({}, release);
+    const { machine } = redis.opened;
+    const prng = createPrng(release);
+    const change = (): void => {
+      const [key, other, ms] = [`k${prng.below(20)}`, `k${prng.below(20)}`, 10_000 + prng.below(1e8)];
+      const commands = [
+        ...[
+          `set ${key} v px ${ms}`,
+          `set ${key} v pxat ${EPOCH_MS + ms}`,
+          `set ${key} v px 5`,
+          `set ${key} v`,
+        ],
+        ...[
+          `pexpire ${key} ${ms}`,
+          `persist ${key}`,
+          `rename ${key} ${other}`,
+          `move ${key} 1`,
+          `del ${key}`,
+        ],
+      ];
+      redis.call(...commands[prng.below(commands.length)]!.split(' '));
+    };
+    for (let round = 0; round < 8; round++) {
+      for (let count = 0; count < 30; count++) change();
+      machine.save();
+      machine.load();
+      assert.equal(machine.redis.countExpiries(0), release === 4, 'only release 4 saves the totals');
+      while (!machine.redis.countExpiries(1)) change();
+      redis.settle();
+      assertTotals(redis);
+    }
+    assert.ok(machine.redis.keyStatistics.expired > 0);
+  });
+
+test('the records behind a large flush and an extreme expiry time leave nothing in the totals', () => {
+  const redis = new Redis();
+  redis.block(Array.from({ length: 1_100 }, (_, at) => `set k${at} v ex 100`));
+  redis.call('flushdb');
+  redis.call('set', 'k1', 'v', 'px', 77_777);
+  for (const key of 'abc') redis.call('set', key, 'v', 'px', 2 ** 52 + 1);
+  redis.call('del', ...'abc');
+  redis.settle();
+  assertTotals(redis);
+});

@@ -1,0 +1,148 @@
+/** Sentinel clients on real servers. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test, type TestContext } from 'node:test';
+import { Redis, type RedisOptions } from 'ioredis';
+import { connect, createServer } from 'kvraft';
+import { openTls } from '#dist/base/tls/open-tls.js';
+import { readConfig } from '#dist/server/config.js';
+import { Authority } from '../../support/base/tls/authority.ts';
+import { kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { finalReleases, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
+
+const host = '127.0.0.1';
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(directory, { recursive: true, force: true }));
+
+/** A client of the master and one of a replica. */
+function clientsOf(
+  t: TestContext,
+  ports: readonly number[],
+  options: Omit<RedisOptions, 'replyMapping'> = {},
+): [Redis, Redis] {
+  const open = (role: 'master' | 'slave'): Redis => {
+    const redis = new Redis({
+      name: 'kvraft',
+      sentinels: ports.map((port) => ({ host, port })),
+      role,
+      maxRetriesPerRequest: null,
+      ...options,
+    });
+    t.after(() => redis.disconnect());
+    return redis.on('error', () => undefined);
+  };
+  return [open('master'), open('slave')];
+}
+
+const replies = (port: number, command: string, wanted: RegExp): Promise<unknown> =>
+  until(`${command} matches ${String(wanted)}`, async () => {
+    using redis = new RawRedis(port);
+    return wanted.test(await redis.call(command));
+  });
+
+test('clients with a user and TLS follow a failover on servers with client threads', async (t) => {
+  const files = await (await Authority.create(directory)).issue('server', { hosts: [host] });
+  const ports = await freePorts(6);
+  await using cluster = await ProcessCluster.create(3, { tls: files, clientThreads: 1 }, (id) => ({
+    RedisPort: ports[id],
+    SentinelPort: ports[3 + id],
+  }));
+  cluster.tls = await openTls(files);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const target = { servers: [{ host, port: cluster.address(leader).ClientPort }], tls: { ca: files.ca } };
+  {
+    await using db = await connect(target);
+    await db.access.setRole('app', { write: ['redis/0/'] });
+    await db.access.setUser('app', { password: 'secret', roles: ['app'] });
+    await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
+    await using admin = await connect({ ...target, user: 'ada', password: 'secret' });
+    await admin.access.enable();
+  }
+  const tls = { ca: readFileSync(files.ca) };
+  const [writer, reader] = clientsOf(t, ports.slice(3), {
+    ...{ tls, sentinelTLS: tls, enableTLSForSentinelMode: true, failoverDetector: true },
+    ...{ username: 'app', password: 'secret', sentinelUsername: 'app', sentinelPassword: 'secret' },
+  });
+  assert.deepEqual(
+    [await writer.set('a', 1), await reader.get('a'), (await reader.role())[2]],
+    ['OK', '1', ports[leader]],
+  );
+  await cluster.kill('SIGKILL', leader);
+  assert.deepEqual([await writer.set('a', 2), await reader.get('a')], ['OK', '2']);
+});
+
+test('the backup and the spare are the replicas of a primary', async (t) => {
+  const ports = await freePorts(6);
+  await using cluster = await PrimaryBackupCluster.create(3, 1, (id) => ({
+    RedisPort: ports[id],
+    SentinelPort: ports[3 + id],
+  }));
+  await cluster.startAll();
+  const { primary } = await cluster.inSync();
+  await replies(ports[primary!]!, 'INFO replication', /role:master connected_slaves:2 /);
+  const [writer, reader] = clientsOf(t, ports.slice(3));
+  assert.deepEqual(
+    [await writer.set('a', 1), await reader.get('a'), (await reader.role())[0]],
+    ['OK', '1', 'slave'],
+  );
+});
+
+const { commit } = finalReleases.find(({ release }) => release === 3)!;
+
+test(
+  'a running cluster gets a Sentinel port and announced addresses beside a server of release 3',
+  { skip: whyNotBuildable(commit) },
+  async () => {
+    const [first = 0, second = 0, SentinelPort = 0] = await freePorts(3);
+    await using cluster = await ProcessCluster.create(2, {}, (id) => ({ RedisPort: [first, second][id] }));
+    cluster.builds.set(1, await releasedBuild(commit));
+    cluster.startAll();
+    await replies(first, 'SET a 1 EX 1000', /^\+OK/);
+    await cluster.kill('SIGTERM', 0);
+    const servers = [{ ...cluster.servers[0], SentinelPort }, cluster.servers[1]];
+    cluster.configure(0, { servers, redisAnnounce: ['kv-{id}.test', '1=mapped.test:16379'] });
+    cluster.start(0);
+    await cluster.leader();
+    assert.equal((await kvraft('leader', 'transfer', '0', '--config', cluster.configFile)).code, 0);
+    await replies(SentinelPort, 'INFO sentinel', new RegExp(`address=kv-0.test:${first},slaves=1,`));
+    await replies(
+      SentinelPort,
+      'SENTINEL replicas kvraft',
+      /mapped.test:16379 .* flags \$5 slave .*slave-repl-offset \$\d+ [1-9]/,
+    );
+    await replies(first, 'INFO keyspace', /db0:keys=1,expires=1,/);
+    using subscriber = new RawRedis(SentinelPort);
+    await subscriber.expect(['SUBSCRIBE +sdown', /:1$/]);
+    assert.equal((await kvraft('member', 'remove', '1', '--config', cluster.configFile)).code, 0);
+    assert.match(await subscriber.next(), / slave mapped.test:16379 /);
+    await replies(SentinelPort, 'SENTINEL replicas kvraft', /^\*0$/);
+  },
+);
+
+test('init and createServer add a Sentinel port on request, which requires a Redis port', async () => {
+  const file = join(directory, 'config.json');
+  await kvraft('init', 'a.test', 'a.test', '--sentinel', '--config', file);
+  assert.deepEqual(readConfig(file).servers[1]?.listeners.slice(-2), [
+    { protocol: 'redis', port: 6_380 },
+    { protocol: 'sentinel', port: 26_380 },
+  ]);
+  await using server = await createServer({ dataDir: join(directory, 'alone'), sentinel: true });
+  await replies(
+    (await server.status()).listeners.find(({ name }) => name === 'sentinel')!.port,
+    'ROLE',
+    /sentinel/,
+  );
+  const [clientPort = 0, logPort = 0, sentinelPort = 0] = await freePorts(3);
+  const config = { servers: [{ id: 0, hostname: host, clientPort, logPort, sentinelPort }] };
+  await assert.rejects(
+    createServer({ id: 0, config, dataDir: join(directory, 'other') }),
+    /requires a RedisPort/,
+  );
+});
