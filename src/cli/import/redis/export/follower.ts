@@ -7,6 +7,7 @@ import { ChangeTracker } from './changes/change-tracker.ts';
 import { Diverged, Refusal, replacedCluster, TargetFailure } from './failures.ts';
 import { copyAll } from './full-copy.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
+import { refuseImport } from './safeguards.ts';
 import { Status } from './status.ts';
 import type { Target } from './target.ts';
 
@@ -93,6 +94,7 @@ export class Follower {
     const startMs = performance.now();
     while ((mirror.spool?.bytes ?? 0) > 0 && mirror.syncedMs < startMs) await mirror.advance(changes);
     this.#status.writtenMs = performance.now();
+    await refuseImport(mirror, this.#target);
     await this.#target.beginCopy(mirror.position);
     await mirror.removeLeftovers();
     if (this.#hasCopied) this.#status.fail('Redis is inconsistent until all keys have been compared');
@@ -108,6 +110,7 @@ export class Follower {
   async #step(mirror: Mirror, changes: ChangeTracker): Promise<void> {
     const status = this.#status;
     await mirror.advance(changes);
+    await refuseImport(mirror, this.#target);
     if (changes.hasWrites) status.writtenMs = performance.now();
     if (
       changes.keys.size > 0 ||

@@ -12,7 +12,7 @@ import type { KvStateMachine } from '../../../../state/machine.ts';
 import { counted } from '../../../counted.ts';
 import { sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
-import { readInfo } from '../redis-info.ts';
+import { readInfo, usedDatabases } from '../redis-info.ts';
 import { expiryOf } from './changes/change-tracker.ts';
 import { Diverged } from './failures.ts';
 import type { Mirror } from './mirror.ts';
@@ -35,7 +35,7 @@ export function sendTo(machine: KvStateMachine, nowMs: number): Send {
   };
 }
 
-/** XGROUP SETID can give a group more read entries than its stream ever had. Redis 8 does not store such a count. */
+/** XGROUP SETID can give a group more read entries than its stream ever had. Redis 8 caps such a count, so the verification does too. */
 function withCappedReads(send: Send): Send {
   return async (database, commands) => {
     const [name, subcommand, key = ''] = commands[0] ?? [];
@@ -87,7 +87,7 @@ export async function copyAll(
     );
   };
   const to = await sideOf({ send: exportedPart(target.send, target), write });
-  const send = exportedPart(withCappedReads(sendTo(mirror.machine, nowMs)), target);
+  const send = exportedPart(sendTo(mirror.machine, nowMs), target);
   // With one clock for both sides, expiry times are copied unchanged.
   const from: Side = { ...to, send, write: send, hasExpiryTimes: true };
   const copy = new RedisCopy(from, to, signal);
@@ -99,13 +99,18 @@ export async function copyAll(
     else await inDatabases(what, target.databases, mirror.keyCount(target.databases), step);
   };
   // Deletions come first, so that Redis does not need memory for both the old and the new keys.
-  for (const { database } of (await readInfo(target.send, 'keyspace')).databases)
-    if (target.databases.includes(database)) await copy.findOthers(database, true);
+  for (const database of usedDatabases(await readInfo(target.send, 'keyspace'), target.databases))
+    await copy.findOthers(database, true);
   await inEach('copying', (database, onKeys) => copy.copy(database, true, onKeys));
   for (const [reason, { count, text }] of copy.refused)
     throw new Diverged(`could not copy ${counted(count, 'key')} (${reason}): ${text}`);
-  await inEach('verifying', (database, onKeys) => copy.verify(database, onKeys));
-  const { copied, others, verified, different } = copy;
+  const check = new RedisCopy(
+    { ...from, send: withCappedReads(from.send) },
+    { ...to, send: withCappedReads(to.send) },
+    signal,
+  );
+  await inEach('verifying', (database, onKeys) => check.verify(database, onKeys));
+  const [{ copied, others }, { verified, different }] = [copy, check];
   if (different.count > 0)
     throw new Diverged(`the copy in Redis differs in ${counted(different.count, 'key')}: ${different.text}`);
   await target.apply(mirror.position);

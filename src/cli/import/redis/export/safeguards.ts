@@ -8,11 +8,13 @@ import type { Client } from '../../../../client/index.ts';
 import { recordValue } from '../../../../state/keys/records.ts';
 import { prefixRange } from '../../../../state/namespaces.ts';
 import { counted } from '../../../counted.ts';
+import { importStatus } from '../import-target.ts';
 import { sideOf, type Side } from '../key-reader.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
-import { readInfo, refuseUnlessStandalone, type RedisInfo } from '../redis-info.ts';
+import { keyCount, readInfo, refuseUnlessStandalone, type RedisInfo } from '../redis-info.ts';
 import { hasWritesSince, type WriteCount } from './checkpoint.ts';
 import { Refusal, replacedCluster } from './failures.ts';
+import { sendTo } from './full-copy.ts';
 import type { Mirror } from './mirror.ts';
 import type { RedisExportOptions } from './options.ts';
 import type { Observation, Target } from './target.ts';
@@ -43,9 +45,7 @@ export async function surveyTarget(target: Target, { overwrite }: RedisExportOpt
   if (typeof clients === 'string' && clients.includes(` name=${IMPORT_CLIENT_NAME} `))
     throw invalid('kvraft import redis is still reading this Redis: stop it first');
   const seen = await target.observe();
-  const keys = info.databases
-    .filter(({ database }) => target.databases.includes(database))
-    .reduce((sum, each) => sum + each.keys, seen.stored === null ? 0 : -1);
+  const keys = keyCount(info, target.databases) - (seen.stored === null ? 0 : 1);
   if (keys > 0 && !overwrite && seen.stored?.databases !== target.databases.join())
     throw invalid(
       `Redis already has ${counted(keys, 'key')}: use --overwrite to replace its data with that of kvraft, or kvraft import redis to copy it to kvraft`,
@@ -69,6 +69,7 @@ export async function refuseMistakes(
   mirror: Mirror,
   options: RedisExportOptions,
 ): Promise<void> {
+  await refuseImport(mirror, target);
   if (!options.force) refuseClockSkew(survey, mirror);
   if (survey.keys <= 0) return;
   if (!options.force) {
@@ -81,6 +82,15 @@ export async function refuseMistakes(
   }
   // The first transaction fails if a client has written to Redis since the survey.
   await sleep(timerDelay(Math.max(0, survey.atMs + QUIET_MS - performance.now())));
+}
+
+/** The data of an unfinished import is incomplete or old, and the two commands could copy each other's writes. */
+export async function refuseImport({ machine }: Mirror, { databases }: Target): Promise<void> {
+  const { following } = await importStatus(sendTo(machine, Date.now()));
+  if (following.some((database) => databases.includes(database)))
+    throw new Refusal(
+      'an import into these databases has not finished: complete it, or end it with kvraft import redis --detach',
+    );
 }
 
 function refuseClockSkew({ clock }: Survey, { clockAheadMs }: Mirror): void {

@@ -9,7 +9,9 @@ import {
   collectionType,
   decodeRecord,
   recordLease,
+  recordTimeBase,
   storedExpiryMs,
+  timeBase,
   type TimeOffsets,
 } from '../../../../../state/keys/records.ts';
 import { leaseMemberKey } from '../../../../../state/leases/leases.ts';
@@ -149,7 +151,8 @@ export class ChangeTracker {
     for (const [key, record] of keys.storedIn({ ...REDIS_KEYS, start: this.#retimeFrom })) {
       this.#retimeFrom = key;
       if (left-- === 0 || this.#bytes >= 2 * BATCH.bytes) return;
-      if (canExpire(record)) this.#add(key, record.length);
+      const isAbsolute = recordTimeBase(record) >= timeBase.wall && recordLease(record) === 0;
+      if (canExpire(record) && !isAbsolute) this.#add(key, record.length);
     }
     this.#retimeFrom = null;
   }
