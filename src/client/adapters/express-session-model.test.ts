@@ -118,7 +118,7 @@ for (let seed = 1; seed <= 4; seed++) {
       const all = await call(stores[0], 'all');
       assert.deepEqual(
         all,
-        ids.map((each) => expected[each]),
+        ids.map((each) => ({ ...expected[each], id: each })),
         `${context}: ${JSON.stringify([all, expected])}`,
       );
       assert.equal(await call<number>(stores[0], 'length'), ids.length, context);

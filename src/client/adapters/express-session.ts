@@ -2,7 +2,7 @@ import { callbackify, isDeepStrictEqual } from 'node:util';
 import { Store, type SessionData } from 'express-session';
 import { nodeClock } from '../../base/node-clock.ts';
 import { KvraftError, type Client, type Entry } from '../index.ts';
-import { keyOf } from './keys.ts';
+import { isHashed, keyOf } from './keys.ts';
 import { merge } from './merge.ts';
 
 export interface KvraftSessionOptions {
@@ -18,6 +18,8 @@ const EXPIRES_RESOLUTION_MS = 1_000;
 
 /** A session as JSON. Like MemoryStore, this store accepts one without a cookie. */
 interface StoredSession {
+  /** Only under a hashed key, which does not contain the session's ID. */
+  kvraftSessionId?: string;
   cookie?: { expires?: string | number | false | null; maxAge?: unknown } | null;
 }
 
@@ -77,11 +79,12 @@ export class KvraftSessionStore extends Store {
     callbackify(() => this.#touch(this.#name(id), session))(callback);
   }
 
-  override all(callback: Callback<SessionData[]>): void {
+  /** Lists the sessions, each with its `id`, as connect-redis does. */
+  override all(callback: Callback<(SessionData & { id?: string })[]>): void {
     callbackify(async () => {
       const sessions: SessionData[] = [];
       for await (const entry of this.#client.range({ prefix: this.#prefix }))
-        sessions.push(JSON.parse(textOf(entry)) as SessionData);
+        sessions.push({ ...(JSON.parse(textOf(entry)) as SessionData), ...this.#idOf(entry) });
       return sessions;
     })(callback);
   }
@@ -160,7 +163,11 @@ export class KvraftSessionStore extends Store {
         const { deleted } = await this.#client.delete(key, condition);
         if (deleted) this.#origins.delete(session);
       } else {
-        const { version } = await this.#client.put(key, stored, { ttl, ...condition });
+        const value =
+          key === name
+            ? stored
+            : JSON.stringify({ ...parse(stored), kvraftSessionId: name.slice(this.#prefix.length) });
+        const { version } = await this.#client.put(key, value, { ttl, ...condition });
         this.#origins.set(session, { name, version, own, stored });
       }
       return true;
@@ -184,6 +191,14 @@ export class KvraftSessionStore extends Store {
     return typeof session.cookie?.maxAge === 'number' ? session.cookie.maxAge : this.#ttl;
   }
 
+  /** Versions up to 0.3.0 stored no ID under a hashed key. Such a session gets it with its next request. */
+  #idOf(entry: Entry): { id?: string } {
+    const id = isHashed(entry.keyBytes)
+      ? parse(entry.string()).kvraftSessionId
+      : entry.key.slice(this.#prefix.length);
+    return id === undefined ? {} : { id };
+  }
+
   #name(id: string): string {
     return `${this.#prefix}${id}`;
   }
@@ -203,8 +218,9 @@ function expiresMsOf({ cookie }: StoredSession): number | null {
  * cookie gets the key's expiry.
  */
 function textOf(entry: Entry): string {
-  const text = entry.string();
-  const session = parse(text);
+  const value = entry.string();
+  const { kvraftSessionId, ...session } = parse(value);
+  const text = kvraftSessionId === undefined ? value : JSON.stringify(session);
   const nowMs = nodeClock.wallMs();
   if ((expiresMsOf(session) ?? Infinity) > nowMs || entry.ttl === null) return text;
   // oxlint-disable-next-line no-restricted-globals -- formats a time, and does not read the clock
