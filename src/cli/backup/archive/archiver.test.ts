@@ -246,6 +246,23 @@ test('expired objects are removed from a storage that is full', async () => {
   assert.equal((await world.periods()).at(-1)!.end.version, 2);
 });
 
+test('expired objects are removed from a full storage after the log has been compacted', async (t) => {
+  const world = new World();
+  t.mock.method(performance, 'now', () => world.timeMs);
+  const step = world.start();
+  for (let count = 0; count < 3; count++) await step(HOUR_MS).then(() => world.write());
+  await step();
+  // An entry that is not a write stays in the archiver's buffer.
+  world.log.push({ ...world.log.at(-1)!, index: world.log.length + 1, data: encodeProposals([]) });
+  await step();
+  world.storage.write = () => Promise.reject(new Error('injected'));
+  const { size } = world.objects;
+  world.write();
+  world.firstIndex = world.log.length + 1;
+  await step(10 * HOUR_MS);
+  assert.ok(world.objects.size < size);
+});
+
 test('every flipped bit and every truncation of an object is detected', async () => {
   const world = new World();
   await world.start()();

@@ -154,7 +154,7 @@ export class Archiver {
       return { feed, current, isCaughtUp: false };
     } catch (error) {
       if (!hasCode(error, 'COMPACTED')) throw error;
-      await writer.flush();
+      await this.#flush(writer);
       this.#options.warn(
         `the backup has a gap from ${timeText(writer.stored.timeMs)}, because ${messageOf(error)}; starting a new snapshot`,
       );
