@@ -1,6 +1,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { connect } from 'kvraft/client';
 import { openClusterKeys } from '#dist/server/cluster-secret.js';
 import { readConfig } from '#dist/server/config.js';
@@ -37,12 +37,13 @@ export class SecureCluster {
   }
 
   /** Writes the configuration without starting anything. With monitors, the engine is primary-backup. */
-  static async create(monitors = 0): Promise<SecureCluster> {
+  static async create(monitors = 0, extraOf?: (id: number) => object, authority?: Authority): Promise<SecureCluster> {
     const certificates = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-    const tls = await (await Authority.create(certificates)).issue('server', { hosts: ['127.0.0.1'] });
+    authority ??= await Authority.create(certificates);
+    const tls = await authority.issue(basename(certificates), { hosts: ['127.0.0.1', 'localhost'] });
     const settings = { tls, clusterSecret: 's'.repeat(32) };
-    const views = monitors === 0 ? null : await PrimaryBackupCluster.create(3, monitors, undefined, settings);
-    const servers = views?.servers ?? (await ProcessCluster.create(3, settings));
+    const views = monitors === 0 ? null : await PrimaryBackupCluster.create(3, monitors, extraOf, settings);
+    const servers = views?.servers ?? (await ProcessCluster.create(3, settings, extraOf));
     Object.assign(servers, await openClusterKeys(readConfig(servers.configFile, { environment: {} })));
     return new SecureCluster(servers, views, certificates, tls.ca);
   }
