@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type { EventEmitter } from 'node:events';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { platforms, skipWithout } from './platforms.ts';
 import { until } from './processes.ts';
 
@@ -14,6 +15,14 @@ const PROGRESS_JOBS = 30;
 const BACKLOG_MAX = 300;
 const CONCURRENCY = 4;
 const TIMEOUT_MS = 120_000;
+
+const DEFAULTS = {
+  name: 'jobs',
+  /** The pause of a producer after each job. */
+  intervalMs: 0,
+  /** A job whose reply was lost stays active until its lock expires, by BullMQ's default after 30 seconds. */
+  lockMs: 5_000,
+};
 
 /** These options put jobs in the wait list, the priority set and the delayed set. The last kind fails once. */
 const KINDS = [{}, {}, {}, { priority: 3 }, { delay: 50 }, { attempts: 2, backoff: 10 }];
@@ -58,7 +67,7 @@ export class QueueApplication {
   readonly errors: unknown[] = [];
   /** The IDs of the jobs that have run to the end more than once. */
   readonly repeated: string[] = [];
-  readonly #name: string;
+  readonly #options: typeof DEFAULTS;
   #queues: readonly Queue[] = [];
   #workers: readonly Worker[] = [];
   #producing: Promise<unknown> = Promise.resolve();
@@ -68,27 +77,27 @@ export class QueueApplication {
   #isProducing = true;
   #isResting = false;
 
-  constructor(address: object, name = 'jobs') {
-    this.#name = name;
+  constructor(address: object, options: Partial<typeof DEFAULTS> = {}) {
+    this.#options = { ...DEFAULTS, ...options };
     this.start(address);
   }
 
   /** Connects and starts to work. The constructor does this, and it can be repeated after `stop`. */
   start(address: object): void {
     const { Queue, Worker } = createRequire(join(platforms, 'package.json'))('bullmq') as BullMq;
+    const { name, lockMs } = this.#options;
     const connection = {
       ...address,
       maxRetriesPerRequest: null,
       // The default delays grow to 20 seconds.
       retryStrategy: () => 100,
     };
-    // A job whose reply was lost stays active until its lock expires, by default after 30 seconds.
-    const stalls = { lockDuration: 5_000, stalledInterval: 1_000, maxStalledCount: 1_000 };
+    const stalls = { lockDuration: lockMs, stalledInterval: 1_000, maxStalledCount: 1_000 };
     const options = { connection, concurrency: CONCURRENCY, ...stalls };
     this.#isProducing = true;
     this.#counts.clear();
-    this.#queues = [0, 1].map(() => new Queue(this.#name, { connection }));
-    this.#workers = [0, 1].map(() => new Worker(this.#name, async (job) => this.#process(job), options));
+    this.#queues = [0, 1].map(() => new Queue(name, { connection }));
+    this.#workers = [0, 1].map(() => new Worker(name, async (job) => this.#process(job), options));
     for (const client of [...this.#queues, ...this.#workers]) {
       this.#counts.set(client, 0);
       client.on('error', (error: Error) => error.name === 'ReplyError' && this.errors.push(error));
@@ -166,6 +175,7 @@ export class QueueApplication {
         await queue.add('shout', { text: jobId }, { jobId, ...KINDS[number % KINDS.length] });
         this.acknowledged.add(jobId);
         this.#count(queue);
+        await sleep(this.#options.intervalMs);
         await until('the producer can continue', canContinue, Infinity);
       } catch (error) {
         this.errors.push(error);
@@ -185,4 +195,3 @@ export class QueueApplication {
     this.#counts.set(client, this.#counts.get(client)! + 1);
   }
 }
-
