@@ -1,8 +1,10 @@
 /** Finds the home and temporary directories, either of which a container may lack. */
-import { accessSync, constants, statSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { accessSync, constants, openSync, statSync, unlinkSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { KvraftError } from '../base/errors.ts';
+import { PRIVATE_FILE } from '../base/private-files.ts';
 
 /** Returns the path of a file in the user's home directory, or null if the user has no home directory that it can enter. */
 export function inHome(name: string): string | null {
@@ -34,4 +36,12 @@ function isDirectory(path: string, access: number): boolean {
   } catch {
     return false;
   }
+}
+
+/** Returns the descriptor of a new file for appending and reading. It has no name, so it disappears even if the process is killed. */
+export function openTemporaryFile(): number {
+  const path = join(temporaryDirectory(), `kvraft-${randomUUID()}`);
+  const file = openSync(path, 'ax+', PRIVATE_FILE);
+  unlinkSync(path);
+  return file;
 }

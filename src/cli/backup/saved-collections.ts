@@ -1,7 +1,5 @@
 /** Reads the collections of a backup with the commands of the state machine, as if they were in a cluster. */
-import { randomUUID } from 'node:crypto';
-import { closeSync, openSync, readSync, unlinkSync, writeFileSync, ftruncateSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, readSync, writeFileSync, ftruncateSync } from 'node:fs';
 import { parseAnswer, ReplyError, type CollectionType, type Send } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { RELEASE } from '../../base/releases.ts';
@@ -25,7 +23,7 @@ import { Aborted, Work } from '../../state/redis/work.ts';
 import { StateHash } from '../../state/state-hash.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { BackupHead } from '../../state/backup/format.ts';
-import { temporaryDirectory } from '../own-directories.ts';
+import { openTemporaryFile } from '../own-directories.ts';
 
 /** The whole table would bring Lua into the client package. */
 const rows = [
@@ -69,11 +67,7 @@ export class SavedCollections implements Disposable {
   }
 
   addPage([key, bytes]: BackupEntry): void {
-    if (this.#file === null) {
-      const path = join(temporaryDirectory(), `kvraft-restore-${randomUUID()}`);
-      this.#file = openSync(path, 'ax+', 0o600);
-      unlinkSync(path);
-    }
+    this.#file ??= openTemporaryFile();
     writeFileSync(this.#file, bytes);
     this.#pages.set(key, [this.#bytes, bytes.length]);
     this.#bytes += bytes.length;

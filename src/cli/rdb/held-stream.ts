@@ -2,15 +2,12 @@
  * Holds a stream until its last row. Commands cannot make a deleted entry pending, so it needs a placeholder among the entries, but RDB
  * data has the pending entries last. The entries of a large stream wait in a temporary file.
  */
-import { randomUUID } from 'node:crypto';
-import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, readSync, writeFileSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { encodePayload } from '../../api/redis/rdb/payload.ts';
-import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { inParts, rowBytes, withPlaceholders, type Part, type Row } from '../../base/collections/read.ts';
-import { temporaryDirectory } from '../own-directories.ts';
+import { openTemporaryFile } from '../own-directories.ts';
 
 /** Restoring a larger stream at once would delay the other clients of the store. */
 const PAYLOAD_BYTES_MAX = 4 * 1024 * 1024;
@@ -60,11 +57,7 @@ export class HeldStream implements Disposable {
   }
 
   #spill(): void {
-    if (this.#file === null) {
-      const path = join(temporaryDirectory(), `kvraft-stream-${randomUUID()}`);
-      this.#file = openSync(path, 'ax+', PRIVATE_FILE);
-      unlinkSync(path);
-    }
+    this.#file ??= openTemporaryFile();
     const chunk = serialize(this.#entries.splice(0));
     writeFileSync(this.#file, chunk);
     this.#chunks.push(chunk.length);
