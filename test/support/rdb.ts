@@ -40,7 +40,7 @@ export function itemsOf(chunks: Iterable<Uint8Array>, nowMs = 0): RdbItem[] {
 }
 
 const ZIPLIST = string(
-  '\x15\0\0\0\x11\0\0\0\x04\0' + '\0\x01a' + '\x03\xf3' + '\x02\xf1' + '\x02\xfe\xfb' + '\xff',
+  ['\x15\0\0\0\x11\0\0\0\x04\0', '\0\x01a', '\x03\xf3', '\x02\xf1', '\x02\xfe\xfb', '\xff'].join(''),
 );
 
 /** A value in each encoding that the writer does not produce, with its rows in text, and the RDB version if it is not 11. */

@@ -34,7 +34,7 @@ function payloadOf(type: CollectionType, length: number): string {
 /** `$n` is the size, `$h` half of it, `$e` the element in the middle, `$many` a fifth of the elements, a type a payload of half the size, and the others are scripts. */
 export function argsOf(line: string, size: number): Args {
   const sha = createHash('sha1').update(SCRIPT).digest('hex');
-  const values: Record<string, unknown> = {
+  const values: Record<string, string | number> = {
     n: size,
     h: size / 2,
     e: element(size / 2),
