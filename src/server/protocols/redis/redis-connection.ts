@@ -151,11 +151,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   closed(): void {
     this.#flow.gone();
     this.#state.isGone = true;
-    this.#setup.service.redis.clients.connected.delete(this);
     this.#unregister?.();
-    unsubscribeAll(this.#state, () => undefined);
-    stopTracking(this.#state);
-    for (const step of this.#steps) this.#untrack(step);
+    this.#leave();
     if (this.#wait === null) this.ended();
     else this.#end();
   }
@@ -204,7 +201,6 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   kill(): void {
-    this.#setup.service.redis.clients.connected.delete(this);
     this.#end();
     this.#stream.destroy();
   }
@@ -285,11 +281,20 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   /** Drops all remaining commands, and closes the connection after the replies so far. */
   #end(): void {
     this.#hasEnded = this.#hasInputEnded = true;
+    this.#leave();
     this.#endWait();
     this.#parser.close();
     this.#stepsBytes = 0;
     this.flush();
     this.#flow.end();
+  }
+
+  /** Removes the client from what the server lists, counts and notifies. Its socket can stay half open for longer. */
+  #leave(): void {
+    this.#setup.service.redis.clients.connected.delete(this);
+    unsubscribeAll(this.#state, () => undefined);
+    stopTracking(this.#state);
+    for (const step of this.#steps) this.#untrack(step);
   }
 
   /** Executes steps until one has to wait. */

@@ -94,6 +94,18 @@ test('a full table invalidates its oldest keys, and a closed connection leaves n
   await other.until('INFO', /tracking_clients:0 .*tracking_total_keys:0 tracking_total_items:0 /);
 });
 
+test('a client counts nowhere after QUIT, even if it keeps its socket open', async (t) => {
+  const { open } = await redisStage(t);
+  const [redis, other] = [await track(await open()), await open()];
+  redis.socket.allowHalfOpen = true;
+  await redis.expect(['SUBSCRIBE c', /:1$/], ['QUIT', '+OK']);
+  await other.expect(
+    ['PUBLISH c m', ':0'],
+    ['CLIENT LIST SKIPME yes', '$0 '],
+    ['INFO', /tracking_clients:0 /],
+  );
+});
+
 test('a server without a leader clears the caches, and then closes tracking connections before the others', async (t) => {
   const { open, cluster } = await redisStage(t, 2);
   const [redis, source, target, other] = [
