@@ -86,7 +86,7 @@ const keyRows: Readonly<Record<string, Row>> = {
   flushdb: ['admin', ['alone'], 'flushdb'],
   flushall: ['admin', ['alone'], 'flushall'],
   watch: ['read', ['key'], 'watch KEY'],
-  'client|tracking, broadcast': ['some', ['totals'], 'client tracking on bcast;client tracking off'],
+  'client|tracking, broadcast': ['some', ['totals', 'scans'], 'client tracking on bcast;client tracking off'],
   'exec, read': ['read', READS, 'multi;get KEY;exec'],
   'exec, write': ['write', STORES, 'multi;set KEY VALUE;exec'],
   'get, between writes': ['read', READS, 'get KEY;del other/key'],

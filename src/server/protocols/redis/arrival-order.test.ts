@@ -1,6 +1,7 @@
 /** A command that starts to wait takes effect before one that reaches its server later, although it has not been answered yet. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { Service } from '../../service/service.ts';
 import { redisStage, type RawRedis } from '#test/support/server/protocols/redis/redis.js';
 
 /** Returns a function that makes a server receive pipelines in order, while it can complete none of them. */
@@ -52,7 +53,7 @@ test('no message overtakes a subscription', async (t) => {
   }
 });
 
-test('neither CLIENT UNBLOCK nor XADD overtakes a blocking command', async (t) => {
+test('CLIENT UNBLOCK does not overtake a blocking command', async (t) => {
   const { open, inOrder } = await stageWithDelays(t);
   const [waiter, other] = [await open(), await open()];
   const unblock = `CLIENT UNBLOCK ${(await waiter.call('CLIENT ID')).slice(1)}`;
@@ -60,10 +61,22 @@ test('neither CLIENT UNBLOCK nor XADD overtakes a blocking command', async (t) =
     ['BLMOVE q to LEFT LEFT 0', unblock, ':1', /^\*-1$/],
     ['XREAD BLOCK 0 STREAMS s 0', `${unblock} ERROR`, ':1', /^-UNBLOCKED/],
     ['XREAD STREAMS s 0', `${unblock} ERROR`, ':0', /^\*-1$/],
-    ['XREAD BLOCK 1000 STREAMS s $', 'XADD s 1-1 f v', '$3 1-1', / 1-1 /],
   ] as const) {
     await inOrder([waiter, wait], [other, wake]);
     assert.equal(await other.next(), reply);
     assert.match(await waiter.next(), outcome);
   }
+});
+
+test('XADD does not overtake an XREAD of new entries, however long a read barrier takes', async (t) => {
+  const { open } = await redisStage(t);
+  const [reader, writer] = [await open(), await open()];
+  const barriers = t.mock.method(Service.prototype, 'read', () => undefined);
+  reader.send('XREAD BLOCK 1000 STREAMS s $');
+  await writer.until('CLIENT LIST', /cmd=xread/);
+  await writer.call('XADD s 1-1 f v');
+  barriers.mock.restore();
+  for (const call of barriers.mock.calls)
+    (call.this as Service).read(...(call.arguments as Parameters<Service['read']>));
+  assert.match(await reader.next(), / 1-1 /);
 });
