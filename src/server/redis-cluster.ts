@@ -4,7 +4,7 @@ import type {
   RedisAddress,
   RedisCluster,
   RedisServer,
-} from './protocols/redis/redis-client.ts';
+} from './protocols/redis/cluster-view.ts';
 import { askAll, statusRow } from './admin/client.ts';
 import { majorityOf } from './cluster/resilience.ts';
 import { announced } from './config-announce.ts';

@@ -5,7 +5,7 @@ import { memoryUsage } from '../base/memory-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { keepAliveDelayMs } from './listeners/socket-port.ts';
 import { programVersion } from './program-version.ts';
-import type { Fields } from './protocols/redis/redis-client.ts';
+import type { Fields } from './protocols/redis/cluster-view.ts';
 
 const MS_PER_S = 1_000;
 const US_PER_S = 1_000_000;

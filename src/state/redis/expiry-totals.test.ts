@@ -56,7 +56,7 @@ test('the records behind a large flush and an extreme expiry time leave nothing 
   redis.call('flushdb');
   redis.call('set', 'k1', 'v', 'px', 77_777);
   for (const key of 'abc') redis.call('set', key, 'v', 'px', 2 ** 52 + 1);
-  redis.call('del', ...'abc');
+  redis.call('del', 'a', 'b', 'c');
   redis.settle();
   assertTotals(redis);
 });

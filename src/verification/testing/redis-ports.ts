@@ -10,8 +10,8 @@ import type {
   PortMode,
   RedisAddress,
   RedisCluster,
-  RedisSetup,
-} from '../../server/protocols/redis/redis-client.ts';
+} from '../../server/protocols/redis/cluster-view.ts';
+import type { RedisSetup } from '../../server/protocols/redis/redis-client.ts';
 import { RedisConnection } from '../../server/protocols/redis/redis-connection.ts';
 import type { Service } from '../../server/service/service.ts';
 import type { SimProcess } from '../sim/process.ts';

@@ -137,7 +137,14 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       properties: { config: { properties: Record<string, { minimum?: number; maximum?: number }> } };
     };
     const others = {
-      ...{ httpHosts: ['kv.example'], publicMetrics: true, etcdCompacts: false, redisMasterName: 'main' },
+      ...{
+        httpHosts: ['kv.example'],
+        publicMetrics: true,
+        etcdCompacts: false,
+        redisAnnounce: ['kv-{id}.example.com'],
+        sentinelAnnounce: ['0=example.com:26379'],
+        redisMasterName: 'main',
+      },
       ...{ auditLog: { file: '/var/lib/kvraft/audit.log' }, finishUpgrade: 'manual', historyMsMax: '1d' },
       ...{ requestTimeoutMs: '10s', heartbeatIntervalMs: 100, electionTimeoutMs: '1s', diskStallMsMax: '5s' },
       scrubIntervalMs: '1d',

@@ -22,11 +22,11 @@ import { subscribeCommands } from './commands/subscribe.ts';
 import { trackingCommands } from './commands/tracking.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
+import type { PortMode } from './cluster-view.ts';
 import {
   NO_LOGIN,
   type ResultOrTask,
   type PortCommand,
-  type PortMode,
   type RedisClient,
   type Result,
   type MultiBlock,

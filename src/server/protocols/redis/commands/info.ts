@@ -3,7 +3,8 @@ import type { Reply } from '../../../../api/redis/reply.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../../service/kv-service.ts';
-import { REDIS_VERSION, type Fields, type RedisClient, type ResultOrTask } from '../redis-client.ts';
+import type { Fields } from '../cluster-view.ts';
+import { REDIS_VERSION, type RedisClient, type ResultOrTask } from '../redis-client.ts';
 import { replicationInfo, sentinelInfo } from '../sentinel/roles.ts';
 import { verbatim } from '../wire/resp-replies.ts';
 

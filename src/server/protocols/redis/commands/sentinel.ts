@@ -3,15 +3,8 @@
  * network hop.
  */
 import { map, NULL_ARRAY, status, type Reply } from '../../../../api/redis/reply.ts';
-import type {
-  Endpoint,
-  Fields,
-  ResultOrTask,
-  PortCommand,
-  PortMode,
-  RedisClient,
-  RedisServer,
-} from '../redis-client.ts';
+import type { Endpoint, Fields, PortMode, RedisServer } from '../cluster-view.ts';
+import type { ResultOrTask, PortCommand, RedisClient } from '../redis-client.ts';
 import { nameOf, reachable, runIdOf, sentinelOf } from '../sentinel/addresses.ts';
 import { masterOf } from '../sentinel/monitor.ts';
 import { REPLICA_PRIORITY, replicasFor, sentinelsFor } from '../sentinel/roles.ts';

@@ -6,13 +6,8 @@ import { settingFault, settingNamed, SETTINGS, type SettingName } from '../../..
 import { parseBytes } from '../../../../base/input/parse-bytes.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import { limits } from '../../../../base/limits.ts';
-import {
-  type Fields,
-  type ResultOrTask,
-  type PortCommand,
-  type RedisClient,
-  type Result,
-} from '../redis-client.ts';
+import type { Fields } from '../cluster-view.ts';
+import { type ResultOrTask, type PortCommand, type RedisClient, type Result } from '../redis-client.ts';
 import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
 import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Endpoint, PortMode, RedisClient } from '../redis-client.ts';
+import type { Endpoint, PortMode } from '../cluster-view.ts';
 import { messageFor, SentinelEvent } from './events.ts';
 
 function hostFor(
@@ -8,7 +8,7 @@ function hostFor(
   endpoint: Omit<Endpoint, 'port'>,
   mode: PortMode = 'sentinel',
 ): string | undefined {
-  const client = { principal: { peer: { localAddress } }, setup: { cluster: { mode } } } as RedisClient;
+  const client = { principal: { peer: { localAddress } }, setup: { cluster: { mode } } };
   const server = { id: 0, data: { ...endpoint, port: 1 }, sentinel: null };
   return messageFor(client, SentinelEvent.switchMaster('name', server, server))?.payload.split(' ')[3];
 }

@@ -1,6 +1,13 @@
 /** The addresses and names under which Sentinel clients know the servers. */
 import { createHash } from 'node:crypto';
-import type { Endpoint, RedisClient, RedisServer } from '../redis-client.ts';
+import type { Peer } from '../../../service/access/peer.ts';
+import type { Endpoint, RedisCluster, RedisServer } from '../cluster-view.ts';
+
+/** The parts of a client that determine which addresses it gets. */
+export interface Recipient {
+  readonly principal: { readonly peer: Pick<Peer, 'localAddress'> };
+  readonly setup: { readonly cluster: Pick<RedisCluster, 'mode'> };
+}
 
 /** The hosts that lead every client to its own machine. */
 const LOCAL_HOST = /^((.*\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?)$/i;
@@ -9,7 +16,7 @@ const LOCAL_HOST = /^((.*\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?)$/i;
  * Replaces a local host by the address at which the client has reached this machine. Servers without a Sentinel port do not,
  * because `localhost` is right for the clients of a container with published ports, and existing configurations depend on that.
  */
-export function reachable({ principal, setup }: RedisClient, endpoint: Endpoint): Endpoint {
+export function reachable({ principal, setup }: Recipient, endpoint: Endpoint): Endpoint {
   const host = principal.peer.localAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
   if (setup.cluster.mode === 'combined' || endpoint.isAnnounced === true || host === '') return endpoint;
   return LOCAL_HOST.test(endpoint.host) && !LOCAL_HOST.test(host) ? { host, port: endpoint.port } : endpoint;

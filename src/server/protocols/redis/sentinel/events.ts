@@ -1,6 +1,6 @@
 import { CHANNEL, type Message } from '../../../../state/redis/pubsub.ts';
-import type { Endpoint, RedisClient, RedisServer } from '../redis-client.ts';
-import { nameOf, reachable, runIdOf, sentinelOf } from './addresses.ts';
+import type { Endpoint, RedisServer } from '../cluster-view.ts';
+import { nameOf, reachable, runIdOf, sentinelOf, type Recipient } from './addresses.ts';
 
 /** Builds a payload, given the function that adapts an address to the subscriber. */
 type Describe = (adapt: (endpoint: Endpoint) => Endpoint) => string;
@@ -43,7 +43,7 @@ export class SentinelEvent implements Message {
 }
 
 /** The message as a subscriber gets it, or null. A Sentinel port delivers only events, and the data port beside it none. */
-export function messageFor(client: RedisClient, message: Message): Message | null {
+export function messageFor(client: Recipient, message: Message): Message | null {
   const { mode } = client.setup.cluster;
   if (!(message instanceof SentinelEvent)) return mode === 'sentinel' ? null : message;
   if (mode === 'data') return null;

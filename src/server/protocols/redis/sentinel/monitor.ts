@@ -1,7 +1,7 @@
 /** What a server knows as a Sentinel: which servers respond, and which ones its clients take for the master. */
 import type { Clock } from '../../../../base/clock.ts';
 import { FAILOVER_CHANNELS, type Subscriptions } from '../../../service/redis/subscriptions.ts';
-import type { PeerProgress, RedisCluster, RedisServer } from '../redis-client.ts';
+import type { PeerProgress, RedisCluster, RedisServer } from '../cluster-view.ts';
 import { SentinelEvent } from './events.ts';
 
 const PROBE_EVERY_MS = 1_000;

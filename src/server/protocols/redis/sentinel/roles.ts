@@ -3,7 +3,8 @@
  * followers are replicas, and without one every server is a master (docs/adr/0053-sentinel-port.md).
  */
 import type { Reply } from '../../../../api/redis/reply.ts';
-import type { Fields, RedisClient, RedisServer } from '../redis-client.ts';
+import type { Fields, RedisServer } from '../cluster-view.ts';
+import type { RedisClient } from '../redis-client.ts';
 import { nameOf, reachable } from './addresses.ts';
 import { masterOf } from './monitor.ts';
 

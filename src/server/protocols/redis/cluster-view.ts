@@ -1,0 +1,55 @@
+/** The cluster as a Redis port sees it. */
+import type { ClientsRequest } from '../../service/redis/clients.ts';
+
+export type Fields = Readonly<Record<string, string | number>>;
+
+/** A server with a Sentinel port has `data` and `sentinel` ports. Without one, its Redis ports are `combined`. */
+export type PortMode = 'combined' | 'data' | 'sentinel';
+
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+  /** Set if the configuration gives this address for clients. */
+  readonly isAnnounced?: true;
+}
+
+/** One port of a server. */
+export interface RedisAddress extends Endpoint {
+  readonly id: number;
+}
+
+/** A server with a Redis port, at the addresses for clients. */
+export interface RedisServer {
+  readonly id: number;
+  readonly data: Endpoint;
+  readonly sentinel: Endpoint | null;
+}
+
+export interface PeerProgress {
+  readonly hasLeader: boolean;
+  readonly appliedIndex: number;
+}
+
+/** What a Redis port needs to know about its server and the cluster. */
+export interface RedisCluster {
+  readonly masterName: string;
+  readonly mode: PortMode;
+  /** How long a leader can be silent before it is replaced. */
+  readonly failureTimeoutMs: number;
+  /** This server, with the port of this listener. */
+  own(): RedisAddress;
+  /** This server, and the others that are known to have a Redis port. */
+  servers(): readonly RedisServer[];
+  progress(): { readonly term: number; readonly appliedIndex: number };
+  leader(): number | null;
+  /** The least number of servers that have an acknowledged write on disk. */
+  quorum(): number;
+  /** Fields of INFO that only the process knows, by section. */
+  info(section: string): Fields;
+  /** Likewise for the parameters of CONFIG GET. */
+  readonly parameters: Fields;
+  /** Sends a request to all servers, and calls back with the results of those that respond. */
+  askAll(request: ClientsRequest, done: (lines: readonly string[]) => void): void;
+  /** Calls back later, with null if the server does not respond or cannot serve. */
+  probe(server: number, done: (progress: PeerProgress | null) => void): void;
+}
