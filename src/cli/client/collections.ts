@@ -28,10 +28,13 @@ interface RedisTerms {
   /** The earlier version that reads see. */
   readonly at?: number;
   readonly fence?: Fence;
+  /** Replaces the client's timeout. */
+  readonly timeout?: number;
 }
 
-export function redisOf(client: Client, signal: AbortSignal, { at, fence }: RedisTerms = {}): RedisAccess {
+export function redisOf(client: Client, signal: AbortSignal, { at, ...terms }: RedisTerms = {}): RedisAccess {
   const sender = new Sender(KvClient.partsOf(client));
+  const options = { signal, ...terms };
   const requestOf = (database: number, commands: Commands) =>
     ({ database, resp: 2, commands, watched: [], at }) as const;
   const writeWith =
@@ -39,13 +42,13 @@ export function redisOf(client: Client, signal: AbortSignal, { at, fence }: Redi
     async (database, commands) => {
       const { value } = await sender.write(
         { op: 'redis', request: requestOf(database, commands) },
-        { signal, ...(fence && { fence }) },
+        options,
       );
       return answersOf(value as Uint8Array);
     };
   const send: Send = async (database, commands) => {
     const request = { type: 'redis', request: requestOf(database, commands) } as const;
-    const reply = await sender.ask(request, parseReply.redis, { signal });
+    const reply = await sender.ask(request, parseReply.redis, options);
     return reply === null ? writeWith(sender)(database, commands) : answersOf(reply);
   };
   return { send, write: writeWith(new Sender(KvClient.partsOf(KvClient.bringingBack(client)))) };

@@ -23,6 +23,10 @@ export class Spool implements AsyncDisposable {
     this.#fileBytes = fileBytes;
   }
 
+  get unreadBytes(): number {
+    return this.#files.reduce((sum, { written, read }) => sum + written - read, 0);
+  }
+
   async write(bytes: Uint8Array): Promise<void> {
     let last = this.#files.at(-1);
     if (last === undefined || last.written >= this.#fileBytes)

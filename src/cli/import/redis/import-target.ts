@@ -17,6 +17,10 @@ import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
 const isTooOld = (error: unknown): boolean =>
   error instanceof KvraftError && /unknown command|not a data command/.test(error.message);
 
+/** After a very long outage, the client cannot find out whether a write was applied. It will not be applied later. */
+export const isSessionLost = (error: unknown): boolean =>
+  error instanceof KvraftError && error.code === 'SESSION_EXPIRED';
+
 export async function importStatus(send: Send): Promise<ImportStatus> {
   try {
     return JSON.parse((await call(send, 0, [IMPORT.status]))[0] as string) as ImportStatus;
@@ -71,12 +75,16 @@ export class ImportTarget implements RedisAccess {
   readonly write: Send = async (database, commands) =>
     (await this.#call(database, [[IMPORT.apply, this.#token], ...commands])).slice(1);
 
-  /** Like `write` in database 0, and stores the checkpoint in the same transaction. */
+  /** Like `write` in database 0, and stores the checkpoint in the same transaction. The replies are missing if the session was lost. */
   async advance(checkpoint: Checkpoint, commands: Commands = []): Promise<readonly RedisReply[]> {
-    const replies = await this.#call(0, [
-      [IMPORT.apply, this.#token, JSON.stringify(checkpoint)],
-      ...commands,
-    ]);
+    let replies: readonly RedisReply[] = [];
+    try {
+      replies = await this.#call(0, [[IMPORT.apply, this.#token, JSON.stringify(checkpoint)], ...commands]);
+    } catch (error) {
+      if (!isSessionLost(error)) throw error;
+      const stored = parseCheckpoint((await importStatus(this.send)).checkpoint);
+      if (JSON.stringify(stored) === JSON.stringify(this.checkpoint)) return this.advance(checkpoint, commands);
+    }
     this.checkpoint = checkpoint;
     return replies.slice(1);
   }

@@ -12,6 +12,7 @@ import { check } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
 import { Switchover } from './follow/switchover.ts';
+import { waitingAccess } from './follow/waiting-access.ts';
 import { importStatus, ImportTarget } from './import-target.ts';
 import { sideOf } from './key-reader.ts';
 import { importOnce } from './one-pass.ts';
@@ -45,7 +46,7 @@ async function importRedis(
   options: ImportOptions,
 ): Promise<boolean> {
   const [{ source }, { signal }] = [ends, ends.switchover];
-  const kvraft = redisOf(client, signal);
+  const kvraft = options.follow ? waitingAccess(client, signal, options.timeout) : redisOf(client, signal);
   if (options.detach) return detach(kvraft);
   const chosen = options.db ?? (source.database === null ? null : [parseDatabase(String(source.database))]);
   const info = await readInfo(source.send);

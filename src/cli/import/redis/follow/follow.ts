@@ -1,9 +1,10 @@
 /** The steps of `kvraft import redis --follow`. See docs/adr/0049-live-import-from-redis.md. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ImportStatus } from '../../../../api/redis/import.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../../base/errors.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
 import { counted } from '../../../counted.ts';
-import { databaseSizes, ImportTarget } from '../import-target.ts';
+import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';
 import { ALL_DATABASES, keyCount, readInfo } from '../redis-info.ts';
@@ -20,7 +21,7 @@ import type { LiveEnds } from './ends.ts';
 import { Follower } from './follower.ts';
 import { loadSnapshot } from './load-snapshot.ts';
 import { followInPasses } from './passes.ts';
-import { BACKLOG_LOST, ReplicationForbidden, ReplicationLink } from './replication-link.ts';
+import { BACKLOG_LOST, isTransient, ReplicationForbidden, ReplicationLink, RETRY_MS } from './replication-link.ts';
 
 export async function follow(
   ends: Omit<LiveEnds, 'target'>,
@@ -76,24 +77,32 @@ async function warnOfSideEffects({ side }: Pick<LiveEnds, 'side'>, kvraft: Redis
 
 /** `keys` is an estimate, for the progress bar. */
 async function followUntilSwitch(ends: LiveEnds, keys: number): Promise<void> {
-  const { target, switchover } = ends;
-  for (;;) {
+  const { source, target, switchover } = ends;
+  for (let canReplicate = true; ; ) {
     try {
-      return await replicate(ends, keys);
+      return await (canReplicate ? replicate(ends, keys) : followInPasses(ends));
     } catch (error) {
       if ((error instanceof Diverged || error instanceof SnapshotNeeded) && target.checkpoint !== null)
         await target.advance(incompleteAt(target.checkpoint));
-      if (!(error instanceof SnapshotNeeded || error instanceof ReplicationForbidden)) throw error;
+      const recovery = describeRecovery(error);
+      // The writers are paused during the switch, so the operator must learn of an outage at once.
+      if (recovery === null || (switchover.stop.aborted && isTransient(error))) throw error;
+      if (error instanceof ReplicationForbidden) canReplicate = false;
       switchover.withdraw();
-      if (error instanceof ReplicationForbidden) {
-        console.error(
-          `Redis forbids replication (${error.message}): copying the differences in passes instead. The switch will take up to two passes`,
-        );
-        return followInPasses(ends);
-      }
-      console.error(`${error.message}: copying all keys again`);
+      console.error(recovery);
+      await sleep(RETRY_MS, undefined, { signal: switchover.signal });
+      source.reconnect();
     }
   }
+}
+
+/** Returns null if the error ends the import. */
+function describeRecovery(error: unknown): string | null {
+  const reason = messageOf(error);
+  if (error instanceof ReplicationForbidden)
+    return `Redis forbids replication (${reason}): copying the differences in passes instead. The switch will take up to two passes`;
+  if (error instanceof SnapshotNeeded || isSessionLost(error)) return `${reason}: copying all keys again`;
+  return isTransient(error) ? `${reason}: trying again` : null;
 }
 
 async function replicate(ends: LiveEnds, keys: number): Promise<void> {

@@ -4,9 +4,11 @@
  *
  * The link announces no port, so Sentinel cannot promote it. It acknowledges only offset 0, so WAIT and FAILOVER do not count it.
  */
+import { statfsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../base/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { temporaryDirectory } from '../../../own-directories.ts';
 import { Spool } from '../../spool.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';
@@ -27,6 +29,11 @@ export const isTransient = (error: unknown): boolean =>
     ? /^(LOADING|NOMASTERLINK|MASTERDOWN|BUSY) /.test(error.message)
     : error instanceof KvraftError && error.code === 'UNREACHABLE';
 
+function freeTemporaryBytes(): number {
+  const { bavail, bsize } = statfsSync(temporaryDirectory());
+  return bavail * bsize;
+}
+
 export class ReplicationLink implements AsyncDisposable {
   /** The RDB file, if `open` could not resume. */
   readonly snapshot = new Spool();
@@ -40,11 +47,14 @@ export class ReplicationLink implements AsyncDisposable {
   failure: unknown = null;
   readonly #endpoint: RedisEndpoint;
   readonly #signal: AbortSignal;
+  readonly #waitingBytesMax: number;
   #socket: RedisSocket | null = null;
   #receiving: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  constructor(endpoint: RedisEndpoint, signal: AbortSignal) {
+  /** The link stays disconnected while `commands` has more than `waitingBytesMax`. */
+  constructor(endpoint: RedisEndpoint, signal: AbortSignal, waitingBytesMax = freeTemporaryBytes() / 2) {
+    this.#waitingBytesMax = waitingBytesMax;
     this.#endpoint = { ...endpoint, timeoutMs: Math.max(endpoint.timeoutMs, SILENCE_MS_MIN) };
     this.#signal = signal;
     signal.addEventListener('abort', this.#close);
@@ -109,6 +119,7 @@ export class ReplicationLink implements AsyncDisposable {
   }
 
   async #reattach(): Promise<AsyncIterable<Buffer>> {
+    this.#requireCapacity();
     const { bytes, hasSnapshot, start } = await this.#attach(this.position, true);
     if (hasSnapshot) throw new SnapshotNeeded(BACKLOG_LOST);
     this.position = start;
@@ -120,10 +131,18 @@ export class ReplicationLink implements AsyncDisposable {
   async #drain(bytes: AsyncIterable<Buffer>): Promise<void> {
     const timer = setInterval(() => this.#socket?.post([['REPLCONF', 'ACK', '0']]), ACK_MS);
     try {
-      for await (const chunk of bytes) await this.#store(chunk);
+      for await (const chunk of bytes) {
+await this.#store(chunk);
+this.#requireCapacity();
+}
     } finally {
       clearInterval(timer);
     }
+  }
+
+  #requireCapacity(): void {
+    if (this.commands.unreadBytes > this.#waitingBytesMax)
+      throw new KvraftError('UNREACHABLE', 'too many changes are waiting for kvraft in the temporary directory');
   }
 
   async #store(chunk: Buffer): Promise<void> {

@@ -1,0 +1,43 @@
+/** Lets a live import wait for kvraft. Giving up would discard the received changes, which Redis may no longer have. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Send } from '../../../../base/collections/commands.ts';
+import { KvraftError } from '../../../../base/errors.ts';
+import { timerDelay } from '../../../../base/node-clock.ts';
+import type { Client } from '../../../../client/index.ts';
+import { redisOf, type RedisAccess } from '../../../client/collections.ts';
+
+const RETRY_MS = 1_000;
+const REPORT_MS = 10_000;
+
+const canSucceedLater = (error: unknown): error is KvraftError =>
+  error instanceof KvraftError &&
+  error.outcome === 'not-applied' &&
+  (error.retryable || error.code === 'QUOTA_EXCEEDED' || error.code === 'NO_SPACE');
+
+/** Calls have no deadline, so the client's session resends a write until it is applied once. `timeoutMs` only triggers a message. */
+export function waitingAccess(client: Client, signal: AbortSignal, timeoutMs: number): RedisAccess {
+  let reportedMs = -Infinity;
+  const report = (reason: string): void => {
+    if (performance.now() - reportedMs < REPORT_MS) return;
+    reportedMs = performance.now();
+    console.error(`waiting for kvraft: ${reason}`);
+  };
+  const waiting =
+    (send: Send): Send =>
+    async (database, commands) => {
+      for (;;) {
+        const timer = setInterval(report, timerDelay(timeoutMs), 'the cluster is unavailable or overloaded');
+        try {
+          return await send(database, commands);
+        } catch (error) {
+          if (!canSucceedLater(error)) throw error;
+          report(error.message);
+        } finally {
+          clearInterval(timer);
+        }
+        await sleep(RETRY_MS, undefined, { signal });
+      }
+    };
+  const { send, write } = redisOf(client, signal, { timeout: Infinity });
+  return { send: waiting(send), write: waiting(write) };
+}
