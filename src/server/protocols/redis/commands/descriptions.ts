@@ -82,7 +82,7 @@ function flagsOf(row: Row, group: string): string[] {
   const others = namesOfSet({
     admin: isAdministrative(name),
     pubsub: group === 'pubsub',
-    noscript: isEval || isRefusedInScripts(name) || /subscribe$/.test(name) || group === 'transactions',
+    noscript: isEval || isRefusedInScripts(name) || name.endsWith('subscribe') || group === 'transactions',
     blocking: isData && row.isBlocking,
     ...{ loading, stale: loading || isEval || name === 'script|load' },
     ...{ skip_monitor: isEval, skip_slowlog: name === 'exec', fast: isFast(name) },
