@@ -77,7 +77,6 @@ export async function copyAll(
 ): Promise<void> {
   const nowMs = Date.parse(mirror.position.time);
   const ended = new AbortController();
-  using _end = { [Symbol.dispose]: () => ended.abort() };
   // After a failure, the copies of other large keys must not continue into the next attempt.
   const write: Send = async (database, commands) => {
     ended.signal.throwIfAborted();
@@ -101,7 +100,9 @@ export async function copyAll(
   // Deletions come first, so that Redis does not need memory for both the old and the new keys.
   for (const database of usedDatabases(await readInfo(target.send, 'keyspace'), target.databases))
     await copy.findOthers(database, true);
-  await inEach('copying', (database, onKeys) => copy.copy(database, true, onKeys));
+  await inEach('copying', (database, onKeys) => copy.copy(database, true, onKeys)).finally(() =>
+    ended.abort(),
+  );
   for (const [reason, { count, text }] of copy.refused)
     throw new Diverged(`could not copy ${counted(count, 'key')} (${reason}): ${text}`);
   const check = new RedisCopy(
