@@ -1,69 +1,7 @@
-/** A Redis to export to, and a comparison that shares no code with the export. */
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import type { TestContext } from 'node:test';
-import { call, type RedisReply, type Send } from '#dist/base/collections/commands.js';
+/** A comparison that shares no code with the export. */
+import { call, type Send } from '#dist/base/collections/commands.js';
 import { pairsOf } from '#dist/base/collections/read.js';
-import { RedisConnection } from '#dist/cli/import/redis/redis-connection.js';
-import { freePorts } from './ports.ts';
-import { until } from './processes.ts';
-import { programFile, type ProgramName } from './programs.ts';
 import { assertSameContents } from './redis-data.ts';
-
-/** Runs a command in database 0, and rejects with an error reply. */
-export const ask = async (send: Send, ...args: (string | number)[]): Promise<RedisReply> =>
-  (await call(send, 0, args.map(String)))[0]!;
-
-export class TargetRedis {
-  readonly port: number;
-  readonly url: string;
-  readonly send: Send;
-  readonly #connection: RedisConnection;
-  readonly #spawn: () => ChildProcess;
-  #process: ChildProcess;
-
-  private constructor(t: TestContext, program: ProgramName, port: number, flags: readonly string[]) {
-    const cwd = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-    const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', ...flags];
-    this.port = port;
-    this.url = `redis://127.0.0.1:${port}`;
-    this.#connection = new RedisConnection(this.url, { timeout: 60_000 }, 'test');
-    this.send = this.#connection.send;
-    this.#spawn = () => spawn(programFile(program), args, { cwd, stdio: 'ignore' });
-    this.#process = this.#spawn();
-    t.after(() => {
-      this.#connection.close();
-      this.#process.kill('SIGKILL');
-      rmSync(cwd, { recursive: true, force: true });
-    });
-  }
-
-  static async start(t: TestContext, program: ProgramName, ...flags: string[]): Promise<TargetRedis> {
-    const redis = new TargetRedis(t, program, (await freePorts(1))[0]!, flags);
-    await redis.#up();
-    return redis;
-  }
-
-  readonly ask = (...args: (string | number)[]): Promise<RedisReply> => ask(this.send, ...args);
-
-  /** Kills the server, which returns with the data of its last SAVE. */
-  async restart(): Promise<void> {
-    this.#process.kill('SIGKILL');
-    await once(this.#process, 'close');
-    this.#process = this.#spawn();
-    await this.#up();
-  }
-
-  async #up(): Promise<void> {
-    await until('Redis answers', () => {
-      this.#connection.reconnect();
-      return this.ask('DBSIZE').catch(() => false);
-    });
-  }
-}
 
 interface Tolerance {
   /** Redis caps them at its own time, and a cluster's clock can be slightly ahead. */

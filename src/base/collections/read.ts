@@ -159,7 +159,9 @@ async function* readStream(source: Source): AsyncGenerator<readonly Row[], undef
   yield* withPlaceholders(entries(), await readGroups(source), async (length, lastDeleted) => {
     const info = infoOf(await ask<RedisReply[]>(source, 'XINFO', 'STREAM', source.name));
     const added = Math.max(length, Number(info['entries-added'] ?? 0));
-    return ['stream', info['last-generated-id'], added, info['max-deleted-entry-id'] ?? lastDeleted].map(
+    // A stream from Redis 6 has not recorded its deletions. A copy records those of its placeholders, and XSETID cannot reset that.
+    const deleted = info['max-deleted-entry-id'] ?? '0-0';
+    return ['stream', info['last-generated-id'], added, deleted === '0-0' ? lastDeleted : deleted].map(
       String,
     );
   });

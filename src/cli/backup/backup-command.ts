@@ -24,6 +24,7 @@ import {
   type Encrypt,
   type RecipientOptions,
 } from './encryption.ts';
+import { warnOfImport } from './import-warning.ts';
 import { list, listDeletions, verify, type InspectOptions } from './inspect.ts';
 import { ask, promised } from './promised.ts';
 import { keepBackingUp } from './schedule.ts';
@@ -234,7 +235,9 @@ async function take(target: BackupTarget, run: Run, progress: Progress): Promise
   const by = (server: Client): Promise<TakenBackup> =>
     takeBackup(server, target, { stale, signal, onProgress });
   const servers = stale ? [] : await preferredServers(client, signal);
+  const warning = stale ? null : warnOfImport(client, command, signal);
   const taken = await atSomeServer(servers, by, { client, command, signal, target });
+  await warning;
   if (!stale) await recordBackup(client, command, signal, taken);
   return taken;
 }

@@ -88,7 +88,7 @@ export async function connectBy(
 }
 
 /** Like `connectBy`, but without a time limit. It still fails if the cluster refuses the client. */
-async function connectWhenReachable(command: Command, signal: AbortSignal): Promise<Client> {
+export async function connectWhenReachable(command: Command, signal: AbortSignal): Promise<Client> {
   for (;;) {
     try {
       return await connectBy(command, signal);

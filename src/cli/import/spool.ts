@@ -35,11 +35,11 @@ export class Spool implements AsyncDisposable {
     last.written += bytes.length;
   }
 
-  /** Resolves with null if everything that was written has been read. */
-  async read(): Promise<Buffer | null> {
+  /** Resolves with null if everything that was written has been read. A read of the same size as a write returns all of it. */
+  async read(bytesMax = CHUNK_BYTES): Promise<Buffer | null> {
     const [first] = this.#files;
     if (first === undefined || first.read === first.written) return null;
-    const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, first.written - first.read));
+    const buffer = Buffer.allocUnsafe(Math.min(bytesMax, first.written - first.read));
     const { bytesRead } = await first.handle.read({ buffer, position: first.read });
     first.read += bytesRead;
     if (first.read === first.written && first.written >= this.#fileBytes)

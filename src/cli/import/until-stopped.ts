@@ -4,9 +4,12 @@ import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
 /** How long a copy can continue after a stop signal, to reach a clean end. */
 const GRACE_MS = 5_000;
 
+/** Only Ctrl-C does: a supervisor's SIGTERM or a closed terminal does not mean that the writers have stopped. */
+export const asksToSwitch = (stopped: AbortSignal): boolean => stopped.reason === 'SIGINT';
+
 export interface Stoppable {
-  /** `signal` asks the copy to stop. It rejects unless everything was copied. */
-  run(signal: AbortSignal): Promise<void>;
+  /** `signal` asks the copy to stop. It rejects unless everything was copied. After the signal, `cancelDeadline` lets it take any time. */
+  run(signal: AbortSignal, cancelDeadline: () => void): Promise<void>;
   /** Closes the connections, which makes all pending requests fail. Idempotent. */
   close(): void;
   /** What the user has to do after an interruption. */
@@ -22,17 +25,18 @@ export interface Stoppable {
 export async function untilStopped(copy: Stoppable): Promise<void> {
   const stopped = new AbortController();
   let isCutOff = false;
+  let deadline: NodeJS.Timeout | undefined;
   const cutOff = (): void => {
     isCutOff = true;
     copy.close();
   };
   const stopListening = onSignals(STOP_SIGNALS, (signal) => {
     stopListening();
+    deadline = setTimeout(cutOff, timerDelay(copy.graceMs ?? GRACE_MS)).unref();
     stopped.abort(signal);
-    setTimeout(cutOff, timerDelay(copy.graceMs ?? GRACE_MS)).unref();
   });
   try {
-    await copy.run(stopped.signal);
+    await copy.run(stopped.signal, () => clearTimeout(deadline));
   } catch (error) {
     if (error !== stopped.signal.reason && !isCutOff) throw error;
     console.error(`interrupted before everything was copied: ${copy.advice}`);

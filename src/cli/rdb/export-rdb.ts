@@ -9,6 +9,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { outlineOf } from '../../state/redis/value-rows.ts';
 import { takeBackup } from '../backup/backup-command.ts';
+import { warnOfImport } from '../backup/import-warning.ts';
 import { atSomeServer, preferredServers } from '../backup/servers.ts';
 import { isDirectory } from '../backup/storage/location.ts';
 import type { Chunks } from '../backup/storage/storage.ts';
@@ -62,6 +63,7 @@ export function exportRdb(
     const target = await targetOf(file, null, session, signal);
     await using state = await SavedState.create(prefix);
     const run = { client, command, signal, state, prefix, options };
+    if (!options.stale) await warnOfImport(client, command, signal);
     await withProgress('reading', options, (progress) => download(run, progress));
     const { keys, version: needed } = await survey(run);
     const version = Number(options.rdbVersion ?? needed);

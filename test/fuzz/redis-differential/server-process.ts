@@ -24,7 +24,9 @@ export async function startRedis(
   options: readonly string[] = [],
 ): Promise<ServerProcess> {
   const [port = 0] = await findPorts(1);
-  const config = `bind ${HOST}\nport ${port}\nsave ""\nloglevel warning\nlocale-collate C\n`;
+  // Redis 6 lacks this setting.
+  const locale = program.includes('redis-server-6') ? '' : 'locale-collate C\n';
+  const config = `bind ${HOST}\nport ${port}\nsave ""\nloglevel warning\n${locale}`;
   return start([program, 'config', ...options], config, port);
 }
 

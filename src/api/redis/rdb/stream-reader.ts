@@ -94,7 +94,9 @@ class StreamReader {
         : [0n, 0n, this.#length];
     if (lastId < this.#lastId || added < this.#length) inconsistent();
     this.#lastId = lastId;
-    this.#sink.add(['stream', formatId(lastId), String(added), formatId(maxDeletedId)]);
+    // XSETID refuses a deleted id above the last one, so no command could copy such a stream.
+    const deletedId = maxDeletedId < lastId ? maxDeletedId : lastId;
+    this.#sink.add(['stream', formatId(lastId), String(added), formatId(deletedId)]);
   }
 
   *#readGroup(group: string): Reading {
@@ -110,7 +112,7 @@ class StreamReader {
       this.#sink.step?.();
       deliveries.set(yield* this.#rawId(), [Math.max(0, yield* input.time()), yield* input.length()]);
     }
-    if (deliveries.size !== count) inconsistent();
+    if (deliveries.size !== count || deliveries.has('0-0')) inconsistent();
     const consumers = new Set<string>();
     for (let left = yield* input.length(); left > 0; left--)
       yield* this.#readConsumer(group, unique(consumers, yield* input.string()), deliveries);

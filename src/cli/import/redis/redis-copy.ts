@@ -25,6 +25,7 @@ import {
   type KeyState,
   type Side,
 } from './key-reader.ts';
+import { isTransient } from './transient.ts';
 
 /** How far expiry times can differ if they had to be converted between clocks. */
 export const EXPIRY_TOLERANCE_MS = 2_000;
@@ -306,7 +307,7 @@ const isEnding = (side: Side, { type, expiresAtMs }: KeyState): boolean =>
 
 const concernsOneKey = (error: unknown): error is KvraftError =>
   error instanceof ReplyError
-    ? !/^(READONLY|OOM|LOADING|MISCONF|NOREPLICAS|MASTERDOWN|BUSY) /.test(error.message)
+    ? !isTransient(error)
     : error instanceof KvraftError && error.code === 'TOO_LARGE';
 
 /** A key that must not replace another is built under a temporary name, because a client may create it at any time. */

@@ -66,6 +66,7 @@ test('an invalid payload changes nothing, even after its pages were spilled', ()
     stream('entry 2-0 f v; stream 1-0 1 0-0'),
     stream('entry 2-0 f v; stream 2-0 0 0-0'),
     stream('entry 2-0; stream 2-0 1 0-0'),
+    stream(`${GROUP}; delivered g a 0-0 7 2`),
     stream(`${GROUP}; group g 0-0 0`),
     stream(`${GROUP}; group h 0-0 -2`),
     stream(`${GROUP}; consumer g a 5 5`),
@@ -75,6 +76,13 @@ test('an invalid payload changes nothing, even after its pages were spilled', ()
     assertError(redis.call('restore', 'k', 0, payload, 'replace'), /^ERR Bad data format/);
   assert.deepEqual(redis.stored, before);
   checkSaved(redis.opened);
+});
+
+test('RESTORE limits the highest deleted id of a stream to its last id', () => {
+  const redis = new Redis();
+  assert.equal(redis.call('restore', 'k', 0, stream('entry 1-0 f v; stream 2-0 3 9-0')), 'OK');
+  const info = redis.call('xinfo', 'stream', 'k') as unknown[];
+  assert.equal(info[info.indexOf('max-deleted-entry-id') + 1], '2-0');
 });
 
 test('the limit for values applies to the elements, and not to the payload', () => {

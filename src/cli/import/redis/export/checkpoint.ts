@@ -3,11 +3,11 @@ import type { Commands, RedisReply } from '../../../../base/collections/commands
 import { commands } from '../../../../state/redis/table.ts';
 import type { RedisInfo } from '../redis-info.ts';
 
-/** In the lowest exported database. Its value is a `Checkpoint` in JSON. */
+/** In the lowest exported database. Its value is a `ExportCheckpoint` in JSON. */
 export const CHECKPOINT_KEY = 'kvraft:export';
 
 /** A state of kvraft. */
-export interface Position {
+export interface ClusterPosition {
   /** Identifies the cluster and its last restore. */
   readonly source: string;
   readonly version: number;
@@ -21,7 +21,7 @@ export interface WriteCount {
   readonly writes: number;
 }
 
-export interface Checkpoint extends Position, WriteCount {
+export interface ExportCheckpoint extends ClusterPosition, WriteCount {
   /**
    * - `copying`: Redis has a mix of old and new keys.
    * - `consistent`: Redis has the state at this position.
@@ -35,9 +35,9 @@ export interface Checkpoint extends Position, WriteCount {
   readonly sequence: number;
 }
 
-export function parseCheckpoint(reply: RedisReply | undefined): Checkpoint | null {
+export function parseExportCheckpoint(reply: RedisReply | undefined): ExportCheckpoint | null {
   try {
-    const parsed = JSON.parse(reply as string) as Checkpoint | null;
+    const parsed = JSON.parse(reply as string) as ExportCheckpoint | null;
     return typeof parsed?.owner === 'string' ? parsed : null;
   } catch {
     return null;

@@ -8,15 +8,15 @@ import { KvraftError, messageOf } from '../../../../base/errors.ts';
 import type { Client } from '../../../../client/index.ts';
 import { ClusterFeed } from '../../../backup/archive/cluster-feed.ts';
 import { reconnecting } from '../../../backup/servers.ts';
-import { connectBy } from '../../../client/one-shot-session.ts';
+import { connectBy, connectWhenReachable } from '../../../client/one-shot-session.ts';
 import { untilStopped } from '../../until-stopped.ts';
 import { EXPORT_CLIENT_NAME, RedisConnection } from '../redis-connection.ts';
 import { ALL_DATABASES } from '../redis-info.ts';
 import { Refusal, replacedCluster } from './failures.ts';
-import { Follower } from './follower.ts';
+import { ExportFollower, type FollowOptions } from './follower.ts';
 import { copyAll } from './full-copy.ts';
 import type { Connect } from './log-spool.ts';
-import { Mirror, type MirrorOptions } from './mirror.ts';
+import { Mirror } from './mirror.ts';
 import type { RedisExportOptions } from './options.ts';
 import { noteExport, refuseMistakes, surveyTarget } from './safeguards.ts';
 import { Target } from './target.ts';
@@ -24,7 +24,7 @@ import { Target } from './target.ts';
 /** The writers are paused during the requests that follow a complete export, so these have a short timeout. */
 const LAST_REQUEST_MS_MAX = 2_000;
 
-type Signals = Pick<MirrorOptions, 'stopped' | 'closed'>;
+type Signals = Pick<FollowOptions, 'stopped' | 'closed' | 'cancelDeadline'>;
 type Reconnect = (signal: AbortSignal) => Promise<Client>;
 
 export async function exportRedis(url: string, options: RedisExportOptions, command: Command): Promise<void> {
@@ -34,18 +34,20 @@ export async function exportRedis(url: string, options: RedisExportOptions, comm
     throw new KvraftError('INVALID_ARGUMENT', `kvraft has only the databases 0 to ${DATABASES - 1}`);
   const target = new Target(connection, databases, options.shared === true);
   const closing = new AbortController();
-  const run = (stopped: AbortSignal): Promise<void> =>
-    exportTo(target, options, command, { stopped, closed: closing.signal }).catch((error: unknown) => {
-      reportLastState(target);
-      // Clients and timers wrap the signal's reason in errors of their own.
-      if (!(error instanceof Refusal)) stopped.throwIfAborted();
-      throw error;
-    });
+  const run = (stopped: AbortSignal, cancelDeadline: () => void): Promise<void> =>
+    exportTo(target, options, command, { stopped, closed: closing.signal, cancelDeadline }).catch(
+      (error: unknown) => {
+        reportLastState(target);
+        // Clients and timers wrap the signal's reason in errors of their own.
+        if (!(error instanceof Refusal)) stopped.throwIfAborted();
+        throw error;
+      },
+    );
   const close = (): void => {
     closing.abort();
     connection.close();
   };
-  const advice = `run the export again${options.follow ? ', and stop the writers before you stop it' : ''}`;
+  const advice = `run the export again${options.follow ? '; to switch, stop the writers and then press Ctrl-C' : ''}`;
   await untilStopped({ run, close, advice });
 }
 
@@ -55,19 +57,29 @@ async function exportTo(
   command: Command,
   signals: Signals,
 ): Promise<void> {
-  const survey = await surveyTarget(target, options);
-  const reconnect = await reconnecting(await connectBy(command, signals.stopped), command, signals.stopped);
-  const [follows, isQuiet] = [options.follow === true, options.quiet === true];
+  const { atMs } = await surveyTarget(target, options);
+  const [follows, isQuiet, isForced] = [
+    options.follow === true,
+    options.quiet === true,
+    options.force === true,
+  ];
+  const first = await (follows ? connectWhenReachable : connectBy)(command, signals.stopped);
+  const reconnect = await reconnecting(first, command, signals.stopped);
   const name = `${target.address}/${target.databases.join()}`;
-  const source = { ...signals, follows, name, connect: feedsOfOneCluster(reconnect, command) };
-  const check = (mirror: Mirror): Promise<void> => refuseMistakes(survey, target, mirror, options);
-  if (follows) await new Follower(target, source, isQuiet).run(check);
+  const source = {
+    ...signals,
+    follows,
+    isQuiet,
+    isForced,
+    name,
+    connect: feedsOfOneCluster(reconnect, command),
+  };
+  const check = (mirror: Mirror): Promise<void> => refuseMistakes(atMs, target, mirror, options);
+  if (follows) await new ExportFollower(target, source).run(check);
   else {
     await using mirror = await Mirror.open(source);
     await check(mirror);
-    await target.beginCopy(mirror.position);
-    await mirror.removeLeftovers();
-    await copyAll(mirror, target, signals.stopped, isQuiet);
+    await copyAll(mirror, target, source);
     await target.finish();
     await reportLaterChanges(source.connect, mirror.position.version);
   }

@@ -1,5 +1,6 @@
 /** The failures of an export, by how it reacts to them. */
 import { KvraftError } from '../../../../base/errors.ts';
+import { isOutOfMemory, isTransient } from '../transient.ts';
 
 /** Continuing could destroy data in Redis, so the export ends. */
 export class Refusal extends KvraftError {
@@ -9,7 +10,7 @@ export class Refusal extends KvraftError {
 }
 
 /** Changes alone cannot bring Redis up to date, so the export compares all keys again. */
-export class Diverged extends KvraftError {
+export class ComparisonNeeded extends KvraftError {
   constructor(message: string) {
     super('VERSION_MISMATCH', message);
   }
@@ -23,10 +24,12 @@ export class TargetFailure extends KvraftError {
   constructor(cause: KvraftError, message: string) {
     // `PERMISSION_DENIED` would refer the user to the credentials for kvraft.
     super(cause.code === 'UNREACHABLE' ? cause.code : 'INVALID_ARGUMENT', message, { cause });
-    this.isTransient =
-      cause.code === 'UNREACHABLE' || /\b(READONLY|OOM|LOADING|MISCONF|NOREPLICAS|BUSY) /.test(message);
+    this.isTransient = isTransient(cause);
   }
 }
+
+export const isTargetFull = (error: unknown): boolean =>
+  error instanceof TargetFailure && isOutOfMemory(error.cause);
 
 export const replacedCluster = (): Refusal =>
   new Refusal(

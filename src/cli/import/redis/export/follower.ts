@@ -3,9 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../base/collections/commands.ts';
 import { KvraftError } from '../../../../base/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
+import { asksToSwitch } from '../../until-stopped.ts';
 import { ChangeTracker } from './changes/change-tracker.ts';
-import { Diverged, Refusal, replacedCluster, TargetFailure } from './failures.ts';
-import { copyAll } from './full-copy.ts';
+import { ComparisonNeeded, Refusal, replacedCluster, TargetFailure } from './failures.ts';
+import { copyAll, type CopyOptions } from './full-copy.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
 import { refuseImport } from './safeguards.ts';
 import { Status } from './status.ts';
@@ -19,32 +20,35 @@ const HEARTBEAT_MS = 500;
 const SPOOLED_BYTES_MAX = 1024 * 1024 * 1024;
 /** The export gives up if its first copy turns out wrong this often. */
 const FIRST_COPIES_MAX = 3;
+/** A switch fails if writes continue for this long after Redis has caught up. */
+const LAST_WRITES_MS_MAX = 3_000;
 /** Errors of kvraft that waiting does not fix. */
-const FINAL = ['ABORTED', 'INVALID_CONFIG', 'UNSUPPORTED_VERSION', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
+const FINAL = ['INVALID_CONFIG', 'UNSUPPORTED_VERSION', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
-export class Follower {
+export interface FollowOptions extends MirrorOptions, CopyOptions {
+  /** Removes the time limit that follows the stop signal. */
+  readonly cancelDeadline: () => void;
+}
+
+export class ExportFollower {
   readonly #target: Target;
-  readonly #options: MirrorOptions;
-  readonly #isQuiet: boolean;
+  readonly #options: FollowOptions;
   readonly #status: Status;
   #hasCopied = false;
   #appliedMs = 0;
-  #stoppedMs = Infinity;
 
-  constructor(target: Target, options: MirrorOptions, isQuiet: boolean) {
+  constructor(target: Target, options: FollowOptions) {
     this.#target = target;
     this.#options = options;
-    this.#isQuiet = isQuiet;
-    this.#status = new Status(isQuiet);
-    options.stopped.addEventListener('abort', () => (this.#stoppedMs = performance.now()));
+    this.#status = new Status(options.isQuiet);
   }
 
-  /** Resolves after the stop signal, once the writers have stopped and Redis has all their changes. `check` precedes the first write. */
+  /** Resolves after Ctrl-C, once the writers have stopped and Redis has all their changes. `check` precedes the first write. */
   async run(check: (mirror: Mirror) => Promise<void>): Promise<void> {
     using status = this.#status;
     for (let source: string | null = null; ;) {
       await using mirror = await this.#open();
-      if (source === null) await check(mirror);
+      if (source === null) await this.#retrying(mirror, () => check(mirror));
       source ??= mirror.position.source;
       if (source !== mirror.position.source) throw replacedCluster();
       try {
@@ -61,7 +65,12 @@ export class Follower {
       try {
         return await Mirror.open(this.#options);
       } catch (error) {
-        if (!(error instanceof KvraftError) || error instanceof Refusal || FINAL.includes(error.code))
+        if (
+          !(error instanceof KvraftError) ||
+          this.#options.stopped.aborted ||
+          error instanceof Refusal ||
+          FINAL.includes(error.code)
+        )
           throw error;
         this.#status.fail(`kvraft: ${error.message}`);
         await sleep(RETRY_MS, undefined, { signal: this.#options.stopped });
@@ -76,10 +85,10 @@ export class Follower {
         await this.#retrying(mirror, () => this.#copy(mirror, changes));
         failures = 0;
         do await this.#step(mirror, changes);
-        while (!(this.#status.isSafe && this.#status.syncedMs > this.#stoppedMs));
-        return await this.#target.finish();
+        while (!this.#options.stopped.aborted);
+        return await this.#finish(mirror, changes);
       } catch (error) {
-        if (!(error instanceof Diverged) || (++failures === FIRST_COPIES_MAX && !this.#hasCopied))
+        if (!(error instanceof ComparisonNeeded) || (++failures === FIRST_COPIES_MAX && !this.#hasCopied))
           throw error;
         this.#status.fail(`${error.message}; comparing all keys again`);
         const delayMs = Math.min(RETRY_MS * (2 ** (failures - 1) - 1), RETRY_MS_MAX);
@@ -89,17 +98,32 @@ export class Follower {
     }
   }
 
+  /** Throws the stop signal, and keeps the checkpoint, unless the operator has asked to switch and the writers have stopped. */
+  async #finish(mirror: Mirror, changes: ChangeTracker): Promise<void> {
+    const [{ stopped, cancelDeadline }, status] = [this.#options, this.#status];
+    if (!asksToSwitch(stopped)) stopped.throwIfAborted();
+    // A switch waits through a failover. During a reported outage, Ctrl-C more likely means that the operator is falling back.
+    if (status.isInSync) cancelDeadline();
+    if (!this.#options.isQuiet) console.error('waiting for the last changes: press Ctrl-C again to give up');
+    const stoppedMs = performance.now();
+    while (status.syncedMs <= stoppedMs) await this.#step(mirror, changes);
+    const caughtUpMs = performance.now();
+    while (!status.isSafe) {
+      if (status.writtenMs > caughtUpMs + LAST_WRITES_MS_MAX) stopped.throwIfAborted();
+      await this.#step(mirror, changes);
+    }
+    await this.#target.finish();
+  }
+
   async #copy(mirror: Mirror, changes: ChangeTracker): Promise<void> {
     // The copy includes the changes so far, so they need not be sent.
     const startMs = performance.now();
     while ((mirror.spool?.bytes ?? 0) > 0 && mirror.syncedMs < startMs) await mirror.advance(changes);
     this.#status.writtenMs = performance.now();
     await refuseImport(mirror, this.#target);
-    await this.#target.beginCopy(mirror.position);
-    await mirror.removeLeftovers();
-    if (this.#hasCopied) this.#status.fail('Redis is inconsistent until all keys have been compared');
-    await copyAll(mirror, this.#target, this.#options.stopped, this.#isQuiet);
-    if (!this.#hasCopied && !this.#isQuiet)
+    if (this.#hasCopied) this.#status.fault = 'Redis may be inconsistent while all keys are compared';
+    await copyAll(mirror, this.#target, this.#options);
+    if (!this.#hasCopied && !this.#options.isQuiet)
       console.error(
         'following kvraft: to move to Redis, stop the writers, wait until it is safe, then press Ctrl-C',
       );
@@ -140,7 +164,7 @@ export class Follower {
         this.#status.fail(error.message);
       }
       if ((mirror.spool?.bytes ?? 0) > SPOOLED_BYTES_MAX)
-        throw new Diverged('too many changes are waiting for Redis');
+        throw new ComparisonNeeded('too many changes are waiting for Redis');
       await sleep(RETRY_MS, undefined, { signal: this.#options.closed });
       await this.#target.reconnect();
     }

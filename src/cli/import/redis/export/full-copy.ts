@@ -10,11 +10,11 @@ import {
 import { pairsOf } from '../../../../base/collections/read.ts';
 import type { KvStateMachine } from '../../../../state/machine.ts';
 import { counted } from '../../../counted.ts';
-import { sideOf, type Side } from '../key-reader.ts';
+import { scanKeys, sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { readInfo, usedDatabases } from '../redis-info.ts';
 import { expiryOf } from './changes/change-tracker.ts';
-import { Diverged } from './failures.ts';
+import { ComparisonNeeded, isTargetFull } from './failures.ts';
 import type { Mirror } from './mirror.ts';
 import { replyLikeRedis6 } from './redis-6.ts';
 import type { Target } from './target.ts';
@@ -68,13 +68,65 @@ const withDeliveryTime = (args: readonly string[], nowMs: number): readonly stri
     ? args.toSpliced(6, 2, 'TIME', String(nowMs - Number(args[7])))
     : args;
 
-/** Call this after `Target.beginCopy`. Throws `Diverged` if the sides differ afterwards. */
-export async function copyAll(
-  mirror: Pick<Mirror, 'machine' | 'position' | 'keyCount'>,
+type Source = Pick<Mirror, 'machine' | 'position' | 'keyCount' | 'removeLeftovers'>;
+
+export interface CopyOptions {
+  readonly stopped: AbortSignal;
+  readonly isQuiet: boolean;
+  /** Allows the first copy to give up a consistent state in a full Redis, although the new one may not fit. */
+  readonly isForced: boolean;
+}
+
+/** Throws `ComparisonNeeded` if the sides differ afterwards. */
+export async function copyAll(mirror: Source, target: Target, options: CopyOptions): Promise<void> {
+  try {
+    return await copyAndVerify(mirror, target, options);
+  } catch (error) {
+    if (!isTargetFull(error)) throw error;
+    await target.reconnect();
+    const kept = target.progress ?? (options.isForced ? null : (await target.observe()).stored);
+    if (kept?.state === 'consistent') throw error;
+  }
+  await deleteOutdated(mirror, target, options.stopped);
+  await copyAndVerify(mirror, target, options).catch((error: unknown) => {
+    throw isTargetFull(error)
+      ? new ComparisonNeeded('the data does not fit in Redis: raise its maxmemory')
+      : error;
+  });
+}
+
+async function sidesOf(
+  { machine, position }: Source,
   target: Target,
-  signal: AbortSignal,
-  isQuiet: boolean,
+  write: Send,
+): Promise<[from: Side, to: Side]> {
+  const to = await sideOf({ send: exportedPart(target.send, target), write });
+  const send = exportedPart(sendTo(machine, Date.parse(position.time)), target);
+  // With one clock for both sides, expiry times are copied unchanged.
+  return [{ ...to, send, write: send, hasExpiryTimes: true }, to];
+}
+
+/** Frees the memory of all keys that a copy would delete or replace. */
+async function deleteOutdated(mirror: Source, target: Target, signal: AbortSignal): Promise<void> {
+  const write: Send = (database, commands) => target.deleteDirectly(mirror.position, database, commands);
+  const [from, to] = await sidesOf(mirror, target, write);
+  const copy = new RedisCopy(from, to, signal);
+  for (const database of usedDatabases(await readInfo(target.send, 'keyspace'), target.databases)) {
+    await copy.findOthers(database, true);
+    await scanKeys(to, database, signal, async (names) => {
+      const outdated = await copy.differing(database, names);
+      if (outdated.length > 0) await write(database, [['DEL', ...outdated]]);
+    });
+  }
+}
+
+async function copyAndVerify(
+  mirror: Source,
+  target: Target,
+  { stopped: signal, isQuiet }: CopyOptions,
 ): Promise<void> {
+  await target.beginCopy(mirror.position);
+  await mirror.removeLeftovers();
   const nowMs = Date.parse(mirror.position.time);
   const ended = new AbortController();
   // After a failure, the copies of other large keys must not continue into the next attempt.
@@ -85,10 +137,7 @@ export async function copyAll(
       commands.map((args) => withDeliveryTime(args, nowMs)),
     );
   };
-  const to = await sideOf({ send: exportedPart(target.send, target), write });
-  const send = exportedPart(sendTo(mirror.machine, nowMs), target);
-  // With one clock for both sides, expiry times are copied unchanged.
-  const from: Side = { ...to, send, write: send, hasExpiryTimes: true };
+  const [from, to] = await sidesOf(mirror, target, write);
   const copy = new RedisCopy(from, to, signal);
   const inEach = async (
     what: string,
@@ -104,7 +153,7 @@ export async function copyAll(
     ended.abort(),
   );
   for (const [reason, { count, text }] of copy.refused)
-    throw new Diverged(`could not copy ${counted(count, 'key')} (${reason}): ${text}`);
+    throw new ComparisonNeeded(`could not copy ${counted(count, 'key')} (${reason}): ${text}`);
   const check = new RedisCopy(
     { ...from, send: withCappedReads(from.send) },
     { ...to, send: withCappedReads(to.send) },
@@ -113,7 +162,9 @@ export async function copyAll(
   await inEach('verifying', (database, onKeys) => check.verify(database, onKeys));
   const [{ copied, others }, { verified, different }] = [copy, check];
   if (different.count > 0)
-    throw new Diverged(`the copy in Redis differs in ${counted(different.count, 'key')}: ${different.text}`);
+    throw new ComparisonNeeded(
+      `the copy in Redis differs in ${counted(different.count, 'key')}: ${different.text}`,
+    );
   await target.apply(mirror.position);
   if (!isQuiet)
     console.error(

@@ -1,20 +1,15 @@
 /** Reads the committed log into temporary files, because the servers do not keep it while a copy runs or Redis is down. */
-import { randomUUID } from 'node:crypto';
-import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RpcLogPage } from '../../../../api/rpc/rpc-replies.ts';
 import { KvraftError, messageOf } from '../../../../base/errors.ts';
 import type { EntryId } from '../../../../replication/replica/log-export.ts';
 import type { Feed } from '../../../backup/archive/cluster-feed.ts';
-import { temporaryDirectory } from '../../../own-directories.ts';
+import { Spool } from '../../spool.ts';
 import { Refusal } from './failures.ts';
 
 /** This and the time of one transaction are the usual lag. */
 const POLL_MS = 50;
 const RETRY_MS = 250;
-/** Space is freed in files of this size. */
-const FILE_BYTES = 16 * 1024 * 1024;
 
 /** Connects to the cluster. The signal ends all requests of the feed. */
 export type Connect = (signal: AbortSignal) => Promise<Feed>;
@@ -26,18 +21,11 @@ export interface SpooledPage extends RpcLogPage {
   readonly askedMs: number;
 }
 
-interface SpoolFile {
-  readonly descriptor: number;
-  readonly pages: (Omit<SpooledPage, 'entries'> & { readonly offset: number; readonly length: number })[];
-  bytes: number;
-}
-
 export class LogSpool implements AsyncDisposable {
   /** Why the log cannot be read at the moment, or null. */
   fault: string | null = null;
-  /** The size of the pages that have not been taken. */
-  bytes = 0;
-  readonly #files: SpoolFile[] = [];
+  readonly #entries = new Spool();
+  readonly #pages: (Omit<SpooledPage, 'entries'> & { readonly length: number })[] = [];
   readonly #closed = new AbortController();
   readonly #reading: Promise<void>;
   #end: EntryId;
@@ -49,22 +37,22 @@ export class LogSpool implements AsyncDisposable {
     this.#reading = this.#read(connect).catch((error: unknown) => void (this.#failure = error as Error));
   }
 
+  /** The size of the pages that have not been taken. */
+  get bytes(): number {
+    return this.#entries.unreadBytes;
+  }
+
   /** Returns the next page, or null if none has arrived. */
-  take(): SpooledPage | null {
-    while (this.#files.length > 1 && this.#files[0]?.pages.length === 0)
-      closeSync((this.#files.shift() as SpoolFile).descriptor);
-    const [file] = this.#files;
-    const page = file?.pages.shift();
-    if (file === undefined || page === undefined) return null;
-    const entries = Buffer.allocUnsafe(page.length);
-    readSync(file.descriptor, entries, 0, page.length, page.offset);
-    this.bytes -= page.length;
+  async take(): Promise<SpooledPage | null> {
+    const page = this.#pages.shift();
+    if (page === undefined) return null;
+    const entries = (await this.#entries.read(page.length)) ?? Buffer.alloc(0);
     return { ...page, entries };
   }
 
   /** Waits briefly for a page. If none can follow, it throws the reason: `COMPACTED`, a `Refusal` or an error of the disk. */
   async wait(): Promise<void> {
-    if (this.#files.some(({ pages }) => pages.length > 0)) return;
+    if (this.#pages.length > 0) return;
     if (this.#failure !== null) throw this.#failure;
     await Promise.race([sleep(RETRY_MS), new Promise<void>((resolve) => (this.#wake = resolve))]);
   }
@@ -72,7 +60,7 @@ export class LogSpool implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed.abort();
     await this.#reading;
-    for (const { descriptor } of this.#files.splice(0)) closeSync(descriptor);
+    await this.#entries[Symbol.asyncDispose]();
   }
 
   async #read(connect: Connect): Promise<void> {
@@ -83,7 +71,7 @@ export class LogSpool implements AsyncDisposable {
         for (;;) {
           const askedMs = performance.now();
           const page = await feed.readLog(this.#end);
-          this.#add(page, askedMs);
+          await this.#add(page, askedMs);
           if (page.state !== null) await sleep(POLL_MS, undefined, { signal });
         }
       } catch (error) {
@@ -95,26 +83,13 @@ export class LogSpool implements AsyncDisposable {
     }
   }
 
-  #add({ entries, ...page }: RpcLogPage, askedMs: number): void {
-    const last = this.#files.at(-1);
-    const file = last !== undefined && last.bytes < FILE_BYTES ? last : this.#newFile();
-    writeFileSync(file.descriptor, entries);
+  async #add({ entries, ...page }: RpcLogPage, askedMs: number): Promise<void> {
+    await this.#entries.write(entries);
     // The pages of an idle cluster must not pile up.
-    if (file.pages.at(-1)?.length === 0) file.pages.pop();
-    file.pages.push({ ...page, after: this.#end.index, askedMs, offset: file.bytes, length: entries.length });
-    file.bytes += entries.length;
-    this.bytes += entries.length;
+    if (this.#pages.at(-1)?.length === 0) this.#pages.pop();
+    this.#pages.push({ ...page, after: this.#end.index, askedMs, length: entries.length });
     this.#end = { index: page.index, term: page.term };
     this.fault = null;
     this.#wake();
-  }
-
-  #newFile(): SpoolFile {
-    const path = join(temporaryDirectory(), `kvraft-log-${randomUUID()}`);
-    const file = { descriptor: openSync(path, 'ax+', 0o600), pages: [], bytes: 0 };
-    // Without a name, the file disappears even if the process is killed.
-    unlinkSync(path);
-    this.#files.push(file);
-    return file;
   }
 }

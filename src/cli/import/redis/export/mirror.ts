@@ -10,7 +10,7 @@ import type { KvStateMachine } from '../../../../state/machine.ts';
 import type { Feed } from '../../../backup/archive/cluster-feed.ts';
 import { TemporaryState } from '../../../backup/archive/temporary-state.ts';
 import type { ChangeTracker } from './changes/change-tracker.ts';
-import type { Position } from './checkpoint.ts';
+import type { ClusterPosition } from './checkpoint.ts';
 import { replacedCluster } from './failures.ts';
 import { LogSpool, type Connect, type SpooledPage } from './log-spool.ts';
 
@@ -60,7 +60,7 @@ export class Mirror implements AsyncDisposable {
     return mirror;
   }
 
-  get position(): Position {
+  get position(): ClusterPosition {
     const { internals, version, stampMs, epochMs } = this.machine;
     const time = new Date(Math.max(this.#timeMs, stampMs + (epochMs ?? 0))).toISOString();
     return { source: `${this.#clusterId}/${internals.restore.attempt}`, version, time };
@@ -84,10 +84,10 @@ export class Mirror implements AsyncDisposable {
     const { attempt } = restore;
     changes.clear();
     for (const endMs = performance.now() + BATCH_MS_MAX; !changes.isFull && performance.now() < endMs;) {
-      const entry = this.#nextEntry();
-      if (entry === null) break;
+      const entry = this.#current?.entries.next().value;
+      if (entry === undefined && !(await this.#nextPage())) break;
       // The spool starts before the snapshot.
-      if (entry.index > this.#state.index) this.#state.apply(entry);
+      if (entry !== undefined && entry.index > this.#state.index) this.#state.apply(entry);
     }
     if (restore.attempt !== attempt) throw replacedCluster();
     changes.finish();
@@ -119,17 +119,12 @@ export class Mirror implements AsyncDisposable {
     });
   }
 
-  #nextEntry(): Entry | null {
-    for (;;) {
-      if (this.#current !== null) {
-        const entry = this.#current.entries.next().value;
-        if (entry !== undefined) return entry;
-        this.#finishPage(this.#current.page);
-      }
-      const page = this.spool?.take() ?? null;
-      this.#current = page && { page, entries: decodePage(page.entries, page.after) };
-      if (page === null) return null;
-    }
+  /** Returns false if no page is waiting. */
+  async #nextPage(): Promise<boolean> {
+    if (this.#current !== null) this.#finishPage(this.#current.page);
+    const page = (await this.spool?.take()) ?? null;
+    this.#current = page && { page, entries: decodePage(page.entries, page.after) };
+    return page !== null;
   }
 
   #finishPage({ index, state, askedMs, timeMs }: SpooledPage): void {

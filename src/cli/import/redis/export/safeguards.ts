@@ -19,7 +19,7 @@ import type { Mirror } from './mirror.ts';
 import type { RedisExportOptions } from './options.ts';
 import type { Observation, Target } from './target.ts';
 
-/** A Redis that has keys must be without other writers for this long before the first write. */
+/** Redis must be without other writers for this long before the first write. */
 const QUIET_MS = 1_000;
 /** If Redis has this many times more keys than kvraft, the direction is probably wrong. */
 const KEY_RATIO_MAX = 10;
@@ -62,26 +62,27 @@ function refuseServer(info: RedisInfo): void {
     throw invalid(`the export needs Redis 6.2 or later, but this is version ${version}`);
 }
 
-/** Runs the checks that compare the two sides. */
+/** Runs the checks that compare the two sides. `surveyedMs` is the time of the first survey. */
 export async function refuseMistakes(
-  survey: Survey,
+  surveyedMs: number,
   target: Target,
   mirror: Mirror,
   options: RedisExportOptions,
 ): Promise<void> {
   await refuseImport(mirror, target);
-  if (!options.force) refuseClockSkew(survey, mirror);
-  if (survey.keys <= 0) return;
+  // The applications can have fallen back to Redis while the export waited for kvraft.
+  const survey = await surveyTarget(target, options);
   if (!options.force) {
-    refuseNewerData(survey, target, mirror, options);
+    refuseClockSkew(survey, mirror);
+    refuseNewerData(survey, target, mirror);
     const keys = mirror.keyCount(target.databases);
     if (survey.keys > KEY_RATIO_MAX * keys)
       throw new Refusal(
         `Redis has ${counted(survey.keys, 'key')} and kvraft has only ${keys}: use --force to delete the others, or kvraft import redis to copy them to kvraft`,
       );
   }
-  // The first transaction fails if a client has written to Redis since the survey.
-  await sleep(timerDelay(Math.max(0, survey.atMs + QUIET_MS - performance.now())));
+  // The first transaction fails if a client has written to Redis since the first survey.
+  await sleep(timerDelay(Math.max(0, surveyedMs + QUIET_MS - performance.now())));
 }
 
 /** The data of an unfinished import is incomplete or old, and the two commands could copy each other's writes. */
@@ -89,7 +90,7 @@ export async function refuseImport({ machine }: Mirror, { databases }: Target): 
   const { following } = await importStatus(sendTo(machine, Date.now()));
   if (following.some((database) => databases.includes(database)))
     throw new Refusal(
-      'an import into these databases has not finished: complete it, or end it with kvraft import redis --detach',
+      'an import into these databases has not finished, so kvraft may lack keys: complete it, or keep using its source, which needs no export',
     );
 }
 
@@ -101,17 +102,13 @@ function refuseClockSkew({ clock }: Survey, { clockAheadMs }: Mirror): void {
     );
 }
 
-function refuseNewerData(
-  { stored, count }: Survey,
-  target: Target,
-  mirror: Mirror,
-  { shared }: RedisExportOptions,
-): void {
+/** Also for an empty Redis, whose queues may have been drained, and for a shared one, because the count does not say who wrote. */
+function refuseNewerData({ stored, count }: Survey, target: Target, mirror: Mirror): void {
   if (stored !== null && stored.source !== mirror.position.source) throw replacedCluster();
   const isUsed =
     stored === null
       ? hasWritesSinceNote(mirror, target.address, count)
-      : stored.state === 'abandoned' || (!shared && hasWritesSince(stored, count));
+      : stored.state === 'abandoned' || hasWritesSince(stored, count);
   if (isUsed)
     throw new Refusal(
       'clients have written to Redis since the last export, so it may have newer data than kvraft: use --force to discard that',

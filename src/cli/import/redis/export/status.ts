@@ -26,8 +26,12 @@ export class Status implements Disposable {
     this.#isQuiet = isQuiet;
   }
 
+  get isInSync(): boolean {
+    return this.fault === null && performance.now() - this.syncedMs <= LAG_MS_MAX;
+  }
+
   get isSafe(): boolean {
-    return this.#isInSync && this.syncedMs - this.writtenMs >= QUIET_MS;
+    return this.isInSync && this.syncedMs - this.writtenMs >= QUIET_MS;
   }
 
   /** Starts the reports. Idempotent. */
@@ -44,23 +48,19 @@ export class Status implements Disposable {
     clearInterval(this.#timer);
   }
 
-  get #isInSync(): boolean {
-    return this.fault === null && performance.now() - this.syncedMs <= LAG_MS_MAX;
-  }
-
   #report(): void {
     const [text, atMs] = [this.#text(), performance.now()];
     const kind = text.replaceAll(/\d+/g, '');
     if (kind === this.#reported.kind && atMs - this.#reported.atMs < REPORT_MS) return;
     this.#reported = { kind, atMs };
-    if (!(this.#isQuiet && this.#isInSync))
+    if (!(this.#isQuiet && this.isInSync))
       console.error(`${counted(this.changes, 'change')} copied, ${text}`);
   }
 
   #text(): string {
     const seconds = (ms: number): string => `${Math.round(ms / 1_000)} s`;
     const lagMs = performance.now() - this.syncedMs;
-    if (!this.#isInSync)
+    if (!this.isInSync)
       return `NOT in sync for ${seconds(lagMs)}${this.fault === null ? '' : `: ${this.fault}`}`;
     return this.isSafe
       ? `in sync, no writes to kvraft for ${seconds(this.syncedMs - this.writtenMs)}: safe to switch`

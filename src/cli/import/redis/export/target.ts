@@ -1,6 +1,6 @@
 /**
- * The Redis that an export writes to. Every write is a transaction that watches and advances the checkpoint, so it applies at most
- * once, and only to the state for which it was computed.
+ * The Redis that an export writes to. Every write but `deleteDirectly` is a transaction that watches and advances the checkpoint,
+ * so it applies at most once, and only to the state for which it was computed.
  */
 import { randomUUID } from 'node:crypto';
 import {
@@ -13,18 +13,19 @@ import {
 import { KvraftError } from '../../../../base/errors.ts';
 import type { RedisConnection } from '../redis-connection.ts';
 import { readInfo, type RedisInfo } from '../redis-info.ts';
+import { isOutOfMemory } from '../transient.ts';
 import { canExpire, type ChangeTracker } from './changes/change-tracker.ts';
 import { basesOf, effectsOf, type Bases } from './changes/effects.ts';
 import {
   CHECKPOINT_KEY,
-  parseCheckpoint,
+  parseExportCheckpoint,
   writeCountOf,
   writesIn,
-  type Checkpoint,
-  type Position,
+  type ExportCheckpoint,
+  type ClusterPosition,
   type WriteCount,
 } from './checkpoint.ts';
-import { Diverged, Refusal, TargetFailure } from './failures.ts';
+import { ComparisonNeeded, isTargetFull, Refusal, TargetFailure } from './failures.ts';
 import { commandForRedis6 } from './redis-6.ts';
 
 /** Redis 6.2 returns one section for each INFO. */
@@ -35,10 +36,10 @@ const PATCH_ATTEMPTS_MAX = 3;
 export interface Observation {
   readonly fields: RedisInfo['fields'];
   readonly count: WriteCount;
-  readonly stored: Checkpoint | null;
+  readonly stored: ExportCheckpoint | null;
 }
 
-type Progress = Position & Pick<Checkpoint, 'state'>;
+type Progress = ClusterPosition & Pick<ExportCheckpoint, 'state'>;
 
 export class Target {
   readonly address: string;
@@ -88,6 +89,24 @@ export class Target {
     return (await group.replies).slice(start, start + commands.length);
   };
 
+  /** Runs DEL commands outside a transaction, which a full Redis refuses. It cannot update the checkpoint either, so it deletes that first. */
+  deleteDirectly(
+    position: ClusterPosition,
+    database: number,
+    commands: Commands,
+  ): Promise<readonly RedisReply[]> {
+    const replies = this.#writing.then(async () => {
+      const { count } = await this.#inspect();
+      // The commands count even if their replies are lost.
+      this.count = { ...count, writes: count.writes + commands.length + 1 };
+      await this.#call([['DEL', CHECKPOINT_KEY]]);
+      this.progress = { ...position, state: 'copying' };
+      return commands.length === 0 ? [] : this.#call(commands, database);
+    });
+    this.#writing = replies.catch(() => undefined);
+    return replies;
+  }
+
   /** The address can name another server after a failover. */
   async reconnect(): Promise<void> {
     await this.#writing;
@@ -106,11 +125,11 @@ export class Target {
     const count = writeCountOf(fields);
     this.count ??= count;
     this.isRedis6 = Number.parseInt(fields.get('redis_version') ?? '') < 7;
-    return { fields, count, stored: parseCheckpoint(text) };
+    return { fields, count, stored: parseExportCheckpoint(text) };
   }
 
   /** Takes over the checkpoint, and marks Redis as inconsistent until the next `apply`. */
-  async beginCopy(position: Position): Promise<void> {
+  async beginCopy(position: ClusterPosition): Promise<void> {
     // A transaction with an unknown outcome may have used the next number.
     this.#sequence++;
     do this.#evictions = evictionsOf(await this.#inspect());
@@ -118,12 +137,12 @@ export class Target {
   }
 
   /** Moves Redis to a position. After a `TargetFailure`, call it again with the same changes. */
-  async apply(position: Position, changes?: ChangeTracker): Promise<void> {
+  async apply(position: ClusterPosition, changes?: ChangeTracker): Promise<void> {
     const replies = await this.#commit({ ...position, state: 'consistent' }, async (attempt) =>
       changes === undefined ? [] : effectsOf(changes, await this.#confirm(basesOf(changes), attempt)),
     );
     const error = replies.find((reply) => reply instanceof ReplyError);
-    if (error !== undefined) throw new Diverged(`Redis could not apply a change: ${error.message}`);
+    if (error !== undefined) await this.#invalidate(`Redis could not apply a change: ${error.message}`);
   }
 
   /** Removes the checkpoint. */
@@ -145,9 +164,9 @@ export class Target {
       const seen = await this.#inspect();
       const sequence = seen.stored?.owner === this.#owner ? seen.stored.sequence : -1;
       if (evictionsOf(seen) > this.#evictions)
-        throw new Diverged('Redis has evicted keys: raise its maxmemory');
+        await this.#invalidate('Redis has evicted keys, possibly exported ones: raise its maxmemory');
       this.#evictions = evictionsOf(seen);
-      if (sequence < this.#sequence) throw new Diverged('Redis has lost data');
+      if (sequence < this.#sequence) throw new ComparisonNeeded('Redis has lost data');
       // A higher number means that only the reply to this transaction was lost.
       const replies =
         sequence > this.#sequence
@@ -155,6 +174,23 @@ export class Target {
           : await this.#execute(await build(attempt), progress);
       if (replies !== null) return replies;
     }
+  }
+
+  /** Redis no longer has the state that its checkpoint names. The operator must see that now, and not only when the next copy begins. */
+  async #invalidate(reason: string): Promise<never> {
+    const { progress } = this;
+    if (progress?.state !== 'consistent') throw new ComparisonNeeded(reason);
+    this.progress = { ...progress, state: 'copying' };
+    try {
+      await this.beginCopy(progress).catch((error: unknown) => {
+        if (!isTargetFull(error)) throw error;
+        return this.deleteDirectly(progress, this.#home, []);
+      });
+    } catch (error) {
+      // Repeating the batch would hide the damage.
+      if (!(error instanceof TargetFailure)) throw error;
+    }
+    throw new ComparisonNeeded(reason);
   }
 
   /** Like `observe`, but throws unless this export is the only writer. */
@@ -203,7 +239,7 @@ export class Target {
     const { runId, writes } = this.count as WriteCount;
     const count = { runId, writes: writes + writesIn(commands) + 1 };
     const own = { databases: this.databases.join(), owner: this.#owner, sequence: this.#sequence + 1 };
-    const checkpoint: Checkpoint | null = progress && { ...progress, ...own, ...count };
+    const checkpoint: ExportCheckpoint | null = progress && { ...progress, ...own, ...count };
     const replies = await this.#call([
       ['MULTI'],
       checkpoint === null ? ['DEL', CHECKPOINT_KEY] : ['SET', CHECKPOINT_KEY, JSON.stringify(checkpoint)],
@@ -239,9 +275,12 @@ export class Target {
   }
 
   #failure(error: KvraftError): TargetFailure {
+    const advice = isOutOfMemory(error)
+      ? ' Raise maxmemory, or run the export again with --force if kvraft now has less data'
+      : '';
     return new TargetFailure(
       error,
-      error instanceof ReplyError ? `Redis at ${this.address}: ${error.message}` : error.message,
+      error instanceof ReplyError ? `Redis at ${this.address}: ${error.message}${advice}` : error.message,
     );
   }
 

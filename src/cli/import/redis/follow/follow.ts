@@ -9,6 +9,7 @@ import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';
 import { ALL_DATABASES, keyCount, readInfo } from '../redis-info.ts';
 import { lossesIn, readSetting } from '../survey.ts';
+import { isTransient } from '../transient.ts';
 import {
   Diverged,
   incompleteAt,
@@ -21,7 +22,7 @@ import type { LiveEnds } from './ends.ts';
 import { Follower } from './follower.ts';
 import { loadSnapshot } from './load-snapshot.ts';
 import { followInPasses } from './passes.ts';
-import { BACKLOG_LOST, isTransient, ReplicationForbidden, ReplicationLink, RETRY_MS } from './replication-link.ts';
+import { BACKLOG_LOST, ReplicationForbidden, ReplicationLink, RETRY_MS } from './replication-link.ts';
 
 export async function follow(
   ends: Omit<LiveEnds, 'target'>,

@@ -8,10 +8,11 @@ import { counted } from '../../../counted.ts';
 import { databaseSizes } from '../import-target.ts';
 import { timeOn } from '../key-reader.ts';
 import { keyCount, readInfo, refuseIfStale, type RedisInfo } from '../redis-info.ts';
+import { isTransient } from '../transient.ts';
 import { Diverged, positionOf } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
 import { LiveVerification } from './live-verification.ts';
-import { isTransient, RETRY_MS, type ReplicationLink } from './replication-link.ts';
+import { RETRY_MS, type ReplicationLink } from './replication-link.ts';
 import { StreamApplier } from './stream-applier.ts';
 import { stillWritten } from './switchover.ts';
 

@@ -13,9 +13,9 @@ import { describeKeys, PAGE_KEYS, scanKeys, type KeyState, type Side } from '../
 import type { RedisConnection } from '../redis-connection.ts';
 import { EXPIRY_TOLERANCE_MS, inDatabases, RedisCopy, storeKey, type OnKeys } from '../redis-copy.ts';
 import { keyCount, readInfo, usedDatabases } from '../redis-info.ts';
+import { isTransient } from '../transient.ts';
 import { Diverged } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
-import { isTransient } from './replication-link.ts';
 import type { StreamApplier } from './stream-applier.ts';
 import { wordOf } from './translate.ts';
 

@@ -13,6 +13,7 @@ import { Spool } from '../../spool.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';
 import { RedisSocket, type RedisEndpoint } from '../redis-socket.ts';
+import { isTransient } from '../transient.ts';
 import { positionOf, requireHistory, SnapshotNeeded, type Position } from './checkpoint.ts';
 import { receiveSnapshot } from './snapshot-transfer.ts';
 
@@ -22,12 +23,6 @@ export const RETRY_MS = 500;
 const SILENCE_MS_MIN = 60_000;
 
 export class ReplicationForbidden extends Error {}
-
-/** Whether Redis may answer the same request later. */
-export const isTransient = (error: unknown): boolean =>
-  error instanceof ReplyError
-    ? /^(LOADING|NOMASTERLINK|MASTERDOWN|BUSY) /.test(error.message)
-    : error instanceof KvraftError && error.code === 'UNREACHABLE';
 
 function freeTemporaryBytes(): number {
   const { bavail, bsize } = statfsSync(temporaryDirectory());

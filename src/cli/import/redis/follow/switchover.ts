@@ -1,9 +1,7 @@
 import { KvraftError } from '../../../../base/errors.ts';
+import { asksToSwitch } from '../../until-stopped.ts';
 
-/**
- * Interprets the stop signal. Only Ctrl-C after the announcement completes the import: a supervisor's SIGTERM or a closed terminal
- * does not mean that the writers have stopped.
- */
+/** Interprets the stop signal. Only Ctrl-C after the announcement completes the import. */
 export class Switchover {
   /** True once the operator has asked to complete the import. */
   isRequested = false;
@@ -15,7 +13,7 @@ export class Switchover {
   constructor(stop: AbortSignal) {
     this.stop = stop;
     stop.addEventListener('abort', () => {
-      if (this.#isReady && stop.reason === 'SIGINT') this.isRequested = true;
+      if (this.#isReady && asksToSwitch(stop)) this.isRequested = true;
       else this.#interrupted.abort(stop.reason);
     });
   }

@@ -17,7 +17,7 @@ import { Collection } from '../../../../../state/redis/collection.ts';
 import { PagedString } from '../../../../../state/redis/paged-string.ts';
 import { Work } from '../../../../../state/redis/work.ts';
 import { StateHash } from '../../../../../state/state-hash.ts';
-import { Diverged } from '../failures.ts';
+import { ComparisonNeeded } from '../failures.ts';
 import {
   canExpire,
   expiryOf,
@@ -28,7 +28,8 @@ import {
 import { patchDictionary, patchList, variadic } from './patches.ts';
 import { StreamPatch } from './stream-patch.ts';
 
-const oversized = (): Diverged => new Diverged('a change in kvraft is too large for one transaction');
+const oversized = (): ComparisonNeeded =>
+  new ComparisonNeeded('a change in kvraft is too large for one transaction');
 
 /** The budget of a request protects servers. A local read needs none. */
 class UnlimitedWork extends Work {
@@ -63,7 +64,7 @@ export function basesOf({ keys, machine }: ChangeTracker): Bases {
   return bases;
 }
 
-/** The commands select their databases. Redis must have all `bases`. Throws `Diverged` if the changes are too large. */
+/** The commands select their databases. Redis must have all `bases`. Throws `ComparisonNeeded` if the changes are too large. */
 export function effectsOf(changes: ChangeTracker, bases: Bases): Commands {
   if (changes.hasOverflowed) throw oversized();
   return new Effects(changes).build(bases);
