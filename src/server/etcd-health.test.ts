@@ -28,7 +28,8 @@ test('each fault fails exactly the checks that concern it', () => {
   assert.deepEqual(failing({}), []);
   assert.deepEqual(failing({ leaderId: null }), ['/health', '/readyz', '/readyz/linearizable_read']);
   assert.deepEqual(failing({ refusal: 'full' }), ['/health', '/readyz']);
-  assert.deepEqual(failing({ refusesNewData: true }), ['/health']);
+  assert.deepEqual(failing({ refusesNewData: true }), []);
+  assert.match(get('/health?serializable=true', { refusesNewData: true }), /^200 /);
   assert.deepEqual(failing({ alarms: [{ type: 'NOSPACE' }] }), ['/health']);
   assert.deepEqual(failing({ alarms: [{ type: 'CORRUPT' }] }), [
     '/health',

@@ -20,10 +20,13 @@ export function etcdHealthPages({
   /** A quarantined server closes its etcd ports, so one that responds can read its own state. */
   const responds: Check = (done) => done('');
   const hasSpace: Check = (done) => done(status().refusal === '' ? '' : 'ALARM NOSPACE');
+  /** The space reserve does not count: all servers would fail at once, although clients need them to delete data. */
   const without =
     (type: Alarm['type'], reason = `ALARM ${type}`): Check =>
     (done) =>
-      done(alarmsOf(status()).some((alarm) => alarm.type === type) ? reason : '');
+      done(
+        alarmsOf({ ...status(), refusesNewData: false }).some((alarm) => alarm.type === type) ? reason : '',
+      );
   const alarms = { NOSPACE: without('NOSPACE'), CORRUPT: without('CORRUPT') };
   const isVoter: Check = (done) => {
     const { id, learners } = status();
