@@ -56,3 +56,22 @@ test('a transaction runs up to the depth limit, and the error beyond it names a 
   const compare = Array.from({ length: limits.protobufItemsMax + 1 }, () => ({}));
   await assert.rejects(ask({ compare }), /too many messages and list items: the limit is 65536/);
 });
+
+test('the deletes of many nested transactions all count, and are not merged again for each', () => {
+  let reads = 0;
+  const steps = Array.from({ length: 1_000 }, (_, at) =>
+    inner([
+      remove({
+        get start() {
+          reads++;
+          return `${at}a`;
+        },
+        end: `${at}b`,
+      }),
+    ]),
+  );
+  checkKeys(all([...steps, put('7b')]));
+  assert.ok(reads < 200 * steps.length, `${reads} reads`);
+  for (const key of ['0a', '900a', '999a'])
+    assert.throws(() => checkKeys(all([inner(steps), put(key)])), /duplicate key/);
+});

@@ -48,6 +48,13 @@ function contains(ranges: readonly KeyRange[], key: string): boolean {
   return range !== undefined && (range.end === null || key < range.end);
 }
 
+/** Adds ranges to lists of `merged` ranges. Each list is less than half as long as the one before, so a range is rarely merged again. */
+function addRanges(lists: KeyRange[][], ranges: readonly KeyRange[]): void {
+  let list = merged(ranges);
+  while ((lists.at(-1)?.length ?? Infinity) <= 2 * list.length) list = merged(list.concat(lists.pop() ?? []));
+  lists.push(list);
+}
+
 /** Throws if a transaction could put the same key twice, or both put and delete it. */
 export function checkKeys({ ifHeld, otherwise }: TransactionRequest): void {
   writtenBy(ifHeld);
@@ -56,12 +63,13 @@ export function checkKeys({ ifHeld, otherwise }: TransactionRequest): void {
 
 function writtenBy(steps: TransactionRequest['ifHeld']): Written {
   // etcd does not check deletes without an end.
-  let deletes = merged(
-    steps.flatMap((step) => (step.step === 'delete' && step.range.end !== null ? [step.range] : [])),
-  );
+  const deletes = [
+    merged(steps.flatMap((step) => (step.step === 'delete' && step.range.end !== null ? [step.range] : []))),
+  ];
   const puts = new Set<string>();
   const add = (key: string, isElsewhere: boolean): void => {
-    if ((puts.has(key) && !isElsewhere) || contains(deletes, key)) throw refusal('duplicateKey');
+    if ((puts.has(key) && !isElsewhere) || deletes.some((list) => contains(list, key)))
+      throw refusal('duplicateKey');
     puts.add(key);
   };
   for (const step of steps) {
@@ -72,8 +80,8 @@ function writtenBy(steps: TransactionRequest['ifHeld']): Written {
     // Only one of the two branches executes.
     for (const key of otherwise.puts) add(key, ifHeld.puts.has(key));
     if (ifHeld.deletes.length + otherwise.deletes.length > 0)
-      deletes = merged([...deletes, ...ifHeld.deletes, ...otherwise.deletes]);
+      addRanges(deletes, [...ifHeld.deletes, ...otherwise.deletes]);
   }
   for (const step of steps) if (step.step === 'put') add(step.key, false);
-  return { puts, deletes };
+  return { puts, deletes: deletes.flat() };
 }
