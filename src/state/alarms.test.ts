@@ -26,14 +26,15 @@ test('in every protocol, NOSPACE refuses new data and CORRUPT also refuses remov
     'del s',
     'lpop l',
   ];
-  const others: (Op | string)[] = [{ op: 'lease-keep-alive', lease: 1 }, 'get s', 'publish c m'];
+  const others: (Op | string)[] = [{ op: 'lease-keep-alive', lease: 1 }, 'get s', 'pfcount h', 'publish c m'];
   for (const [type, refused] of [
     ['NOSPACE', adding],
     ['CORRUPT', [...adding, ...removing]],
   ] as const) {
     for (const op of [...adding, ...removing, ...others]) {
       const redis = new Redis();
-      for (const each of [set('a', '1'), grant, 'set s 1', 'rpush l a b', alarm(type)]) statusOf(redis, each);
+      for (const each of [set('a', '1'), grant, 'set s 1', 'rpush l a b', 'pfadd h a', alarm(type)])
+        statusOf(redis, each);
       if (refused.includes(op as never)) {
         const before = structuredClone(redis.stored);
         assert.equal(statusOf(redis, op), 'no-space');

@@ -90,6 +90,8 @@ export interface Context {
   readonly removedPage?: RemovedPages | undefined;
   /** True for a read that only this server runs. */
   readonly isLocal?: boolean;
+  /** Returns false if an import or an alarm refuses all changes of the selected database. Absent if the request only reads. */
+  readonly allowsWrites?: (db: Database) => boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
   /** The keys of a lease that has `SHARED_OWNER`; none for any other lease. */
@@ -206,8 +208,12 @@ export class Database {
 
   /** Whether a command that only needs to read the key can also update it. */
   canWrite(key: string): boolean {
-    const { isLocal = false, permissions } = this.context;
-    return !isLocal && !this.isInReadOnlyScript && permissions?.may('write', this.prefix + key) !== false;
+    const { allowsWrites, permissions } = this.context;
+    return (
+      allowsWrites?.(this) === true &&
+      !this.isInReadOnlyScript &&
+      permissions?.may('write', this.prefix + key) !== false
+    );
   }
 
   /** Fails the command because of a limit. */

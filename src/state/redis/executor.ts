@@ -172,6 +172,7 @@ export class RedisExecutor {
       seed: work.seed(txn.stampMs, keys.version),
       record: this.#current,
       scan: this.#scanCurrent,
+      allowsWrites: this.#allowsWrites,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
       sharedKeysOf: this.#sharedKeysOf,
     };
@@ -199,6 +200,9 @@ export class RedisExecutor {
     if (exceeded !== undefined && result.status === 'ok') result = { ...result, exceeded };
     return blocked === null || result.status !== 'ok' ? result : { ...result, status: 'not-found', blocked };
   }
+
+  readonly #allowsWrites = (db: Database): boolean =>
+    !this.#parts.txn.alarms.isCorrupt && this.#parts.liveImport.allowsWrites(db);
 
   /** Must follow the last of consecutive calls of `run`, before anything else uses the state. */
   finish(): void {

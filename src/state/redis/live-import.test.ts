@@ -102,3 +102,12 @@ test('an import requires permissions on its databases, and cluster version 4', (
     assertError(redis.block([line]), /^NOPERM/);
   assertError((new Redis({}, 3).block(['import|begin a 0']) as Parsed[])[0], /unknown command/);
 });
+
+test('PFCOUNT works during an import, and only the importer stores the count', () => {
+  const redis = following();
+  apply(redis, 'pfadd h a b');
+  const before = redis.call('get', 'h');
+  assert.deepEqual(redis.block(['pfcount h', 'get h', 'select 1', 'incr n']), [2, before, 'OK', 1]);
+  apply(redis, 'pfcount h');
+  assert.notEqual(redis.call('get', 'h'), before);
+});

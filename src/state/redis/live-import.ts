@@ -76,6 +76,11 @@ export class LiveImport {
     return replies;
   }
 
+  /** Whether `checkWrites` allows a request to change its selected database. */
+  allowsWrites(db: Database): boolean {
+    return this.#saved.following.includes(db.index) === db.isImport;
+  }
+
   /** Aborts a request of a client that has changed the imported databases, or one of the importer that has changed others. */
   checkWrites(db: Database): void {
     const { following } = this.#saved;
