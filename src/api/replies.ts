@@ -74,6 +74,8 @@ export interface OpResult {
   readonly accesses?: readonly KeyAccess[];
   /** The limit that a Redis request has exceeded. It is not recorded in the session. */
   readonly exceeded?: ExceededLimit;
+  /** With `etcdQuotaAlarm`, set if no quota but the byte quota on all keys has refused the write. Sessions do not record it. */
+  readonly exceedsSpaceQuota?: true;
 }
 
 export const failed = (status: OpStatus, version = 0): OpResult => ({ status, version });

@@ -179,10 +179,9 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.nearlyFull.value === true;
   }
 
-  /** The byte quota on all keys and its usage, or null if there is none. */
-  get spaceQuota(): { readonly bytesMax: number; readonly bytes: number } | null {
-    const [quota] = this.#parts.quotas.matching('');
-    return quota?.limits.bytes === undefined ? null : { bytesMax: quota.limits.bytes, bytes: quota.bytes };
+  /** The byte quota on all keys, or null if there is none. */
+  get spaceQuota(): number | null {
+    return this.#parts.quotas.matching('')[0]?.limits.bytes ?? null;
   }
 
   /** True while a backup is only partly restored, and the state must not be read. */

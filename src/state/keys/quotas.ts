@@ -48,6 +48,15 @@ export interface RecordChange {
  */
 export type QuotaRule = 'enforced' | 'moving' | 'waived';
 
+/** The net effect of several changes on one quota. */
+interface Growth {
+  keys: number;
+  bytes: number;
+  /** The index of the last change that adds to the usage. */
+  last: number;
+  isSource: boolean;
+}
+
 /** The part of `KeySpace` that counting needs. */
 interface StoredKeys {
   storedIn(range: KeyRange): Iterable<[key: string, record: Uint8Array]>;
@@ -149,7 +158,21 @@ export class Quotas {
       const growth = growthOf(first.key, first.old, first.record);
       return this.matching(first.key).every((quota) => hasCapacity(quota, growth)) ? null : 0;
     }
-    const sums = new Map<Quota, { keys: number; bytes: number; last: number; isSource: boolean }>();
+    const exceeded = this.#exceededBy(changes, rule);
+    return exceeded.length === 0 ? null : Math.min(...exceeded.map(([, { last }]) => last));
+  }
+
+  /** Whether the changes exceed the byte quota on all keys, and no quota on a longer prefix. */
+  exceedsOnlySpace(changes: readonly RecordChange[], rule: QuotaRule): boolean {
+    const exceeded = this.#exceededBy(changes, rule);
+    return (
+      exceeded.length > 0 &&
+      exceeded.every(([quota, { bytes }]) => quota.prefix === '' && !hasCapacity(quota, { keys: 0, bytes }))
+    );
+  }
+
+  #exceededBy(changes: readonly RecordChange[], rule: QuotaRule): [Quota, Growth][] {
+    const sums = new Map<Quota, Growth>();
     for (const [index, { key, old, record }] of changes.entries()) {
       const { keys, bytes } = growthOf(key, old, record);
       for (const quota of this.matching(key)) {
@@ -161,10 +184,7 @@ export class Quotas {
         else if (bytes < 0 && rule === 'moving') sum.isSource = true;
       }
     }
-    const exceeding = [...sums].flatMap(([quota, sum]) =>
-      sum.isSource || hasCapacity(quota, sum) ? [] : [sum.last],
-    );
-    return exceeding.length === 0 ? null : Math.min(...exceeding);
+    return [...sums].filter(([quota, sum]) => !sum.isSource && !hasCapacity(quota, sum));
   }
 
   /** Updates usage after a key's record changed from `old` to `next` (undefined if absent). */

@@ -303,7 +303,10 @@ function lasting(results: readonly OpResult[]): OpResult[] {
   let at = 0;
   return results.map((result) => {
     const { status, version, flags, expiresAtMs, marks } = result;
-    if (result.value === undefined) return result.accesses === undefined ? result : failed(status);
+    if (result.value === undefined)
+      return result.accesses === undefined && result.exceedsSpaceQuota === undefined
+        ? result
+        : failed(status);
     memory ??= Buffer.allocUnsafeSlow(bytes);
     const value = memory.subarray(at, (at += result.value.length));
     value.set(result.value);

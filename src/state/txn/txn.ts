@@ -389,7 +389,7 @@ export class Txn {
   /** Applies the buffered writes and returns the result, or aborts and returns the limit that they or the result exceed. */
   commit(result: OpResult, quotaRule: QuotaRule = 'enforced'): OpResult {
     const excess = this.excess(quotaRule);
-    if (excess !== null) return this.abort(failed(excess.status));
+    if (excess !== null) return this.abort(this.#refusal(excess, quotaRule));
     const replyBytes = result.value?.length ?? 0;
     if (!this.fitsReply(replyBytes)) return this.abort(failed('reply-too-large'));
     const charged = this.#hidden.length === 0 ? this.#charge() : this.#chargeWithTombstones();
@@ -414,6 +414,14 @@ export class Txn {
   abort<Result>(result: Result): Result {
     this.#reset();
     return result;
+  }
+
+  #refusal({ status }: Excess, rule: QuotaRule): OpResult {
+    const { quotas, settings } = this.#state;
+    const isReported = status === 'quota-exceeded' && settings.values.etcdQuotaAlarm === 1;
+    return isReported && quotas.exceedsOnlySpace(this.#writes, rule)
+      ? { status, version: 0, exceedsSpaceQuota: true }
+      : failed(status);
   }
 
   #charge(): 'ok' | 'deferred' | 'too-large' {

@@ -47,6 +47,7 @@ test('only the quota on all keys activates the alarm, and only with etcdQuotaAla
   for (const [etcdQuotaAlarm, key, valueBytes, alarms] of [
     [null, 'a', 200, []],
     [1, 'small/a', 20, []],
+    [1, 'small/a', 200, []],
     [1, 'a', 200, [{ type: 'NOSPACE', member: 1 }]],
   ] as const) {
     // With `prev_kv`, a put is a transaction.
@@ -61,4 +62,16 @@ test('only the quota on all keys activates the alarm, and only with etcdQuotaAla
       assert.deepEqual(bench.opened.machine.alarms.active, alarms);
     }
   }
+});
+
+test('a branch that is not taken does not activate the alarm', () => {
+  const bench = benchWith({ etcdQuotaAlarm: 1 });
+  bench.write({ op: 'access', change: { action: 'set-quota', prefix: '', keys: 1, bytes: 100 } });
+  bench.expire();
+  const put = (key: string, length: number) => ({
+    request_put: { key: bytes(key), value: Buffer.alloc(length) },
+  });
+  const request = { success: [put('a', 1), put('b', 1)], failure: [put('a', 200)] };
+  assert.throws(() => bench.ask('Txn', request), /database space exceeded/);
+  assert.deepEqual(bench.opened.machine.alarms.active, []);
 });

@@ -1,8 +1,7 @@
 /** Lists and changes alarms. The state machine enforces them (`state/alarms.ts`). */
 import { capacityError, type Alarm } from '../../../../api/access-change.ts';
-import { putsOf } from '../../../../api/transaction.ts';
 import { supports } from '../../../../base/releases.ts';
-import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
+import type { WriteResult } from '../../../service/kv-service.ts';
 import { memberIdOf, type EtcdBackend, type EtcdStatus } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { ValueOf } from '../wire/message.ts';
@@ -56,12 +55,10 @@ export async function changeAlarm(backend: EtcdBackend, request: Request, call: 
 }
 
 /** Fails a write that has exceeded a quota. With `etcdQuotaAlarm`, the quota on all keys first activates `NOSPACE`. */
-export function failOverQuota(backend: EtcdBackend, op: WriteOp, call: Asked): void {
+export function failOverQuota(backend: EtcdBackend, result: WriteResult, call: Asked): void {
   const { principal, deadlineMs } = call;
-  const { settings, spaceQuota: quota } = backend.service.store;
   const fail = (): void => call.fail(refusal('noSpace'));
-  if (settings.etcdQuotaAlarm === 0 || quota === null || quota.bytes + putBytes(op) <= quota.bytesMax)
-    return fail();
+  if (result.exceedsSpaceQuota !== true) return fail();
   const change = {
     action: 'set-alarm',
     type: 'NOSPACE',
@@ -69,11 +66,4 @@ export function failOverQuota(backend: EtcdBackend, op: WriteOp, call: Asked): v
     on: true,
   } as const;
   write(backend, { op: 'access', change }, { principal, deadlineMs, fail }, fail, { isGranted: true });
-}
-
-/** The most that an operation can add to the usage of a quota. */
-function putBytes(op: WriteOp): number {
-  if (op.op === 'set') return op.key.length + op.value.length;
-  const puts = op.op === 'transaction' && op.transaction !== null ? putsOf(op.transaction) : [];
-  return puts.reduce((bytes, { key, value }) => bytes + key.length + (value?.length ?? 0), 0);
 }

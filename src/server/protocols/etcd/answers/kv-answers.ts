@@ -38,7 +38,7 @@ export function kvAnswers(
       const { status } = result;
       // Other operations in the batch used up the reply size limit, so retry.
       if (status === 'reply-too-large') return carryOut(op, call, done);
-      if (status === 'quota-exceeded') return failOverQuota(backend, op, call);
+      if (status === 'quota-exceeded') return failOverQuota(backend, result, call);
       const isRejected = op.op === 'transaction' && status === 'not-applied';
       const isAbsent = op.op !== 'set' && status === 'not-found';
       if (status === 'ok' || status === 'deleted' || isAbsent || isRejected) done(result);

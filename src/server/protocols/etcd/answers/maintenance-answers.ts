@@ -49,7 +49,7 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
         ],
         isLearner: status.learners.includes(status.id),
         storageVersion: API_MINOR_VERSION,
-        dbSizeQuota: store.spaceQuota?.bytesMax ?? (diskFreeBytes === null ? 0 : bytesOnDisk + diskFreeBytes),
+        dbSizeQuota: store.spaceQuota ?? (diskFreeBytes === null ? 0 : bytesOnDisk + diskFreeBytes),
         downgradeInfo: { enabled: false },
         kvraft_request_bytes_max:
           etcdRequestBytesMax === limits.etcdRequestBytesMax ? 0 : etcdRequestBytesMax,
