@@ -67,6 +67,7 @@ export const SETTINGS = {
     min: 0,
     max: 1_000_000_000,
     description: 'the keys that a server tracks for client-side caching; 0 for as many as fit',
+    isLimit: false,
   },
   etcdRequestBytesMax: {
     unit: 'bytes',

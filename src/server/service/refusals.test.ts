@@ -19,6 +19,7 @@ test('every refusal is counted, and each limit is logged at most every ten secon
     { limit: 'storageQuota', ...request, user: undefined, refusals: 1 },
   ]);
   assert.deepEqual([refusals.counts.get('redisWorkMsMax'), refusals.counts.get('watches')], [5, 0]);
+  assert.equal(refusals.counts.has('redisTrackedKeysMax'), false);
 });
 
 test('a limit is reported until ten minutes after its last refusal', () => {
