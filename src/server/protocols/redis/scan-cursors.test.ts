@@ -4,11 +4,14 @@ import { redisStage, type RawRedis } from '#test/support/server/protocols/redis/
 
 const KEYS = Array.from({ length: 40 }, (_, at) => `key:${'long'.repeat(20)}:${at}`).sort();
 
-/** Returns the keys of a whole scan. `send` gets the command for each page. */
-async function scan(send: (command: string, page: number) => Promise<string>): Promise<string[]> {
+/** Returns the keys of a whole scan. `send` gets the command for each page. Scans with different `firstCount` share no cursors. */
+async function scan(
+  firstCount: number,
+  send: (command: string, page: number) => Promise<string>,
+): Promise<string[]> {
   const found: string[] = [];
   for (let page = 0, cursor = '0'; page === 0 || cursor !== '0'; page++) {
-    const words = (await send(`SCAN ${cursor} COUNT 3`, page)).split(' ');
+    const words = (await send(`SCAN ${cursor} COUNT ${page === 0 ? firstCount : 3}`, page)).split(' ');
     cursor = words[2] ?? '';
     assert.ok(Number.isSafeInteger(Number(cursor)), words.join(' '));
     found.push(...words.filter((word) => word.startsWith('key:')));
@@ -21,15 +24,18 @@ test('a scan continues on any server, in a block, and after its server has died'
   const clients = [await open(0), await open(1), await open(2)];
   const on = (server: number): RawRedis => clients[server % 3] as RawRedis;
   await on(0).call(['MSET', ...KEYS.flatMap((key) => [key, '1'])]);
-  for (const pages of [1, 3, 10])
-    assert.deepEqual(await scan((command, page) => on(Math.floor(page / pages)).call(command)), KEYS);
-  const inBlocks = await scan(async (command, page) => {
+  for (const pages of [1, 3, 9])
+    assert.deepEqual(
+      await scan(pages + 1, (command, page) => on(Math.floor(page / pages)).call(command)),
+      KEYS,
+    );
+  const inBlocks = await scan(1, async (command, page) => {
     await on(page).expect(['MULTI', '+OK'], [command, '+QUEUED']);
     return (await on(page).call('EXEC')).slice('*1 '.length);
   });
   assert.deepEqual(inBlocks, KEYS);
   const leader = await cluster.leader();
-  const afterCrash = await scan(async (command, page) => {
+  const afterCrash = await scan(3, async (command, page) => {
     if (page < 2) return on(leader).call(command);
     if (page === 2) {
       cluster.crash(leader);

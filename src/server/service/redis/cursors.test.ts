@@ -6,7 +6,9 @@ import { createPrng } from '../../../base/prng.ts';
 import { ScanCursors } from './cursors.ts';
 
 const timers: (() => void)[] = [];
+let nowMs = 0;
 const clock = {
+  monotonicMs: () => nowMs,
   setTimer: (_delayMs: number, callback: () => void) => (timers.push(callback), { cancel: () => undefined }),
 } as unknown as Clock;
 let lastId = 0;
@@ -78,4 +80,34 @@ test('a long scan evicts its own earlier cursors, but not that of a slow scan', 
   for (let bytes = 0, cursor = first; bytes < limits.redisCursorBytesMax; bytes += long.length)
     cursor = issue(server, cursor, long);
   assert.deepEqual([server.isMissing('ada', slow), server.isMissing('ada', first)], [false, true]);
+});
+
+test('a repeated scan shares nothing, unless its positions have changed or were shared long ago', () => {
+  let shared = 0;
+  const [first, second] = cluster(() => ++shared > 0);
+  const shares = (server: ScanCursors, ...positions: number[]): boolean => {
+    shared = 0;
+    let cursor = '0';
+    for (const position of positions) {
+      cursor = issue(server, cursor, position);
+      for (const each of [first, second]) assert.equal(each.positionOf('ada', cursor), String(position));
+    }
+    return shared > 0;
+  };
+  assert.deepEqual(
+    [first, first, second].map((server) => shares(server, 1, 2, 3, 4)),
+    [true, false, false],
+  );
+  assert.deepEqual([shares(first, 1, 2, 5, 6), shares(first, 1, 2, 5, 6)], [true, false]);
+  nowMs += 60_000;
+  assert.deepEqual([shares(first, 1, 2, 3), shares(first, 1, 2, 3)], [true, false]);
+});
+
+test("one user's many scans do not evict the cursors of another", () => {
+  const [server] = cluster(() => false);
+  const [other, own] = [server.issue('grace', '0', '1'), issue(server, '0', 1)];
+  const long = '1'.repeat(24_000);
+  for (let bytes = 0; bytes < limits.redisCursorBytesMax / 2; bytes += long.length)
+    issue(server, '0', long + bytes);
+  assert.deepEqual([server.isMissing('grace', other), server.isMissing('ada', own)], [false, true]);
 });

@@ -28,6 +28,8 @@ const PROMPT_PAGES = 6;
 const SHARE_DELAY_MS = 20;
 /** How long a scan waits for a position to enter the log or to arrive from it. */
 const WAIT_MS_MAX = 1_000;
+/** How long other scans can use a chain without sharing it again. A server that has restarted meanwhile lacks it. */
+const REUSE_MS_MAX = 10_000;
 
 interface Chain {
   /** By page. Positions that have not arrived are missing. */
@@ -35,9 +37,14 @@ interface Chain {
   /** Only the server that has started a chain extends it, so a cursor never means two positions. */
   readonly isOwn: boolean;
   bytes: number;
+  /** When its first position last arrived from the log. */
+  learnedMs: number;
+  /** The id of the latest chain that continues this one. */
+  successor: number | null;
 }
 
 interface Cursor {
+  readonly id: number;
   /** The chain's name. It includes the user, because a position reveals a key. */
   readonly name: string;
   readonly restarts: number;
@@ -101,9 +108,16 @@ export class ScanCursors {
   issue(user: string, given: string, position: string): string {
     const last = parseCursor(user, given);
     // Equal first pages share one cursor.
-    if (last === null) return this.#startChain(user, hashOf(position), 0, position, '');
+    if (last === null) {
+      const id = chainId(position, 0);
+      return this.#reuse(user, id, 0, position, '') ?? this.#startChain(user, id, position, '');
+    }
     const chain = this.#chain(last.name);
     const page = last.page + 1;
+    const reused =
+      this.#reuse(user, last.id, page, position, '') ??
+      this.#reuse(user, chain?.successor ?? null, 0, position, last.name);
+    if (reused !== null) return reused;
     if (
       chain?.isOwn === true &&
       page === chain.positions.length &&
@@ -115,7 +129,7 @@ export class ScanCursors {
       return String(Number(given) + 1);
     }
     const restarts = Math.min(RESTARTS_MAX, last.restarts + Number(this.#nearest(last) === undefined));
-    return this.#startChain(user, hashOf(this.#newId()), restarts, position, last.name);
+    return this.#startChain(user, chainId(this.#newId(), restarts), position, last.name);
   }
 
   /** Calls back when all servers can continue from the cursors that have just been issued. It can call back at once. */
@@ -129,7 +143,8 @@ export class ScanCursors {
   learn(fields: readonly string[]): void {
     for (let at = 0; at < fields.length; at += 4) {
       const [name = '', page, position = '', parent = ''] = fields.slice(at, at + 4);
-      this.#store(name, Number(page), position, parent, false);
+      const chain = this.#store(name, Number(page), position, parent, false);
+      if (page === '0') chain.learnedMs = this.#clock.monotonicMs();
     }
     for (const check of this.#onLearned) this.#clock.defer(check);
   }
@@ -142,8 +157,18 @@ export class ScanCursors {
     return this.#chain(name)?.positions.findLast((position, at) => at <= page && position !== undefined);
   }
 
-  #startChain(user: string, hash: number, restarts: number, position: string, parent: string): string {
-    const id = hash * (RESTARTS_MAX + 1) + restarts;
+  /** Returns the cursor of a page if all servers have this position for it, so that a repeated scan writes nothing. */
+  #reuse(user: string, id: number | null, page: number, position: string, parent: string): string | null {
+    if (id === null) return null;
+    const name = chainName(user, id);
+    const chain = this.#chain(name);
+    if (chain?.positions[page] !== position || this.#clock.monotonicMs() - chain.learnedMs > REUSE_MS_MAX)
+      return null;
+    this.#store(name, page, position, parent, false);
+    return String(BASE + id * PAGES + page);
+  }
+
+  #startChain(user: string, id: number, position: string, parent: string): string {
     this.#add(chainName(user, id), 0, position, parent);
     this.#hasNewChain = true;
     return String(BASE + id * PAGES);
@@ -157,14 +182,24 @@ export class ScanCursors {
     this.#timer ??= this.#clock.setTimer(SHARE_DELAY_MS, () => this.#flush());
   }
 
-  #store(name: string, page: number, position: string, parent: string, isOwn: boolean): void {
-    const passed = this.#latest.take(parent);
-    if (passed !== undefined) this.#passed.add(parent, passed);
+  #store(name: string, page: number, position: string, parent: string, isOwn: boolean): Chain {
+    const passed = this.#latest.take(parent) ?? this.#passed.take(parent);
+    if (passed !== undefined) {
+      passed.successor = Number.parseInt(name, 10);
+      this.#passed.add(parent, passed);
+    }
     const known = this.#latest.take(name) ?? this.#passed.take(name);
-    const chain = known ?? { positions: [], isOwn, bytes: CHAIN_OVERHEAD_BYTES };
+    const chain = known ?? {
+      positions: [],
+      isOwn,
+      bytes: CHAIN_OVERHEAD_BYTES,
+      learnedMs: -Infinity,
+      successor: null,
+    };
     if (chain.positions[page] === undefined) chain.bytes += position.length + PAGE_OVERHEAD_BYTES;
     chain.positions[page] ??= copyOf(position);
     this.#latest.add(name, chain);
+    return chain;
   }
 
   #flush(done = (): void => undefined): void {
@@ -190,27 +225,37 @@ export class ScanCursors {
   }
 }
 
-/** Chains by name, within half of `limits.redisCursorBytesMax`. The oldest are evicted. */
+/** Chains by name, within half of `limits.redisCursorBytesMax`. The oldest of the user with the most bytes are evicted. */
 class Chains {
-  readonly #chains = new Map<string, Chain>();
+  readonly #byUser = new Map<string, { readonly chains: Map<string, Chain>; bytes: number }>();
   #bytes = 0;
 
   get(name: string): Chain | undefined {
-    return this.#chains.get(name);
+    return this.#byUser.get(userOf(name))?.chains.get(name);
   }
 
   take(name: string): Chain | undefined {
-    const chain = this.#chains.get(name);
-    this.#chains.delete(name);
-    this.#bytes -= chain?.bytes ?? 0;
+    const owned = this.#byUser.get(userOf(name));
+    const chain = owned?.chains.get(name);
+    if (owned === undefined || chain === undefined) return undefined;
+    owned.chains.delete(name);
+    owned.bytes -= chain.bytes;
+    this.#bytes -= chain.bytes;
+    if (owned.chains.size === 0) this.#byUser.delete(userOf(name));
     return chain;
   }
 
   add(name: string, chain: Chain): void {
-    this.#chains.set(copyOf(name), chain);
+    const copy = copyOf(name);
+    const owned = this.#byUser.get(userOf(copy)) ?? { chains: new Map<string, Chain>(), bytes: 0 };
+    this.#byUser.set(userOf(copy), owned);
+    owned.chains.set(copy, chain);
+    owned.bytes += chain.bytes;
     this.#bytes += chain.bytes;
-    while (this.#bytes > limits.redisCursorBytesMax / 2)
-      this.take(this.#chains.keys().next().value as string);
+    while (this.#bytes > limits.redisCursorBytesMax / 2) {
+      const largest = [...this.#byUser.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
+      this.take(largest.chains.keys().next().value as string);
+    }
   }
 }
 
@@ -218,10 +263,14 @@ function parseCursor(user: string, text: string): Cursor | null {
   if (!/^[3-7]\d{15}$/.test(text)) return null;
   const number = Number(text) - BASE;
   const id = Math.floor(number / PAGES);
-  return { name: chainName(user, id), restarts: id % (RESTARTS_MAX + 1), page: number % PAGES };
+  return { id, name: chainName(user, id), restarts: id % (RESTARTS_MAX + 1), page: number % PAGES };
 }
 
 const chainName = (user: string, id: number): string => `${id} ${encodeUtf8(user)}`;
+
+const userOf = (name: string): string => name.slice(name.indexOf(' ') + 1);
+
+const chainId = (seed: string, restarts: number): number => hashOf(seed) * (RESTARTS_MAX + 1) + restarts;
 
 const hashOf = (text: string): number => createHash('sha1').update(text).digest().readUIntBE(0, 6) % HASHES;
 
