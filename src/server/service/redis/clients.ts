@@ -8,7 +8,7 @@ export interface ClientsRequest {
   /** An empty list matches all clients. */
   readonly ids: readonly number[];
   readonly user?: string | undefined;
-  /** Only servers of release 3 send the remaining filters. */
+  /** Only servers of release 3 send this filter. */
   readonly exceptId?: number | undefined;
   readonly type?: string | undefined;
   readonly address?: string | undefined;

@@ -7,10 +7,24 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { RedisError } from '../../../../api/redis/reply.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import { option } from '../../../../state/redis/arguments.ts';
+import type { ClientsRequest } from '../../../service/redis/clients.ts';
 import { DEFAULT_USER, type RedisClient } from '../redis-client.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 
-export type Filter = (line: string) => boolean;
+type Filter = (line: string) => boolean;
+
+/** The filters that each server applies itself, so that it does not have to describe all its clients. */
+export type Candidates = Pick<ClientsRequest, 'ids' | 'type' | 'address'>;
+
+interface Selection {
+  readonly candidates: Candidates;
+  readonly filter: Filter;
+}
+
+/** The number of ids that a server accepts in one request. */
+export const IDS_MAX = 10_000;
+/** Longer than the address of any client. */
+const ADDRESS_LENGTH_MAX = 128;
 
 /** `label` is the filter's name in upper case, with any `NOT-`. */
 type ParseFilter = (value: string, label: string, caller: RedisClient) => Filter | RedisError;
@@ -90,7 +104,8 @@ const parsers = new Map<string, ParseFilter>([
 ]);
 
 /** Returns a filter that requires all the given ones. Ids accumulate, and otherwise the last filter of a name counts. */
-export function parseFilters(caller: RedisClient, args: readonly string[]): Filter | RedisError {
+export function parseFilters(caller: RedisClient, args: readonly string[]): Selection | RedisError {
+  const values = new Map<string, string>();
   const filters = new Map<string, Filter>();
   const ids = { id: new Set<number>(), 'not-id': new Set<number>() };
   for (let at = 0; at < args.length;) {
@@ -104,10 +119,19 @@ export function parseFilters(caller: RedisClient, args: readonly string[]): Filt
       filters.set(name, (line) => ids[name].has(idOf(line)));
       continue;
     }
-    const filter = parsers.get(name)?.(args[at++] ?? '', name.toUpperCase(), caller) ?? SYNTAX_ERROR;
+    const value = args[at++] ?? '';
+    values.set(name, value);
+    const filter = parsers.get(name)?.(value, name.toUpperCase(), caller) ?? SYNTAX_ERROR;
     if (filter instanceof RedisError) return filter;
     filters.set(name, filter);
   }
   const all = [...filters];
-  return (line) => all.every(([name, filter]) => filter(line) !== name.startsWith('not-'));
+  return {
+    candidates: {
+      ids: ids.id.size > IDS_MAX ? [] : [...ids.id].filter(Number.isSafeInteger),
+      type: values.get('type')?.toLowerCase(),
+      address: values.get('addr')?.slice(0, ADDRESS_LENGTH_MAX),
+    },
+    filter: (line) => all.every(([name, filter]) => filter(line) !== name.startsWith('not-')),
+  };
 }

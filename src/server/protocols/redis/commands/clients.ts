@@ -5,11 +5,8 @@ import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
 import type { PortCommand, RedisClient, ResultOrTask } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER, verbatim } from '../wire/resp-replies.ts';
-import { idOf, parseFilters } from './client-filters.ts';
+import { idOf, IDS_MAX, parseFilters, type Candidates } from './client-filters.ts';
 import { redirectOf } from './tracking.ts';
-
-/** The number of ids that a server accepts in one request. */
-const IDS_MAX = 10_000;
 
 /** The sizes of a connection's unparsed input, unanswered commands and unsent output. */
 export type BufferedBytes = Readonly<Record<'input' | 'commands' | 'output', number>>;
@@ -55,25 +52,28 @@ export function describeClient(client: RedisClient, { input, commands, output }:
 function onClients(
   { principal, setup, isAdministrator }: RedisClient,
   action: ClientsRequest['action'],
-  ids: readonly number[],
+  candidates: Candidates,
   done: (lines: readonly string[]) => void,
 ): void {
   const user = isAdministrator ? undefined : principal.user;
-  setup.cluster.askAll({ action, ids, user }, (lines) => principal.guard.run(done, lines));
+  setup.cluster.askAll({ ...candidates, action, user }, (lines) => principal.guard.run(done, lines));
 }
 
 function listClients(client: RedisClient, args: readonly string[]): ResultOrTask {
-  const filter = parseFilters(client, args.slice(2));
-  if (filter instanceof RedisError) return filter;
-  return (done) => onClients(client, 'list', [], (lines) => done(verbatim(lines.filter(filter).join(''))));
+  const selection = parseFilters(client, args.slice(2));
+  if (selection instanceof RedisError) return selection;
+  const { candidates, filter } = selection;
+  return (done) =>
+    onClients(client, 'list', candidates, (lines) => done(verbatim(lines.filter(filter).join(''))));
 }
 
 function killClients(client: RedisClient, args: readonly string[]): ResultOrTask {
   const isOldForm = args.length === 3;
-  const filter = parseFilters(client, (isOldForm ? ['addr'] : ['skipme', 'yes']).concat(args.slice(2)));
-  if (filter instanceof RedisError) return filter;
+  const selection = parseFilters(client, (isOldForm ? ['addr'] : ['skipme', 'yes']).concat(args.slice(2)));
+  if (selection instanceof RedisError) return selection;
+  const { candidates, filter } = selection;
   return (done) =>
-    onClients(client, 'list', [], (lines) => {
+    onClients(client, 'list', candidates, (lines) => {
       const ids = new Set(lines.filter(filter).map(idOf));
       // The caller's own connection closes only after the reply.
       const isOwn = ids.delete(client.id);
@@ -93,7 +93,7 @@ function killAll(
   done: (count: number) => void,
 ): void {
   if (ids.length === 0) return done(count);
-  onClients(client, 'kill', ids.slice(0, IDS_MAX), ({ length }) =>
+  onClients(client, 'kill', { ids: ids.slice(0, IDS_MAX) }, ({ length }) =>
     killAll(client, ids.slice(IDS_MAX), count + length, done),
   );
 }
@@ -110,7 +110,7 @@ function unblockClient(
   if (id === null) return NOT_AN_INTEGER;
   if (!Number.isSafeInteger(id)) return 0;
   const action = reason.toLowerCase() === 'error' ? 'unblock-with-error' : 'unblock';
-  return (done) => onClients(client, action, [id], ({ length }) => done(length));
+  return (done) => onClients(client, action, { ids: [id] }, ({ length }) => done(length));
 }
 
 export const clientsCommands: readonly PortCommand[] = [
