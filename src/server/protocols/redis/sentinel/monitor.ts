@@ -1,10 +1,16 @@
 /** What a server knows as a Sentinel: which servers respond, and which ones its clients take for the master. */
-import type { Clock } from '../../../../base/clock.ts';
+import type { Clock, Timer } from '../../../../base/clock.ts';
 import { FAILOVER_CHANNELS, type Subscriptions } from '../../../service/redis/subscriptions.ts';
 import type { PeerProgress, RedisCluster, RedisServer } from '../cluster-view.ts';
 import { SentinelEvent } from './events.ts';
 
 const PROBE_EVERY_MS = 1_000;
+/** A follower is down if it lacks an entry that another server had applied this many rounds of probes ago. */
+const LAG_ROUNDS_MAX = 2;
+/** How long a request waits for the probes that it has started. Clients give a Sentinel as little as 100 ms. */
+const FIRST_ROUND_MS_MAX = 50;
+/** Without a Sentinel port, probing stops after this long without a request or a subscriber. */
+const IDLE_MS_MAX = 60_000;
 
 /** The outcome of the probes of one server. */
 export interface PeerHealth {
@@ -35,6 +41,10 @@ export class SentinelMonitor {
   #known: readonly RedisServer[] = [];
   readonly #probing = new Set<number>();
   #roundDueMs = 0;
+  /** The highest applied index that was known at each of the last rounds, from the oldest. */
+  readonly #highestIndexes = Array.from({ length: LAG_ROUNDS_MAX + 1 }, () => 0);
+  #lastUsedMs = 0;
+  #firstRoundTimer: Timer | null = null;
   /** Without a Sentinel port, only former masters are probed until a client asks for replicas. */
   #probesAll: boolean;
   /** The requests that wait for the first round of probes; null after it. */
@@ -62,19 +72,19 @@ export class SentinelMonitor {
 
   /** Calls back once all servers have been probed. Only the first calls wait, because clients give a Sentinel little time. */
   whenProbed(done: () => void): void {
+    this.#lastUsedMs = this.#clock.monotonicMs();
     if (this.#waiting === null) return done();
     this.#waiting.push(done);
+    if (!this.#probesAll)
+      this.#firstRoundTimer = this.#clock.setTimer(FIRST_ROUND_MS_MAX, () => this.#abandonFirstRound());
     this.#probesAll = true;
-    this.tick();
+    if (this.#known.length === 0) this.#probeAll();
   }
 
   /** Must be called regularly. */
   tick(): void {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#probesAll && nowMs >= this.#roundDueMs) {
-      this.#roundDueMs = nowMs + PROBE_EVERY_MS;
-      this.#probeAll();
-    }
+    if (nowMs >= this.#roundDueMs) this.#startRound(nowMs);
     if (this.#cluster.leader() === null) return;
     const master = this.named(masterOf(this.#cluster));
     for (const { id } of this.#masters.values()) {
@@ -82,8 +92,33 @@ export class SentinelMonitor {
       // Without a Sentinel port, a former leader still calls itself the master. An event would make its clients drop working
       // connections and send their commands twice.
       if (this.#cluster.mode !== 'combined') this.#switchFrom(id);
-      else if (FAILOVER_CHANNELS.some((name) => this.#subscriptions.hasSubscribers(name))) this.#probe(id);
+      else if (this.#hasSubscribers()) this.#probe(id);
     }
+  }
+
+  #hasSubscribers(): boolean {
+    return FAILOVER_CHANNELS.some((name) => this.#subscriptions.hasSubscribers(name));
+  }
+
+  #startRound(nowMs: number): void {
+    this.#roundDueMs = nowMs + PROBE_EVERY_MS;
+    const indexes = [this.#cluster.progress(), ...this.#health.values()].map(
+      ({ appliedIndex }) => appliedIndex,
+    );
+    this.#highestIndexes.shift();
+    this.#highestIndexes.push(Math.max(...indexes));
+    if (!this.#probesAll) return;
+    if (this.#cluster.mode !== 'combined' || this.#waiting !== null || this.#hasSubscribers())
+      this.#lastUsedMs = nowMs;
+    if (nowMs - this.#lastUsedMs < IDLE_MS_MAX) this.#probeAll();
+    else this.#stopProbing();
+  }
+
+  #stopProbing(): void {
+    this.#probesAll = false;
+    this.#known = [];
+    this.#health.clear();
+    this.#waiting = [];
   }
 
   #probeAll(): void {
@@ -93,8 +128,12 @@ export class SentinelMonitor {
       this.#announce('+sdown', '+sdown', server);
     }
     this.#known = servers;
-    for (const { id } of servers) this.#probe(id);
-    this.#endFirstRound();
+    const { appliedIndex } = this.#cluster.progress();
+    for (const server of servers) {
+      if (server.id === this.#cluster.own().id) this.#record(server, { hasLeader: true, appliedIndex });
+      else this.#probe(server.id);
+    }
+    if (this.#probing.size === 0) this.#endFirstRound();
   }
 
   #probe(id: number): void {
@@ -105,12 +144,19 @@ export class SentinelMonitor {
       if (progress === null && this.#cluster.leader() !== null) this.#switchFrom(id, true);
       const server = this.#known.find((each) => each.id === id);
       if (server !== undefined) this.#record(server, progress);
-      this.#endFirstRound();
+      if (this.#probesAll && this.#probing.size === 0) this.#endFirstRound();
     });
   }
 
+  /** The servers that have not responded yet count as down until they do. */
+  #abandonFirstRound(): void {
+    for (const server of this.#known) if (!this.#health.has(server.id)) this.#record(server, null);
+    this.#endFirstRound();
+  }
+
   #endFirstRound(): void {
-    if (!this.#probesAll || this.#probing.size > 0) return;
+    this.#firstRoundTimer?.cancel();
+    this.#firstRoundTimer = null;
     const waiting = this.#waiting ?? [];
     this.#waiting = null;
     for (const done of waiting) done();
@@ -120,8 +166,12 @@ export class SentinelMonitor {
     const isNew = !this.#health.has(server.id);
     const before = this.healthOf(server.id);
     const isCutOff = progress?.hasLeader === false && this.#cluster.leader() !== null;
+    const dueIndex = server.id === this.#cluster.leader() ? 0 : (this.#highestIndexes[0] ?? 0);
     // A single probe can arrive just before the news of an election.
-    const isDown = progress === null || (isCutOff && (before.isCutOff || before.isDown));
+    const isDown =
+      progress === null ||
+      progress.appliedIndex < dueIndex ||
+      (isCutOff && (before.isCutOff || before.isDown));
     const seen = progress && { appliedIndex: progress.appliedIndex, seenMs: this.#clock.monotonicMs() };
     this.#health.set(server.id, { ...before, ...seen, isDown, isCutOff });
     if (this.#waiting !== null) return;

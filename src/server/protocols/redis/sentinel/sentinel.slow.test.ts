@@ -17,7 +17,7 @@ test('a Sentinel port announces lost and returning followers and a new leader, a
   using sentinel = new RawRedis(port);
   using events = new RawRedis(port);
   const [follower, application] = [await open(own), await open(own)];
-  await sentinel.expect(['SENTINEL ckquorum kvraft', /^\+OK 3 usable/]);
+  await sentinel.until('SENTINEL ckquorum kvraft', /^\+OK 3 usable/);
   for (const subscriber of [events, application]) await subscriber.expect(['PSUBSCRIBE *', /:1$/]);
   await follower.expect(['ROLE', /slave/], ['PUBLISH news first', /^:/]);
   cluster.partition([leader, own]);
