@@ -18,6 +18,7 @@ export type LeaderView = Omit<LeaderContact, 'pass'>;
 export class LeaderContact {
   /** Called at each tick without a known leader, with the number of election timeouts since the first such tick. */
   onLeaderless: (timeouts: number) => void = () => undefined;
+  readonly electionTimeoutMs: number;
   readonly #node: { readonly hearsLeader: boolean };
   readonly #ticksMax: number;
   readonly #waiting = new Set<() => void>();
@@ -30,6 +31,7 @@ export class LeaderContact {
     node: { readonly hearsLeader: boolean },
     { electionTimeoutMs, tickMs }: Pick<ReplicaOptions, 'electionTimeoutMs' | 'tickMs'>,
   ) {
+    this.electionTimeoutMs = electionTimeoutMs;
     this.#node = node;
     this.#ticksMax = (LOST_AFTER_TIMEOUTS * electionTimeoutMs) / tickMs;
   }

@@ -5,8 +5,10 @@ import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
+import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
+import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
 useProductionTimeouts();
@@ -296,3 +298,38 @@ test('a backup skips a follower that has fallen behind on a full disk', { skip }
   assert.match(stderr, /server 0 .*starting over on another server: .*its disk accepts none/);
   assert.match(stderr, new RegExp(`backed up ${keys} keys`));
 });
+
+test(
+  'a follower with a full disk closes tracking connections, and is not offered as a replica',
+  { skip },
+  async () => {
+    const [RedisPort = 0, ...others] = await freePorts(3);
+    await using cluster = await ProcessCluster.create(3, settings, (id) => ({
+      RedisPort: others[id - 1] ?? RedisPort,
+    }));
+    using disk = mountFor(cluster, 0);
+    cluster.start(1, 2);
+    await cluster.leader();
+    cluster.start(0);
+    await cluster.converged();
+    using cached = new RawRedis(RedisPort);
+    using writer = new RawRedis(others[0] ?? 0);
+    await cached.expect(['HELLO 3', /^%/], ['CLIENT TRACKING ON', '+OK'], ['GET k', '_']);
+    await writer.expect(['CLIENT SETINFO LIB-NAME redis-py', '+OK']);
+    const isFlagged = async (flag: string): Promise<boolean> =>
+      new RegExp(` ${RedisPort} (\\S+ ){7}${flag}`).test(await writer.call('SENTINEL replicas kvraft'));
+    await until('the follower is offered', () => isFlagged('slave'));
+    await fill(cluster, 0, disk);
+    await cached.expect(['PING', '+PONG']);
+    for (let at = 0; (await cluster.status(0))?.refusal === ''; at++) {
+      disk.fill();
+      await writer.expect([['SET', `key-${at}`, 'v'.repeat(MIB)], '+OK']);
+    }
+    await until('the connection closes', async () => {
+      disk.fill();
+      await writer.expect([['SET', 'other', 'v'.repeat(MIB)], '+OK']);
+      return (await cached.call('PING')) === CLOSED;
+    });
+    await until('the follower is flagged', () => isFlagged('s_down'));
+  },
+);

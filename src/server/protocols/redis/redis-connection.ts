@@ -494,7 +494,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#submittedAt = service.store.version;
     if (!writes) service.read(this.principal, deadlineMs, this.#onBarrier);
     else if (isHeld)
-      subscriptions.holdWrite(() => this.principal.guard.run(() => this.#write(ops, deadlineMs)));
+      subscriptions.holdWrite(deadlineMs, (failure) =>
+        this.principal.guard.run(() =>
+          failure === null ? this.#write(ops, deadlineMs) : this.#onWritten({ ok: false, error: failure }),
+        ),
+      );
     else this.#write(ops, deadlineMs);
   }
 

@@ -7,8 +7,9 @@ import type { WatchHub } from '../watch/hub.ts';
 import { AclLog } from './acl-log.ts';
 import { RedisClients } from './clients.ts';
 import { ScanCursors } from './cursors.ts';
+import type { ProbedReplica } from './lag-probe.ts';
 import { RedisStatistics } from './statistics.ts';
-import { Subscriptions } from './subscriptions.ts';
+import { Subscriptions, type TimeoutClock } from './subscriptions.ts';
 import { Tracking } from './tracking.ts';
 import { Waiters } from './waiters.ts';
 
@@ -33,18 +34,24 @@ export class RedisService {
   readonly #write: WriteAlone;
   readonly #machine: WatchHub['machine'];
 
-  constructor(hub: WatchHub, clock: Clock, serverId: number, write: WriteAlone) {
+  constructor(
+    hub: WatchHub,
+    replica: ProbedReplica & { readonly stalls: TimeoutClock },
+    clock: Clock,
+    serverId: number,
+    write: WriteAlone,
+  ) {
     this.#write = write;
     this.#machine = hub.machine;
     this.statistics = new RedisStatistics(hub.machine.redis.keyStatistics);
     this.waiters = new Waiters(hub);
-    this.subscriptions = new Subscriptions(hub, clock, (isComplete, counts, done) =>
+    this.subscriptions = new Subscriptions(hub, clock, replica.stalls, (isComplete, counts, done) =>
       this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
     );
     const incarnation = `${serverId} ${Math.floor(clock.wallMs())}`;
     let lastId = 0;
     const newId = (): string => `${incarnation} ${++lastId}`;
-    this.tracking = new Tracking(hub, clock, newId);
+    this.tracking = new Tracking(hub, replica, clock, newId);
     this.cursors = new ScanCursors(clock, newId, (fields, done) => {
       if (!supports(hub.machine.release, 'sharedCursors')) return done();
       this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);

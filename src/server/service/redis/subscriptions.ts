@@ -11,6 +11,7 @@ import {
   type Message,
 } from '../../../state/redis/pubsub.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
+import type { Stalls } from '../../../replication/replica/stalls.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
 
@@ -20,8 +21,8 @@ const TURN_MS_MAX = 5;
 const BACKLOG_BYTES_MAX = 64 * 1_024 * 1_024;
 const MESSAGE_OVERHEAD_BYTES = 128;
 const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
-/** The commands that can publish a message while keyspace notifications are off. */
-const PUBLISHING = /^(s?publish|eval|evalsha)$/i;
+const PUBLISH = /^s?publish$/i;
+const SCRIPT = /^eval(sha)?$/i;
 
 /** The channels that Sentinel clients subscribe to. They need no permission. */
 export const FAILOVER_CHANNELS: readonly string[] = [
@@ -52,6 +53,8 @@ interface Usage {
   readonly bytes: number;
 }
 
+export type TimeoutClock = Pick<Stalls, 'timeoutClockMs'>;
+
 type Done = (error: KvraftError | null) => void;
 
 /**
@@ -61,6 +64,7 @@ type Done = (error: KvraftError | null) => void;
 export class Subscriptions {
   readonly #hub: WatchHub;
   readonly #clock: Clock;
+  readonly #stalls: TimeoutClock;
   readonly #propose: ProposeCounts;
   /** The subscribers that receive messages, by topic. */
   readonly #channels = new Map<string, Set<Subscriber>>();
@@ -74,10 +78,12 @@ export class Subscriptions {
   /** The topics and callbacks for the next update. */
   readonly #changed = new Set<string>();
   #waiting: Done[] = [];
+  /** Whether the next update adds a subscription. */
+  #isAdding = false;
   /** The callbacks of the update in flight, or null if there is none. */
   #updating: Done[] | null = null;
-  /** The writes that must enter the log behind the next update. */
-  readonly #heldWrites: (() => void)[] = [];
+  /** The writes that must enter the log behind the next update, each with the timer for its deadline. */
+  readonly #heldWrites = new Map<Done, Timer>();
   /** False if the replicated counts may differ in more than the `#changed` topics. */
   #isInSync = false;
   #renewal: Timer | null = null;
@@ -87,9 +93,10 @@ export class Subscriptions {
   #isDeliveryDue = false;
   readonly #unflushed = new Set<Subscriber>();
 
-  constructor(hub: WatchHub, clock: Clock, propose: ProposeCounts) {
+  constructor(hub: WatchHub, clock: Clock, stalls: TimeoutClock, propose: ProposeCounts) {
     this.#hub = hub;
     this.#clock = clock;
+    this.#stalls = stalls;
     this.#propose = propose;
     hub.machine.pubsub.onMessage = (message) => this.publishLocally(message);
     hub.machine.pubsub.onLoad = () => {
@@ -157,12 +164,21 @@ export class Subscriptions {
   /** Whether a write could publish a message ahead of a subscription that has reached this server, but waits for the next update. */
   wouldOvertake({ commands }: RedisRequest): boolean {
     if (this.#waiting.length === 0) return false;
-    return this.#hub.machine.pubsub.events !== '' || commands.some(([name = '']) => PUBLISHING.test(name));
+    const has = (pattern: RegExp): boolean => commands.some(([name = '']) => pattern.test(name));
+    // The reply to PUBLISH counts the subscribers, so it also waits for those that leave.
+    return has(PUBLISH) || (this.#isAdding && (this.#hub.machine.pubsub.events !== '' || has(SCRIPT)));
   }
 
-  /** Calls back when a write that `wouldOvertake` can be submitted. */
-  holdWrite(submit: () => void): void {
-    this.#heldWrites.push(submit);
+  /** Calls back when a write that `wouldOvertake` can be submitted, or with an error at its deadline. */
+  holdWrite(deadlineMs: number, done: Done): void {
+    const leftMs = (): number => deadlineMs - this.#stalls.timeoutClockMs(this.#clock.monotonicMs());
+    const expire = (): void => {
+      if (leftMs() > 0) return this.holdWrite(deadlineMs, done);
+      this.#heldWrites.delete(done);
+      const message = 'an earlier change of subscriptions was not committed within the request timeout';
+      done(new KvraftError('TIMEOUT', message, { retryable: true }));
+    };
+    this.#heldWrites.set(done, this.#clock.setTimer(Math.max(1, leftMs()), expire));
   }
 
   /** Calls back, possibly at once, when the replicated counts include all changes so far. */
@@ -223,6 +239,7 @@ export class Subscriptions {
       if (topic.startsWith(PATTERN)) this.#patternCount += step;
     }
     this.#waiting.push(done);
+    this.#isAdding ||= step === 1;
     this.#update();
   }
 
@@ -234,6 +251,7 @@ export class Subscriptions {
     const topics = this.#isInSync ? [...this.#changed] : [...this.#counts.keys()];
     const isEmpty = this.#counts.size === 0;
     this.#waiting = [];
+    this.#isAdding = false;
     this.#changed.clear();
     const counts = topics.map((topic) => [topic, this.#counts.get(topic) ?? 0] as const);
     this.#propose(!this.#isInSync, counts, (result) => {
@@ -246,7 +264,12 @@ export class Subscriptions {
       else if (!isEmpty && (result === true || result.code !== 'STOPPED'))
         this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
     });
-    for (const submit of this.#heldWrites.splice(0)) submit();
+    const held = [...this.#heldWrites];
+    this.#heldWrites.clear();
+    for (const [done, timer] of held) {
+      timer.cancel();
+      done(null);
+    }
   };
 
   #enqueue(item: Message | (() => void)): void {

@@ -49,7 +49,18 @@ export class TrackingTable {
     return tracked.readers;
   }
 
-  removeReader(reader: Tracker): void {
+  /** Does not visit the keys if no other reader remains, so that clearing all caches does not delay an election. */
+  removeReaders(readers: readonly Tracker[]): void {
+    if (readers.filter((reader) => this.#byReader.has(reader)).length < this.#byReader.size) {
+      for (const reader of readers) this.#removeReader(reader);
+      return;
+    }
+    this.#keys.clear();
+    this.#byReader.clear();
+    this.#keyBytes = this.#itemCount = 0;
+  }
+
+  #removeReader(reader: Tracker): void {
     for (const { key, readers } of this.#byReader.get(reader) ?? []) {
       readers.delete(reader);
       this.#itemCount--;

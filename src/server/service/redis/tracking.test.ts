@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import { unguarded } from '../../../base/guard.ts';
 import { StateBackup } from '../../../state/backup/backup.ts';
 import { WatchHub } from '../watch/hub.ts';
+import type { ProbedReplica } from './lag-probe.ts';
 import type { CacheOwner, Tracker, TrackingOptions } from './tracker.ts';
+import { TrackingTable } from './tracking-table.ts';
 import { Tracking } from './tracking.ts';
+import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { run } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
@@ -14,11 +17,21 @@ import { Redis } from '#test/support/state/redis/redis.js';
 function tracked(mode: TrackingOptions['mode']) {
   const redis = new Redis({ eagerKeysMax: 2 });
   const { machine } = redis.opened;
-  const clock = { defer: () => undefined } as unknown as Clock;
-  const tracking = new Tracking(new WatchHub(machine, clock), clock, () => 'tag');
+  const clock = new ManualClock();
+  const barriers: Parameters<ProbedReplica['readBarrier']>[1][] = [];
+  const replica: ProbedReplica = {
+    leaderContact: { electionTimeoutMs: 500 },
+    readBarrier: (_deadlineMs, done) => void barriers.push(done),
+  };
+  const tracking = new Tracking(new WatchHub(machine, clock), replica, clock, () => 'tag');
   const received: unknown[] = [];
   const principal = { peer: {}, guard: unguarded, can: () => true };
-  const owner = { principal, isBehind: false, invalidate: (names: unknown) => received.push(names) };
+  const owner = {
+    principal,
+    isBehind: false,
+    invalidate: (names: unknown) => received.push(names),
+    kill: () => received.push('closed'),
+  };
   const options = { mode, prefixes: mode === 'bcast' ? [''] : [], isNoLoop: true, redirect: null };
   const tracker = tracking.start(owner as unknown as CacheOwner, options, null) as Tracker;
   const call = (...args: string[]): void => {
@@ -27,7 +40,7 @@ function tracked(mode: TrackingOptions['mode']) {
     tracking.answered(request);
   };
   const take = (): unknown[] => (tracker.deliver(), received.splice(0).flat());
-  return { redis, machine, tracking, tracker, owner, call, take };
+  return { redis, machine, tracking, tracker, owner, call, take, clock, barriers };
 }
 
 test('a large deletion invalidates all keys once, unless it has no Redis keys', () => {
@@ -98,4 +111,32 @@ test('the backlog of a client that does not read becomes one invalidation', () =
   assert.deepEqual(take(), [null]);
   tracking.changed('redis/0/k', false);
   assert.deepEqual(take(), ['k']);
+});
+
+test('a failed read barrier closes tracking connections, and there are no barriers without them', () => {
+  const { tracking, tracker, take, clock, barriers } = tracked('bcast');
+  const probe = (ok: boolean): unknown[] => {
+    clock.advance(1_000);
+    barriers.shift()?.(ok ? { ok, stampMs: 0 } : { ok, error: new KvraftError('TIMEOUT', 'behind') });
+    return take();
+  };
+  assert.deepEqual([true, true, false].map(probe), [[], [], ['closed']]);
+  clock.advance(1_000);
+  tracking.stop(tracker);
+  probe(true);
+  clock.advance(1_000);
+  assert.equal(barriers.length, 0);
+});
+
+test('the loss of the leader clears all caches without visiting their keys', (t) => {
+  const { redis, tracking, tracker, call, take } = tracked('default');
+  call('mget', 'a', 'b');
+  const other = tracking.start(tracker.owner, tracker.options, null) as Tracker;
+  redis.send({ commands: [['get', 'c']], tag: tracking.submitting(other, true).tag });
+  const { mock } = t.mock.method(TrackingTable.prototype, 'take');
+  tracking.leaderless(0);
+  assert.deepEqual(
+    [take(), tracking.totals.keys, tracking.totals.items, mock.callCount()],
+    [[null], 0, 0, 0],
+  );
 });

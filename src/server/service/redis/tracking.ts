@@ -1,4 +1,4 @@
-import type { Clock } from '../../../base/clock.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import type { KvraftError } from '../../../base/errors.ts';
 import { databaseOf, REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { intersectionOf, type KeyRange } from '../../../api/transaction.ts';
@@ -6,6 +6,7 @@ import { rangeOf } from '../../../state/access/permissions.ts';
 import type { KeyObserver } from '../../../state/keys/key-observer.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { PrefixIndex } from '../watch/prefix-index.ts';
+import { probeLag, type ProbedReplica } from './lag-probe.ts';
 import { Tracker, type CacheOwner, type TrackedRequest, type TrackingOptions } from './tracker.ts';
 import { TrackingTable } from './tracking-table.ts';
 
@@ -20,6 +21,7 @@ const REDIS_KEYS = rangeOf(REDIS_PREFIX);
  */
 export class Tracking implements KeyObserver {
   readonly #hub: WatchHub;
+  readonly #replica: ProbedReplica;
   readonly #clock: Clock;
   readonly #newId: () => string;
   /** All trackers, each with a description of the keys that it can read. */
@@ -32,13 +34,15 @@ export class Tracking implements KeyObserver {
   #current: TrackedRequest | undefined;
   readonly #currentReads = new Set<string>();
   readonly #unflushed = new Set<Tracker>();
+  #lagProbe: Timer | null = null;
   #accessVersion = 0;
   /** True if a client may have cached a key since `leaderless` has cleared all caches. */
   #hasExecuted = false;
 
   /** `newId` returns a text that no server has used before. */
-  constructor(hub: WatchHub, clock: Clock, newId: () => string) {
+  constructor(hub: WatchHub, replica: ProbedReplica, clock: Clock, newId: () => string) {
     this.#hub = hub;
+    this.#replica = replica;
     this.#clock = clock;
     this.#newId = newId;
   }
@@ -61,15 +65,19 @@ export class Tracking implements KeyObserver {
     this.#broadcasts.add(tracker);
     this.#scopes.set(tracker, scopeOf(tracker));
     this.#hub.machine.observeKeys(this);
+    this.#lagProbe ??= probeLag(this.#replica, this.#clock, () => this.#closeAll());
     return tracker;
   }
 
   stop(tracker: Tracker): void {
     this.#scopes.delete(tracker);
     this.#broadcasts.delete(tracker);
-    this.#table.removeReader(tracker);
+    this.#table.removeReaders([tracker]);
     this.#hub.release(tracker.owner.principal, watchesOf(tracker.options));
-    if (this.#scopes.size === 0) this.#hub.machine.observeKeys(null);
+    if (this.#scopes.size > 0) return;
+    this.#hub.machine.observeKeys(null);
+    this.#lagProbe?.cancel();
+    this.#lagProbe = null;
   }
 
   /** Returns the tag for a request that is about to be submitted. The caller must call `answered` later. */
@@ -90,7 +98,7 @@ export class Tracking implements KeyObserver {
 
   /** Invalidates all keys of one client. */
   clear(tracker: Tracker): void {
-    this.#table.removeReader(tracker);
+    this.#table.removeReaders([tracker]);
     tracker.add(null);
     this.#flushSoon(tracker);
   }
@@ -107,7 +115,12 @@ export class Tracking implements KeyObserver {
   leaderless(timeouts: number): void {
     if (timeouts === 0 || this.#hasExecuted) this.hidden(REDIS_KEYS);
     this.#hasExecuted = false;
-    if (timeouts < LEADERLESS_TIMEOUTS_MAX) return;
+    if (timeouts >= LEADERLESS_TIMEOUTS_MAX) this.#closeAll();
+  }
+
+  /** A client discards its cache when it loses its connection. */
+  #closeAll(): void {
+    this.#table.removeReaders([...this.#scopes.keys()]);
     for (const { owner, options } of this.#scopes.keys())
       for (const each of [owner, options.redirect]) each?.principal.guard.run(() => each.kill());
   }
@@ -150,7 +163,9 @@ export class Tracking implements KeyObserver {
   hidden(range: KeyRange): void {
     const part = intersectionOf(range, REDIS_KEYS);
     if (part === null) return;
-    for (const tracker of this.#scopes.keys()) if (readableIn(part, tracker).length > 0) this.clear(tracker);
+    const trackers = [...this.#scopes.keys()].filter((tracker) => readableIn(part, tracker).length > 0);
+    this.#table.removeReaders(trackers);
+    for (const tracker of trackers) this.clear(tracker);
   }
 
   applied(): void {
