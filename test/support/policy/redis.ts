@@ -24,7 +24,7 @@ import {
 type Row = readonly [needs: Rank, traits: readonly Trait[], request: string, passes?: RegExp];
 
 /** The errors of a command that has passed the policy, and then met the fixture's string or a meaningless argument. */
-const EXECUTED = /-(WRONGTYPE|NOGROUP|NOSCRIPT|NOTBUSY|OOM|ERR (?!unknown command|wrong number))/;
+const EXECUTED = /-(WRONGTYPE|BUSYKEY|NOGROUP|NOSCRIPT|NOTBUSY|OOM|ERR (?!unknown command|wrong number))/;
 
 /** Fills the command's key positions with the key, and its other arguments with `1`. */
 function generatedRow({ name, arity, access, keys }: Command): Row {
