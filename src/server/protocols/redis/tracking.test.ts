@@ -7,8 +7,6 @@ const ALL = '>2 $10 invalidate _';
 const invalidation = (key: string): string => `>2 $10 invalidate *1 $${key.length} ${key}`;
 
 async function track(redis: RawRedis, options = ''): Promise<RawRedis> {
-  // A server that has yet to hear of the first leader would clear the cache.
-  await redis.call('KEYS none');
   await redis.expect(['HELLO 3', /^%/], [`CLIENT TRACKING ON ${options}`.trim(), '+OK']);
   return redis;
 }

@@ -50,7 +50,7 @@ test('without a Sentinel port, ioredis reads from a live follower, and other cli
     ['CLIENT SETINFO LIB-NAME predis', '+OK'],
     ['SENTINEL replicas kvraft', '*0'],
     ['CLIENT SETINFO LIB-NAME redis-py', '+OK'],
-    ['SENTINEL replicas kvraft', /^\*2 .* flags \$5 slave .* s_down,slave/],
+    ['SENTINEL replicas kvraft', /^\*2 (?=.* flags \$5 slave ).* s_down,slave/],
   );
   const redis = new Redis({
     name: 'kvraft',
