@@ -43,6 +43,8 @@ test('writes through other servers and protocols, expiry and the end of a lease 
   assert.equal(await redis.next(), invalidation('k'));
   const id = (await writer.call('CLIENT ID')).slice(1);
   await redis.expect([`CLIENT TRACKING ON REDIRECT ${id}`, /does not exist on this server/]);
+  const lowestId = (await redis.call('CLIENT ID')).slice(1);
+  await writer.expect([`CLIENT TRACKING ON REDIRECT ${lowestId}`, /does not exist on this server/]);
 });
 
 test('an invalidation follows the reply that it concerns, and precedes later ones', async (t) => {

@@ -91,7 +91,7 @@ function findTarget(client: RedisClient, id: number | null): CacheOwner | RedisE
       return other;
   const home = id % SERVER_IDS;
   const isElsewhere =
-    id > SERVER_IDS && home !== cluster.own().id && cluster.servers().some((server) => server.id === home);
+    id >= SERVER_IDS && home !== cluster.own().id && cluster.servers().some((server) => server.id === home);
   const hint = isElsewhere ? ' on this server: connect both clients to the same server, or use RESP3' : '';
   return error(`ERR The client ID you want redirect to does not exist${hint}`);
 }
