@@ -114,6 +114,6 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     redisExecutor,
     liveImport,
     maintenance: new Maintenance(state),
-    restore: new Restore({ ...state, raiseIds }),
+    restore: new Restore({ ...state, liveImport, raiseIds }),
   };
 }

@@ -5,13 +5,19 @@
 export const IMPORT = {
   /** Replies with an `ImportStatus` as JSON. */
   status: 'import|status',
-  /** Takes a token and the databases. Starts or takes over an import, and replies with its checkpoint, or with null if it must be sent again. */
+  /** Takes a token, optionally `START_OVER`, and the databases. Starts or takes over an import, and replies with its checkpoint, or with null if it must be sent again. */
   begin: 'import|begin',
   /** Takes the token and optionally a new checkpoint. Runs the rest of the block, or nothing if any command fails. */
   apply: 'import|apply',
   /** Takes the token. */
   end: 'import|end',
 } as const;
+
+/** Allows an import into `switched` databases. */
+export const START_OVER = 'start-over';
+
+export const ALREADY_SWITCHED =
+  'applications have already switched to kvraft, and another import could undo their writes: use --start-over to import anyway';
 
 export interface ImportStatus {
   /** The databases that only the import can write. */

@@ -13,6 +13,9 @@ import { namespaces } from '../namespaces.ts';
 
 const HEADER_BYTES = 6;
 
+/** The entry that lists the Redis databases whose live import has ended, one byte each. Only backups have it. */
+export const SWITCHED_KEY: StateKey = `${namespaces.machine}redisSwitched`;
+
 export type BackupEntry = readonly [key: StateKey, value: Uint8Array];
 
 /** The size of an entry in a block. */

@@ -1,8 +1,10 @@
+import { NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
 import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { savedOffsets } from '../clock.ts';
-import { encodeBlock, entryBytes, type BackupEntry } from './backup-block.ts';
+import { encodeBlock, entryBytes, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
 import { decodeLease, leaseKey } from '../leases/leases.ts';
+import { readMetadata } from '../metadata.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY } from '../settings.ts';
@@ -90,7 +92,7 @@ export class StateBackup {
 }
 
 /**
- * Yields the entries that a backup contains: keys, users and roles, quotas and replicated settings. The pages of a collection precede its record. Indexes are rebuilt on
+ * Yields the entries that a backup contains: keys, users and roles, quotas, replicated settings and completed imports. The pages of a collection precede its record. Indexes are rebuilt on
  * restore. Sessions, leases and changes belong to the clients of one cluster, and the replica's own entries
  * describe its members.
  */
@@ -115,6 +117,8 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
   yield* quotaEntries(state);
   const settings = state.get(REPLICATED_SETTINGS_KEY);
   if (settings !== undefined) yield [REPLICATED_SETTINGS_KEY, settings];
+  const { switched } = readMetadata<ImportStatus>(state, 'redisImport') ?? NO_IMPORT;
+  if (switched.length > 0) yield [SWITCHED_KEY, Uint8Array.from(switched)];
   return undefined;
 }
 

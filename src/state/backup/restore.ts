@@ -1,10 +1,11 @@
+import { DATABASES } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { limits } from '../../base/limits.ts';
 import { supports } from '../../base/releases.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
 import { isSavedAccess } from '../access/saved-access.ts';
-import { decodeBlock, type BackupEntry } from './backup-block.ts';
+import { decodeBlock, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
 import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -26,6 +27,7 @@ import {
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
+import type { LiveImport } from '../redis/live-import.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
 import type { Reply, RestoreReply } from '../../api/replies.ts';
@@ -88,6 +90,7 @@ interface RestoredParts {
   readonly quotas: Quotas;
   readonly settings: Settings;
   readonly redis: RedisState;
+  readonly liveImport: LiveImport;
   /** Returns the cluster version. */
   readonly release: () => number;
   /** Makes new session and lease ids continue above this number. */
@@ -225,6 +228,7 @@ export class Restore {
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
       else if (key === REPLICATED_SETTINGS_KEY) this.#parts.settings.restore(savedSettings(value) ?? {});
+      else if (key === SWITCHED_KEY) this.#parts.liveImport.restore(value);
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
     }
     this.#metadata.value = { ...state, next: number + 1, access, collection };
@@ -265,6 +269,8 @@ export class Restore {
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
     if (key === REPLICATED_SETTINGS_KEY)
       return supports(this.#parts.release(), 'replicatedSettings') && savedSettings(record) !== null;
+    if (key === SWITCHED_KEY)
+ return supports(this.#parts.release(), 'liveImport') && record.every((database) => database < DATABASES);
     const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
       return (

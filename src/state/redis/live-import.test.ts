@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkSaved, setClock } from '#test/support/state/kv.js';
+import { heldAt } from '#test/support/state/backup/backup.js';
+import { checkSaved, run, setClock } from '#test/support/state/kv.js';
 import { assertError, EPOCH_MS, Redis, type Parsed } from '#test/support/state/redis/redis.js';
 import { NO_IMPORT } from '../../api/redis/import.ts';
+import { StateBackup } from '../backup/backup.ts';
 
 const apply = (redis: Redis, ...lines: string[]): Parsed => redis.block(['import|apply a', ...lines]);
 const statusOf = (redis: Redis): unknown => JSON.parse((redis.block(['import|status']) as [string])[0]);
@@ -73,6 +75,24 @@ test('a batch and its checkpoint are atomic, and a new importer fences the old o
   assertError(apply(redis, 'incr n'), /^FENCED/);
   assertError(redis.block(['import|end a']), /^FENCED/);
   assert.equal(redis.call('get', 'n'), '1');
+});
+
+test('after the switch, an import must start over explicitly, also in a restored cluster', () => {
+  const [original, restored] = [following(), new Redis()];
+  original.block(['import|end a']);
+  const block = new StateBackup(heldAt(original.opened, 1)).next(1_024) as Buffer;
+  const backup = 'ab'.repeat(16);
+  for (const command of [
+    { command: 'restore-begin', backup, attempt: 1, version: 1_000, logTimeMs: 1 },
+    { command: 'restore-block', backup, number: 0, block },
+    { command: 'restore-end', backup, blocks: 1 },
+  ] as const)
+    run(restored.opened.machine, command, restored.nowMs);
+  for (const redis of [original, restored]) {
+    assertError(redis.block(['import|begin b 0 1']), /already switched/);
+    for (const line of ['import|begin b start-over 0 1', 'import|begin c 0 1'])
+      assert.deepEqual(redis.block([line]), ['']);
+  }
 });
 
 test('clients cannot change the imported databases', () => {

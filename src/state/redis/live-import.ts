@@ -1,5 +1,5 @@
 /** Makes databases behave like a replica of another Redis: only the importer writes them, and their keys do not expire. */
-import { IMPORT, NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
+import { ALREADY_SWITCHED, IMPORT, NO_IMPORT, START_OVER, type ImportStatus } from '../../api/redis/import.ts';
 import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../base/collections/commands.ts';
@@ -48,6 +48,11 @@ export class LiveImport {
 
   get isActive(): boolean {
     return this.#saved.following.length > 0;
+  }
+
+  /** Adds the databases whose import had ended when a backup was taken. */
+  restore(switched: Iterable<number>): void {
+    this.#metadata.value = { ...this.#saved, switched: distinct([...this.#saved.switched, ...switched]) };
   }
 
   /** Runs a block that starts with one of `IMPORT`. Any error aborts all of it. */
@@ -100,7 +105,7 @@ export class LiveImport {
 
   #control(db: Database, [name, token = '', ...args]: readonly string[]): Reply {
     if (name === IMPORT.status) return JSON.stringify(this.#status(db));
-    if (name === IMPORT.begin) return this.#begin(db, token, distinct(args.map((arg) => databaseIndex(arg))));
+    if (name === IMPORT.begin) return this.#begin(db, token, args);
     const saved = this.#saved;
     requireAccess(db, saved.following);
     if (!this.isActive || token !== saved.token)
@@ -131,7 +136,9 @@ export class LiveImport {
     };
   }
 
-  #begin(db: Database, token: string, following: readonly number[]): Reply {
+  #begin(db: Database, token: string, args: readonly string[]): Reply {
+const startsOver = args[0] === START_OVER;
+const following = distinct(args.slice(startsOver ? 1 : 0).map((arg) => databaseIndex(arg)));
     const [saved, { keys }] = [this.#saved, this.#parts];
     if (following.length === 0) syntaxError();
     requireAccess(db, following);
@@ -139,6 +146,8 @@ export class LiveImport {
       fail(
         `an import with --db ${String(saved.following)} is incomplete: complete it, or end it with --detach`,
       );
+    if (!this.isActive && !startsOver && following.some((database) => saved.switched.includes(database)))
+ fail(ALREADY_SWITCHED);
     if (keys.clock.epochMs === null) return null;
     if (!this.isActive && keys.expiry.imported(1).length > 0) {
       db.afterCommit.push(() => this.#moveEarlierKeys());

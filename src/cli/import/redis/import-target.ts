@@ -1,6 +1,6 @@
 /** The databases of kvraft during a live import. `api/redis/import.ts` describes the requests. */
 import { randomUUID } from 'node:crypto';
-import { IMPORT, NO_IMPORT, type ImportStatus } from '../../../api/redis/import.ts';
+import { IMPORT, NO_IMPORT, START_OVER, type ImportStatus } from '../../../api/redis/import.ts';
 import {
   call,
   ReplyError,
@@ -54,12 +54,13 @@ export class ImportTarget implements RedisAccess {
   }
 
   /** From now on, kvraft refuses the writes of applications and of any earlier importer, even those that are in flight. */
-  static async begin(kvraft: RedisAccess, databases: readonly number[]): Promise<ImportTarget> {
+  static async begin(kvraft: RedisAccess, databases: readonly number[], startsOver = false): Promise<ImportTarget> {
     const target = new ImportTarget(kvraft, databases);
+    const args = [...(startsOver ? [START_OVER] : []), ...databases.map(String)];
     let reply: RedisReply | undefined = null;
     try {
       while (reply === null)
-        [reply] = await target.#call(0, [[IMPORT.begin, target.#token, ...databases.map(String)]]);
+        [reply] = await target.#call(0, [[IMPORT.begin, target.#token, ...args]]);
     } catch (error) {
       if (!isTooOld(error)) throw error;
       throw new KvraftError(

@@ -1,6 +1,6 @@
 /** Chooses the kind of import, after refusing those that would destroy newer data. */
 import type { Command } from 'commander';
-import type { ImportStatus } from '../../../api/redis/import.ts';
+import { ALREADY_SWITCHED, type ImportStatus } from '../../../api/redis/import.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { Client } from '../../../client/index.ts';
 import { redisOf, type RedisAccess } from '../../client/collections.ts';
@@ -77,7 +77,7 @@ function refuseConflicts(
       throw refusal('a live import is incomplete: resume it with --follow, or end it with --detach');
   } else if (includesAny(switched) && !options.startOver)
     throw refusal(
-      'applications have already switched to kvraft, and another import could undo their writes: use --start-over to import anyway',
+      ALREADY_SWITCHED
     );
 }
 

@@ -38,7 +38,7 @@ export async function follow(
   if (checkpoint !== null && !options.startOver) requireHistory(info, checkpoint);
   await warnOfSideEffects(ends, kvraft);
   if (status.following.length === 0) await refuseToOverwrite(kvraft, databases, options);
-  const target = await ImportTarget.begin(kvraft, databases);
+  const target = await ImportTarget.begin(kvraft, databases, options.startOver);
   try {
     if (options.startOver) await target.advance(incompleteAt(positionOf(info)));
     await followUntilSwitch({ ...ends, target }, keyCount(info, databases));
