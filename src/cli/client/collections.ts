@@ -98,9 +98,17 @@ interface Destination extends RedisKey {
 /** Resolves with false if the source no longer exists, or the destination exists and is not to be replaced. */
 export async function copyCollection(source: Source, to: Destination): Promise<boolean> {
   const writer = new CollectionWriter(to.write, to, source.type);
-  for await (const { rows, hasMore } of readParts(source)) {
-    if (!hasMore) return writer.finishWith(rows, to.ttlMs, to.replaces);
-    await writer.add(rows);
+  let isReadingMore = false;
+  try {
+    for await (const { rows, hasMore } of readParts(source)) {
+      isReadingMore = false;
+      if (!hasMore) return await writer.finishWith(rows, to.ttlMs, to.replaces);
+      await writer.add(rows);
+      isReadingMore = true;
+    }
+  } finally {
+    // The writer handles its own failures.
+    if (isReadingMore) await writer.discard();
   }
   return false;
 }

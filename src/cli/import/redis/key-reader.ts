@@ -1,6 +1,6 @@
 /** Reads many keys of Redis or kvraft with a few requests. */
 import { call, ReplyError, type Commands, type RedisReply } from '../../../base/collections/commands.ts';
-import { pairsOf, START, type Row } from '../../../base/collections/read.ts';
+import { pairsOf, rowBytes, START, type Row } from '../../../base/collections/read.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { readInfo } from './redis-info.ts';
@@ -8,6 +8,8 @@ import { readInfo } from './redis-info.ts';
 /** Larger keys, and all streams, are read one by one and in pages. */
 const SMALL_KEY_BYTES = 32 * 1_024;
 const BATCH_BYTES = 512 * 1_024;
+/** The assumed size of an element if the server forbids MEMORY USAGE. */
+const ELEMENT_BYTES = 256;
 export const PAGE_KEYS = 500;
 const PAGES_IN_FLIGHT = 3;
 /** Clocks that differ by less than this count as equal. */
@@ -61,15 +63,15 @@ export interface KeyState {
   type: string;
   /** By the server's clock. Infinity if the key does not expire. */
   readonly expiresAtMs: number;
-  /** The server's estimate of the key's size, or Infinity if it gives none. */
-  readonly bytes: number;
+  /** An estimate of the key's size, or Infinity if there is none. */
+  bytes: number;
   /** Why the key cannot be read, or null. */
   readonly fault: ReplyError | null;
   /** The contents of a small key, after `readContents`. A string is one row. */
   rows: readonly Row[] | null;
 }
 
-/** `sampling` has the options of MEMORY USAGE. */
+/** `sampling` has the options of MEMORY USAGE. With any, sizes come only from that command. */
 export async function describeKeys(
   side: Side,
   database: number,
@@ -82,7 +84,7 @@ export async function describeKeys(
     commands.push(['TYPE', name], [expiry, name], ['MEMORY', 'USAGE', name, ...sampling]);
   const replies = await readAll(side, database, commands);
   const baseMs = side.hasExpiryTimes ? 0 : timeOn(side);
-  return names.map((name, at) => {
+  const keys = names.map((name, at): KeyState => {
     const [type, time, bytes] = [replies[3 * at], replies[3 * at + 1], replies[3 * at + 2]];
     const fault = type instanceof ReplyError ? type : time instanceof ReplyError ? time : null;
     return {
@@ -94,6 +96,21 @@ export async function describeKeys(
       rows: null,
     };
   });
+  if (sampling.length === 0) await estimateMissingSizes(side, database, keys);
+  return keys;
+}
+
+export const LENGTH_COMMANDS: Readonly<Record<string, string>> = {
+  string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN',
+};
+
+async function estimateMissingSizes(side: Side, database: number, keys: readonly KeyState[]): Promise<void> {
+  const unsized = keys.filter(({ type, bytes }) => bytes === Infinity && Object.hasOwn(LENGTH_COMMANDS, type));
+  const lengths = await readAll(side, database, unsized.map(({ type, name }) => [LENGTH_COMMANDS[type] as string, name]));
+  for (const [at, key] of unsized.entries()) {
+    const length = lengths[at];
+    if (typeof length === 'number') key.bytes = key.name.length + length * (key.type === 'string' ? 1 : ELEMENT_BYTES);
+  }
 }
 
 const WHOLE_READS: Readonly<Record<string, (name: string) => string[]>> = {
@@ -120,6 +137,8 @@ export async function readContents(side: Side, database: number, keys: readonly 
       if (reply instanceof ReplyError) continue;
       if (typeof reply === 'string') key.rows = [[reply]];
       else if (reply === null || reply.length === 0) key.type = 'none';
+      // The estimate was far too low, and the key may not fit in one write.
+      else if (rowBytes(reply) > BATCH_BYTES) key.bytes = rowBytes(reply);
       else
         key.rows = key.type === 'hash' || key.type === 'zset' ? pairsOf(reply) : reply.map((item) => [item]);
     }

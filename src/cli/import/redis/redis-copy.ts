@@ -70,6 +70,8 @@ export class RedisCopy {
   readonly different = new KeyNames();
   /** The keys that only the destination has. */
   readonly others = new KeyNames();
+  /** Called for each key that needed copying, with or without success, and for each of `others`. */
+  onDifference: ((database: number, name: string) => void) | null = null;
   readonly #refusedKeys = new Set<string>();
   readonly #from: Side;
   readonly #to: Side;
@@ -110,6 +112,8 @@ export class RedisCopy {
         this.#refuse(database, key.name, error),
       ),
     );
+    const expiredMs = timeOn(this.#from) + this.#from.clock.errorMs + 1 + this.#toleranceMs;
+    for (const { name, expiresAtMs } of keys) if (expiresAtMs > expiredMs) this.onDifference?.(database, name);
   }
 
   /** Reads every key of the source from both sides again. */
@@ -127,15 +131,21 @@ export class RedisCopy {
   async differing(database: number, names: readonly string[]): Promise<string[]> {
     const isExpiring = ({ from, to }: Pair): boolean =>
       (from.type === 'none' && isEnding(this.#to, to)) || (to.type === 'none' && isEnding(this.#from, from));
-    const pairs = await this.#unequal(database, await this.#describe(database, names));
-    return pairs.filter((pair) => !isExpiring(pair)).map(({ from }) => from.name);
+    const lasting = (pairs: readonly Pair[]): string[] =>
+      pairs.filter((pair) => !isExpiring(pair)).map(({ from }) => from.name);
+    const unequal = lasting(await this.#unequal(database, await this.#describe(database, names)));
+    // A key can also expire while its contents are read.
+    return lasting(await this.#describe(database, unequal));
   }
 
   findOthers(database: number, deletes: boolean): Promise<void> {
     return scanKeys(this.#to, database, this.#signal, async (names) => {
       const missing = await this.#missingInSource(database, names);
       for (const key of await describeKeys(this.#to, database, missing))
-        if (!isEnding(this.#to, key)) this.others.add(storeKey(database, key.name));
+        if (!isEnding(this.#to, key)) {
+this.others.add(storeKey(database, key.name));
+this.onDifference?.(database, key.name);
+}
       if (deletes && missing.length > 0) await call(this.#to.write, database, ['DEL', ...missing]);
     });
   }
