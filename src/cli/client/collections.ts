@@ -40,10 +40,7 @@ export function redisOf(client: Client, signal: AbortSignal, { at, ...terms }: R
   const writeWith =
     (sender: Sender): Send =>
     async (database, commands) => {
-      const { value } = await sender.write(
-        { op: 'redis', request: requestOf(database, commands) },
-        options,
-      );
+      const { value } = await sender.write({ op: 'redis', request: requestOf(database, commands) }, options);
       return answersOf(value as Uint8Array);
     };
   const send: Send = async (database, commands) => {

@@ -270,7 +270,9 @@ export class Restore {
     if (key === REPLICATED_SETTINGS_KEY)
       return supports(this.#parts.release(), 'replicatedSettings') && savedSettings(record) !== null;
     if (key === SWITCHED_KEY)
- return supports(this.#parts.release(), 'liveImport') && record.every((database) => database < DATABASES);
+      return (
+        supports(this.#parts.release(), 'liveImport') && record.every((database) => database < DATABASES)
+      );
     const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
       return (

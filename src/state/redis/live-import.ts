@@ -1,5 +1,11 @@
 /** Makes databases behave like a replica of another Redis: only the importer writes them, and their keys do not expire. */
-import { ALREADY_SWITCHED, IMPORT, NO_IMPORT, START_OVER, type ImportStatus } from '../../api/redis/import.ts';
+import {
+  ALREADY_SWITCHED,
+  IMPORT,
+  NO_IMPORT,
+  START_OVER,
+  type ImportStatus,
+} from '../../api/redis/import.ts';
 import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../base/collections/commands.ts';
@@ -137,8 +143,8 @@ export class LiveImport {
   }
 
   #begin(db: Database, token: string, args: readonly string[]): Reply {
-const startsOver = args[0] === START_OVER;
-const following = distinct(args.slice(startsOver ? 1 : 0).map((arg) => databaseIndex(arg)));
+    const startsOver = args[0] === START_OVER;
+    const following = distinct(args.slice(startsOver ? 1 : 0).map((arg) => databaseIndex(arg)));
     const [saved, { keys }] = [this.#saved, this.#parts];
     if (following.length === 0) syntaxError();
     requireAccess(db, following);
@@ -147,7 +153,7 @@ const following = distinct(args.slice(startsOver ? 1 : 0).map((arg) => databaseI
         `an import with --db ${String(saved.following)} is incomplete: complete it, or end it with --detach`,
       );
     if (!this.isActive && !startsOver && following.some((database) => saved.switched.includes(database)))
- fail(ALREADY_SWITCHED);
+      fail(ALREADY_SWITCHED);
     if (keys.clock.epochMs === null) return null;
     if (!this.isActive && keys.expiry.imported(1).length > 0) {
       db.afterCommit.push(() => this.#moveEarlierKeys());

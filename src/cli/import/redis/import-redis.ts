@@ -9,6 +9,11 @@ export function registerImportRedis(parent: Command): void {
     .argument('<url>', 'redis://[user:password@]host[:port][/database], or rediss:// for TLS')
     .option('--check', 'change nothing, and report what would not carry over')
     .option('--follow', 'keep copying changes until the applications switch')
+    .option(
+      '--ignore-writes <pattern>',
+      'switch even if these keys still change (repeatable)',
+      (pattern: string, earlier: readonly string[] = []) => [...earlier, pattern],
+    )
     .addOption(
       new Option('--existing <what>', 'whether to keep or replace keys that kvraft already has')
         .choices(['keep', 'replace'])

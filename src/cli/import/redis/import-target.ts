@@ -54,13 +54,16 @@ export class ImportTarget implements RedisAccess {
   }
 
   /** From now on, kvraft refuses the writes of applications and of any earlier importer, even those that are in flight. */
-  static async begin(kvraft: RedisAccess, databases: readonly number[], startsOver = false): Promise<ImportTarget> {
+  static async begin(
+    kvraft: RedisAccess,
+    databases: readonly number[],
+    startsOver = false,
+  ): Promise<ImportTarget> {
     const target = new ImportTarget(kvraft, databases);
     const args = [...(startsOver ? [START_OVER] : []), ...databases.map(String)];
     let reply: RedisReply | undefined = null;
     try {
-      while (reply === null)
-        [reply] = await target.#call(0, [[IMPORT.begin, target.#token, ...args]]);
+      while (reply === null) [reply] = await target.#call(0, [[IMPORT.begin, target.#token, ...args]]);
     } catch (error) {
       if (!isTooOld(error)) throw error;
       throw new KvraftError(
@@ -84,7 +87,8 @@ export class ImportTarget implements RedisAccess {
     } catch (error) {
       if (!isSessionLost(error)) throw error;
       const stored = parseCheckpoint((await importStatus(this.send)).checkpoint);
-      if (JSON.stringify(stored) === JSON.stringify(this.checkpoint)) return this.advance(checkpoint, commands);
+      if (JSON.stringify(stored) === JSON.stringify(this.checkpoint))
+        return this.advance(checkpoint, commands);
     }
     this.checkpoint = checkpoint;
     return replies.slice(1);

@@ -101,15 +101,27 @@ export async function describeKeys(
 }
 
 export const LENGTH_COMMANDS: Readonly<Record<string, string>> = {
-  string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN',
+  string: 'STRLEN',
+  hash: 'HLEN',
+  list: 'LLEN',
+  set: 'SCARD',
+  zset: 'ZCARD',
+  stream: 'XLEN',
 };
 
 async function estimateMissingSizes(side: Side, database: number, keys: readonly KeyState[]): Promise<void> {
-  const unsized = keys.filter(({ type, bytes }) => bytes === Infinity && Object.hasOwn(LENGTH_COMMANDS, type));
-  const lengths = await readAll(side, database, unsized.map(({ type, name }) => [LENGTH_COMMANDS[type] as string, name]));
+  const unsized = keys.filter(
+    ({ type, bytes }) => bytes === Infinity && Object.hasOwn(LENGTH_COMMANDS, type),
+  );
+  const lengths = await readAll(
+    side,
+    database,
+    unsized.map(({ type, name }) => [LENGTH_COMMANDS[type] as string, name]),
+  );
   for (const [at, key] of unsized.entries()) {
     const length = lengths[at];
-    if (typeof length === 'number') key.bytes = key.name.length + length * (key.type === 'string' ? 1 : ELEMENT_BYTES);
+    if (typeof length === 'number')
+      key.bytes = key.name.length + length * (key.type === 'string' ? 1 : ELEMENT_BYTES);
   }
 }
 

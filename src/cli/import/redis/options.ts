@@ -16,6 +16,7 @@ export interface ImportOptions extends RedisOptions {
   readonly deleteOthers?: true;
   readonly check?: true;
   readonly follow?: true;
+  readonly ignoreWrites?: readonly string[];
   readonly startOver?: true;
   readonly detach?: true;
 }

@@ -6,12 +6,16 @@ import { RedisCopy } from './redis-copy.ts';
 
 /** A server that replies by the name of the command. */
 function sideWith(replies: Record<string, RedisReply>, onCommand?: (args: readonly string[]) => void): Side {
-  const send: Send = async (_, commands) => commands.map((args) => (onCommand?.(args), replies[args[0] as string] ?? null));
+  const send: Send = async (_, commands) =>
+    commands.map((args) => (onCommand?.(args), replies[args[0] as string] ?? null));
   return { send, write: send, hasExpiryTimes: true, clock: { aheadMs: 0, errorMs: 0 } };
 }
 
 test('a large key that expires while it is read does not differ', async (t) => {
-  for (const [ttlMs, expected] of [[0, []], [600_000, ['k']]] as const) {
+  for (const [ttlMs, expected] of [
+    [0, []],
+    [600_000, ['k']],
+  ] as const) {
     const key = { TYPE: 'string', PEXPIRETIME: Date.now() + ttlMs, MEMORY: 1e6, GET: 'value' };
     const to = sideWith({ ...key });
     const from = sideWith(key, ([name]) => {

@@ -113,7 +113,8 @@ export class RedisCopy {
       ),
     );
     const expiredMs = timeOn(this.#from) + this.#from.clock.errorMs + 1 + this.#toleranceMs;
-    for (const { name, expiresAtMs } of keys) if (expiresAtMs > expiredMs) this.onDifference?.(database, name);
+    for (const { name, expiresAtMs } of keys)
+      if (expiresAtMs > expiredMs) this.onDifference?.(database, name);
   }
 
   /** Reads every key of the source from both sides again. */
@@ -143,9 +144,9 @@ export class RedisCopy {
       const missing = await this.#missingInSource(database, names);
       for (const key of await describeKeys(this.#to, database, missing))
         if (!isEnding(this.#to, key)) {
-this.others.add(storeKey(database, key.name));
-this.onDifference?.(database, key.name);
-}
+          this.others.add(storeKey(database, key.name));
+          this.onDifference?.(database, key.name);
+        }
       if (deletes && missing.length > 0) await call(this.#to.write, database, ['DEL', ...missing]);
     });
   }

@@ -11,6 +11,7 @@ import { untilStopped } from '../until-stopped.ts';
 import { check } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
+import { IgnoredWrites } from './follow/ignored-writes.ts';
 import { Switchover } from './follow/switchover.ts';
 import { waitingAccess } from './follow/waiting-access.ts';
 import { importStatus, ImportTarget } from './import-target.ts';
@@ -25,6 +26,8 @@ import { askIfAllowed, survey } from './survey.ts';
 const refusal = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 export async function runImport(url: string, options: ImportOptions, command: Command): Promise<void> {
+  if (options.ignoreWrites !== undefined && !options.follow)
+    throw refusal('--ignore-writes requires --follow');
   const connect = (): RedisConnection => new RedisConnection(url, options);
   const source = connect();
   await using client = await connectBy(command);
@@ -61,7 +64,12 @@ async function importRedis(
   for (const warning of findings.warnings) console.error(`warning: ${warning}`);
   if (!options.follow)
     return importOnce(source.send, new RedisCopy(side, await sideOf(kvraft), signal), chosen, options);
-  await follow({ ...ends, side, chosen }, kvraft, status, options);
+  await follow(
+    { ...ends, side, chosen, ignored: new IgnoredWrites(options.ignoreWrites) },
+    kvraft,
+    status,
+    options,
+  );
   return true;
 }
 
@@ -75,10 +83,7 @@ function refuseConflicts(
   if (includesAny(following)) {
     if (!options.follow)
       throw refusal('a live import is incomplete: resume it with --follow, or end it with --detach');
-  } else if (includesAny(switched) && !options.startOver)
-    throw refusal(
-      ALREADY_SWITCHED
-    );
+  } else if (includesAny(switched) && !options.startOver) throw refusal(ALREADY_SWITCHED);
 }
 
 async function refuseLoop({ send }: RedisConnection): Promise<void> {

@@ -1,6 +1,7 @@
 import type { ImportTarget } from '../import-target.ts';
 import type { Side } from '../key-reader.ts';
 import type { RedisConnection } from '../redis-connection.ts';
+import type { IgnoredWrites } from './ignored-writes.ts';
 import type { Switchover } from './switchover.ts';
 
 /** What the steps of a live import share. */
@@ -13,5 +14,6 @@ export interface LiveEnds {
   readonly target: ImportTarget;
   /** The databases that the user has named, or null for all. */
   readonly chosen: readonly number[] | null;
+  readonly ignored: IgnoredWrites;
   readonly switchover: Switchover;
 }

@@ -21,6 +21,7 @@ import {
 import type { LiveEnds } from './ends.ts';
 import { Follower } from './follower.ts';
 import { loadSnapshot } from './load-snapshot.ts';
+import { masterInfo } from './master.ts';
 import { followInPasses } from './passes.ts';
 import { BACKLOG_LOST, ReplicationForbidden, ReplicationLink, RETRY_MS } from './replication-link.ts';
 
@@ -37,6 +38,9 @@ export async function follow(
   const checkpoint = parseCheckpoint(status.checkpoint);
   if (checkpoint !== null && !options.startOver) requireHistory(info, checkpoint);
   await warnOfSideEffects(ends, kvraft);
+  await masterInfo(ends.source.endpoint, info).catch((error: unknown) =>
+    console.error(`warning: ${messageOf(error)}`),
+  );
   if (status.following.length === 0) await refuseToOverwrite(kvraft, databases, options);
   const target = await ImportTarget.begin(kvraft, databases, options.startOver);
   try {
@@ -79,7 +83,7 @@ async function warnOfSideEffects({ side }: Pick<LiveEnds, 'side'>, kvraft: Redis
 /** `keys` is an estimate, for the progress bar. */
 async function followUntilSwitch(ends: LiveEnds, keys: number): Promise<void> {
   const { source, target, switchover } = ends;
-  for (let canReplicate = true; ; ) {
+  for (let canReplicate = true; ;) {
     try {
       return await (canReplicate ? replicate(ends, keys) : followInPasses(ends));
     } catch (error) {

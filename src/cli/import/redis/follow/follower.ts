@@ -11,18 +11,17 @@ import { keyCount, readInfo, refuseIfStale, type RedisInfo } from '../redis-info
 import { isTransient } from '../transient.ts';
 import { Diverged, positionOf } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
-import { LiveVerification } from './live-verification.ts';
+import { LiveVerification, requireNoDifference } from './live-verification.ts';
+import { awaitMaster } from './master.ts';
 import { RETRY_MS, type ReplicationLink } from './replication-link.ts';
 import { StreamApplier } from './stream-applier.ts';
-import { stillWritten } from './switchover.ts';
+import { QUIET_MS, stillWritten } from './switchover.ts';
 
 const ROUND_MS = 100;
 const POLL_MS = 5;
 const REPORT_MS = 10_000;
 /** The copy is in sync while its lag is below this. */
 const LAG_MS_MAX = 2_000;
-/** How long Redis must have had no writes for the import to complete. */
-const QUIET_MS = 1_000;
 
 export class Follower {
   readonly #ends: LiveEnds;
@@ -37,7 +36,7 @@ export class Follower {
   constructor(ends: LiveEnds, link: ReplicationLink) {
     this.#ends = ends;
     this.#link = link;
-    this.#applier = new StreamApplier(link, ends.side, ends.target, ends.chosen);
+    this.#applier = new StreamApplier(link, ends.side, ends.target, ends.chosen, ends.ignored);
   }
 
   /** Resolves when the operator has asked for the switch, and kvraft has everything. */
@@ -51,7 +50,7 @@ export class Follower {
         if (verification.isComplete() && this.#isInSync) switchover.announce();
         await sleep(this.#fault === null ? ROUND_MS : RETRY_MS);
       }
-      await this.#finish();
+      await this.#finish(verification);
       this.#report();
     } finally {
       clearInterval(timer);
@@ -62,21 +61,24 @@ export class Follower {
     return this.#fault === null && performance.now() - this.#confirmedMs < LAG_MS_MAX;
   }
 
-  async #finish(): Promise<void> {
-    const confirm = async (): Promise<number | null> => {
-      await this.#round();
-      if (this.#fault !== null)
-        throw new KvraftError(
-          'UNREACHABLE',
-          `cannot confirm that kvraft has the last writes: ${this.#fault}`,
-        );
-      return this.#applier.lastWriteMs;
-    };
-    const lastWriteMs = await confirm();
-    while (this.#confirmedMs - (lastWriteMs ?? this.#startMs) < QUIET_MS) {
+  async #finish(verification: LiveVerification): Promise<void> {
+    await this.#confirm();
+    const before = this.#applier.lastWrite;
+    const differing = await verification.compareBusyKeys();
+    do {
       await sleep(ROUND_MS);
-      if ((await confirm()) !== lastWriteMs) throw stillWritten();
-    }
+      await this.#confirm();
+      const { lastWrite } = this.#applier;
+      if (lastWrite !== null && lastWrite !== before) throw stillWritten(lastWrite.text);
+    } while (this.#confirmedMs - (before?.atMs ?? this.#startMs) < QUIET_MS);
+    requireNoDifference(differing);
+  }
+
+  async #confirm(): Promise<void> {
+    await awaitMaster(this.#ends.source);
+    await this.#round();
+    if (this.#fault !== null)
+      throw new KvraftError('UNREACHABLE', `cannot confirm that kvraft has the last writes: ${this.#fault}`);
   }
 
   async #round(): Promise<void> {
@@ -141,17 +143,17 @@ export class Follower {
   }
 
   #report(): void {
-    const { count, lastWriteMs, offset } = this.#applier;
+    const { count, lastWrite, offset } = this.#applier;
     const secondsSince = (ms: number): string =>
       ((performance.now() - Math.max(ms, this.#startMs)) / 1_000).toFixed(1);
-    const lastWrite =
-      lastWriteMs === null
+    const activity =
+      lastWrite === null
         ? 'no write in Redis yet'
-        : `last write in Redis ${secondsSince(lastWriteMs)} s ago`;
+        : `last write in Redis ${secondsSince(lastWrite.atMs)} s ago`;
     const reason = this.#fault ?? `${counted(this.#link.position.offset - offset, 'byte')} left to apply`;
     const lag = secondsSince(this.#confirmedMs);
     console.error(
-      `${counted(count, 'change')} copied, ${this.#isInSync ? `lag ${lag} s, ${lastWrite}` : `NOT in sync with Redis for ${lag} s: ${reason}`}`,
+      `${counted(count, 'change')} copied, ${this.#isInSync ? `lag ${lag} s, ${activity}` : `NOT in sync with Redis for ${lag} s: ${reason}`}`,
     );
   }
 }

@@ -2,17 +2,20 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../../../base/errors.ts';
 import { counted } from '../../../counted.ts';
+import { KeyNames } from '../../key-names.ts';
+import { writeCountOf } from '../export/checkpoint.ts';
 import { sideOf } from '../key-reader.ts';
 import { copyPass, findOthers } from '../one-pass.ts';
-import { RedisCopy } from '../redis-copy.ts';
+import { RedisCopy, storeKey } from '../redis-copy.ts';
 import { readInfo } from '../redis-info.ts';
 import { incompleteAt, positionOf, requireHistory } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
-import { stillWritten } from './switchover.ts';
+import { awaitMaster, isReplica } from './master.ts';
+import { QUIET_MS, stillWritten } from './switchover.ts';
 
 const PAUSE_MS = 1_000;
 
-/** Resolves when a pass that began after the operator's request has found no difference. */
+/** Resolves when the operator has asked for the switch, and kvraft has everything. */
 export async function followInPasses(ends: LiveEnds): Promise<void> {
   const { switchover } = ends;
   while (!switchover.stop.aborted) {
@@ -27,17 +30,49 @@ export async function followInPasses(ends: LiveEnds): Promise<void> {
   }
   switchover.signal.throwIfAborted();
   console.error('copying the last changes');
-  if ((await pass(ends, switchover.signal)) > 0 && (await pass(ends, switchover.signal)) > 0)
-    throw stillWritten();
+  await finish(ends);
 }
 
-/** Returns the number of keys that differed. */
-async function pass({ source, side, target, chosen }: LiveEnds, signal: AbortSignal): Promise<number> {
+/** Only the first pass is allowed to find differences. */
+async function finish(ends: LiveEnds): Promise<void> {
+  const finalPass = async (): Promise<KeyNames> => {
+    await awaitMaster(ends.source);
+    return pass(ends, ends.switchover.signal);
+  };
+  const writesBefore = await countWrites(ends);
+  const quietAtMs = performance.now() + QUIET_MS;
+  if ((await finalPass()).count > 0 || performance.now() < quietAtMs) {
+    await sleep(QUIET_MS);
+    const changed = await finalPass();
+    if (changed.count > 0) throw stillWritten(changed.text);
+  }
+  // A pass misses writes that cancel out, such as a job that is added and taken.
+  const writes = await countWrites(ends);
+  if (writes !== null && writesBefore !== null && writes > writesBefore)
+    throw stillWritten(`${counted(writes - writesBefore, 'write')} in INFO commandstats`);
+}
+
+/** Returns null if the count can include harmless writes. A replica counts each expiry as a deletion. */
+async function countWrites({ source, target, ignored }: LiveEnds): Promise<number | null> {
+  const info = await readInfo(source.send, 'all');
+  const isShared = info.databases.some(({ database }) => !target.databases.includes(database));
+  return isShared || isReplica(info) || !ignored.isEmpty ? null : writeCountOf(info.fields).writes;
+}
+
+/** Returns the keys that differed, except the ignored ones. */
+async function pass(
+  { source, side, target, chosen, ignored }: LiveEnds,
+  signal: AbortSignal,
+): Promise<KeyNames> {
   const startMs = performance.now();
   const info = await readInfo(source.send);
   if (target.checkpoint !== null) requireHistory(info, target.checkpoint);
   await target.advance(incompleteAt(positionOf(info)));
   const copy = new RedisCopy(side, await sideOf(target), signal);
+  const changed = new KeyNames();
+  copy.onDifference = (database, name) => {
+    if (!ignored.hasKey(name)) changed.add(storeKey(database, name));
+  };
   const losses = await copyPass(source.send, copy, chosen, true);
   await findOthers(source.send, copy, chosen, true);
   if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
@@ -45,5 +80,5 @@ async function pass({ source, side, target, chosen }: LiveEnds, signal: AbortSig
   console.error(
     `copied ${counted(copy.copied, 'key')}, deleted ${copy.others.count} and verified ${copy.same} in ${seconds} s`,
   );
-  return copy.copied + copy.others.count;
+  return changed;
 }

@@ -127,9 +127,9 @@ export class ReplicationLink implements AsyncDisposable {
     const timer = setInterval(() => this.#socket?.post([['REPLCONF', 'ACK', '0']]), ACK_MS);
     try {
       for await (const chunk of bytes) {
-await this.#store(chunk);
-this.#requireCapacity();
-}
+        await this.#store(chunk);
+        this.#requireCapacity();
+      }
     } finally {
       clearInterval(timer);
     }
@@ -137,7 +137,10 @@ this.#requireCapacity();
 
   #requireCapacity(): void {
     if (this.commands.unreadBytes > this.#waitingBytesMax)
-      throw new KvraftError('UNREACHABLE', 'too many changes are waiting for kvraft in the temporary directory');
+      throw new KvraftError(
+        'UNREACHABLE',
+        'too many changes are waiting for kvraft in the temporary directory',
+      );
   }
 
   async #store(chunk: Buffer): Promise<void> {

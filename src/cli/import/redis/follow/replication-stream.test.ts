@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Commands, Send } from '../../../../base/collections/commands.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import { Spool } from '../../spool.ts';
 import { ImportTarget } from '../import-target.ts';
 import { encodeCommand, RespReader } from '../resp.ts';
 import { Diverged, incompleteAt, SnapshotNeeded } from './checkpoint.ts';
+import { IgnoredWrites } from './ignored-writes.ts';
 import { receiveSnapshot } from './snapshot-transfer.ts';
 import { StreamApplier } from './stream-applier.ts';
 import { translate } from './translate.ts';
@@ -76,7 +78,7 @@ test('a block waits for its EXEC, and a relative TTL of Redis 6 does not grow by
   const send: Send = async () => ['string', 20_000, 50];
   await using commands = new Spool(10);
   const source = { send, write: send, hasExpiryTimes: false, clock: { aheadMs: 0, errorMs: 0 } };
-  const applier = new StreamApplier({ commands, position }, source, target, null);
+  const applier = new StreamApplier({ commands, position }, source, target, null, new IgnoredWrites());
   const [start, end] = [encoded('multi', 'select 3', 'setex k 60 v'), encoded('incr n', 'exec')];
   await commands.write(start);
   await applier.apply(Infinity);
@@ -89,4 +91,32 @@ test('a block waits for its EXEC, and a relative TTL of Redis 6 does not grow by
     [['SELECT 3', 'setex k 60 v', 'PEXPIREAT k 520000', 'incr n']],
   );
   assert.deepEqual([target.checkpoint?.offset, target.checkpoint?.database], [offset, 3]);
+});
+
+test('a batch is applied once if the session expires before or after it', async () => {
+  for (const isApplied of [false, true]) {
+    let [checkpoint, attempts, applied] = ['', 0, 0];
+    const write: Send = async (_, [head]) => {
+      const [name, , next = ''] = head as string[];
+      if (name === 'import|begin') return [''];
+      if (++attempts > 1 || isApplied) [checkpoint, applied] = [next, applied + 1];
+      if (attempts === 1) throw new KvraftError('SESSION_EXPIRED', 'expired', { outcome: 'unknown' });
+      return ['OK', 1];
+    };
+    const target = await ImportTarget.begin(
+      { send: async () => [JSON.stringify({ checkpoint })], write },
+      [0],
+    );
+    await target.advance(incompleteAt({ runId: 'run', replicationId: 'id', offset: 7 }), [['incr', 'n']]);
+    assert.deepEqual([applied, target.checkpoint?.offset], [1, 7]);
+  }
+});
+
+test('a write is ignored only if all of its keys are', () => {
+  const ignored = new IgnoredWrites(['beat:*', 'ping']);
+  const lines = ['set beat:1 v', 'del ping beat:2', 'mset ping 1 job 2', 'set job ping', 'flushdb'];
+  assert.deepEqual(
+    lines.filter((line) => ignored.hasWrite({ database: 12, args: line.split(' ') })),
+    lines.slice(0, 2),
+  );
 });

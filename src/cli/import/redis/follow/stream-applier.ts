@@ -5,14 +5,19 @@ import { describeKeys, timeOn, type Side } from '../key-reader.ts';
 import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';
 import { RespReader } from '../resp.ts';
 import { Diverged, type Checkpoint } from './checkpoint.ts';
+import type { IgnoredWrites } from './ignored-writes.ts';
 import type { ReplicationLink } from './replication-link.ts';
 import { relativeTtlMs, translate, warningFor, wordOf, type Write } from './translate.ts';
 
-/** A command or a MULTI block, and the state of the stream after it. */
+/** A larger block is applied in parts. With one more value of the maximum size, a part still fits in a request. */
+const BLOCK_BYTES_MAX = 8 * 1_024 * 1_024;
+
+/** A command, a MULTI block or a part of one, and the state of the stream after it. */
 interface Unit {
   readonly writes: readonly Write[];
   readonly offset: number;
   readonly database: number;
+  readonly isWhole: boolean;
 }
 
 export class StreamApplier {
@@ -22,14 +27,15 @@ export class StreamApplier {
   sinceMs: number;
   /** The number of commands that have been applied. */
   count = 0;
-  /** When the last write of an application was applied, by `performance.now`. */
-  lastWriteMs: number | null = null;
+  /** The last write of an application, and when it was applied by `performance.now`. */
+  lastWrite: { readonly text: string; readonly atMs: number } | null = null;
   /** Called for each command after it has been applied. */
-  onWrite: ((args: readonly string[]) => void) | null = null;
+  onWrite: ((write: Write) => void) | null = null;
   readonly #link: Pick<ReplicationLink, 'commands' | 'position'>;
   readonly #source: Side;
   readonly #target: ImportTarget;
   readonly #chosen: readonly number[] | null;
+  readonly #ignored: IgnoredWrites;
   readonly #reader = new RespReader();
   readonly #startOffset: number;
   readonly #units: Unit[] = [];
@@ -37,18 +43,22 @@ export class StreamApplier {
   #database: number;
   #writes: Write[] = [];
   #isInBlock = false;
+  /** The reader's position after the last unit. */
+  #unitEnd = 0;
 
   constructor(
     link: Pick<ReplicationLink, 'commands' | 'position'>,
     source: Side,
     target: ImportTarget,
     chosen: readonly number[] | null,
+    ignored: IgnoredWrites,
   ) {
     const { offset, database, sinceMs } = target.checkpoint as Checkpoint;
     this.#link = link;
     this.#source = source;
     this.#target = target;
     this.#chosen = chosen;
+    this.#ignored = ignored;
     this.offset = this.#startOffset = offset;
     this.#database = database;
     this.sinceMs = sinceMs;
@@ -73,11 +83,13 @@ export class StreamApplier {
     else if (name === 'multi' || name === 'exec') this.#isInBlock = name === 'multi';
     else this.#warnOnce(warningFor(name, args));
     for (const write of translate(args, this.#database, this.#chosen)) this.#writes.push(write);
-    if (this.#isInBlock) return;
+    if (this.#isInBlock && this.#reader.position - this.#unitEnd < BLOCK_BYTES_MAX) return;
+    this.#unitEnd = this.#reader.position;
     this.#units.push({
       writes: this.#writes,
       offset: this.#startOffset + this.#reader.position,
       database: this.#database,
+      isWhole: !this.#isInBlock,
     });
     this.#writes = [];
   }
@@ -97,10 +109,7 @@ export class StreamApplier {
         error instanceof KvraftError && ['INVALID_ARGUMENT', 'WRONG_TYPE', 'TOO_LARGE'].includes(error.code)
       ))
         throw error;
-      if (units.length === 1)
-        throw new Diverged(
-          `kvraft cannot apply ${describe(units[0] as Unit)}: ${error.message.replace(/ is not a data command.*/, ' is not supported')}`,
-        );
+      if (units.length === 1) throw refusalOf(units[0] as Unit, error.message);
       await this.#commit(units.slice(0, units.length >> 1));
       await this.#commit(units.slice(units.length >> 1));
     }
@@ -111,27 +120,30 @@ export class StreamApplier {
     const expiries = await this.#absoluteExpiries(writes);
     const commands: (readonly string[])[] = [];
     // Redis propagates an expiry as a deletion. It must not look like an application that is still writing.
-    const ttlProbes: number[] = [];
+    const ttlProbes = new Map<Write, number>();
     let selected = 0;
     for (const write of writes) {
       const { database, args } = write;
       if (database !== selected) commands.push(['SELECT', String((selected = database))]);
       if (args.length === 2 && /^(del|unlink)$/i.test(args[0] as string))
-        ttlProbes.push(commands.push(['PEXPIRETIME', args[1] as string]) - 1);
+        ttlProbes.set(write, commands.push(['PEXPIRETIME', args[1] as string]) - 1);
       commands.push(args);
       if (expiries.has(write)) commands.push(['PEXPIREAT', args[1] as string, String(expiries.get(write))]);
     }
-    const { offset, database } = units.at(-1) as Unit;
+    const { offset, database, isWhole } = units.at(-1) as Unit;
     const replies = await this.#target.advance(
-      { ...this.#link.position, offset, database, isWhole: true, sinceMs: this.sinceMs },
+      { ...this.#link.position, offset, database, isWhole, sinceMs: this.sinceMs },
       commands,
     );
     const dueMs = timeOn(this.#source) + EXPIRY_TOLERANCE_MS;
-    const expired = ttlProbes.filter((at) => Number(replies[at]) > 0 && Number(replies[at]) <= dueMs);
-    if (writes.length > expired.length) this.lastWriteMs = performance.now();
+    const last = writes.findLast((write) => {
+      const expiresAtMs = Number(replies[ttlProbes.get(write) ?? -1]);
+      return !(expiresAtMs > 0 && expiresAtMs <= dueMs) && !this.#ignored.hasWrite(write);
+    });
+    if (last !== undefined) this.lastWrite = { text: describe([last]), atMs: performance.now() };
     this.offset = offset;
     this.count += writes.length;
-    for (const { args } of writes) this.onWrite?.(args);
+    for (const write of writes) this.onWrite?.(write);
   }
 
   /**
@@ -165,7 +177,14 @@ export class StreamApplier {
   }
 }
 
-function describe({ writes }: Unit): string {
+function refusalOf(unit: Unit, reason: string): KvraftError {
+  const message = `kvraft cannot apply ${describe(unit.writes)}: ${reason.replace(/ is not a data command.*/, ' is not supported')}`;
+  return reason.includes('the replicated setting')
+    ? new KvraftError('ABORTED', `${message}. Raise the setting, and run the import again`)
+    : new Diverged(message);
+}
+
+function describe(writes: readonly Write[]): string {
   const start = JSON.stringify(writes[0]?.args.slice(0, 2).join(' ').slice(0, 100));
   return writes.length === 1 ? `the command ${start}` : `the block that starts with ${start}`;
 }

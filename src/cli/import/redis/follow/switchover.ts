@@ -35,5 +35,11 @@ export class Switchover {
   }
 }
 
-export const stillWritten = (): KvraftError =>
-  new KvraftError('ABORTED', 'applications are still writing to Redis, so the import is incomplete');
+/** How long Redis must have had no writes for the import to complete. */
+export const QUIET_MS = 1_000;
+
+export const stillWritten = (evidence: string): KvraftError =>
+  new KvraftError(
+    'ABORTED',
+    `applications are still writing to Redis (${evidence}), so the import is incomplete. Stop them, or exempt heartbeat keys with --ignore-writes`,
+  );
