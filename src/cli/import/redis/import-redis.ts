@@ -12,7 +12,7 @@ export function registerImportRedis(parent: Command): void {
     .option(
       '--ignore-writes <pattern>',
       'switch even if these keys still change (repeatable)',
-      (pattern: string, earlier: readonly string[] = []) => [...earlier, pattern],
+      (pattern: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), pattern],
     )
     .addOption(
       new Option('--existing <what>', 'whether to keep or replace keys that kvraft already has')
