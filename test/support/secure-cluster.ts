@@ -37,7 +37,11 @@ export class SecureCluster {
   }
 
   /** Writes the configuration without starting anything. With monitors, the engine is primary-backup. */
-  static async create(monitors = 0, extraOf?: (id: number) => object, authority?: Authority): Promise<SecureCluster> {
+  static async create(
+    monitors = 0,
+    extraOf?: (id: number) => object,
+    authority?: Authority,
+  ): Promise<SecureCluster> {
     const certificates = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
     authority ??= await Authority.create(certificates);
     const tls = await authority.issue(basename(certificates), { hosts: ['127.0.0.1', 'localhost'] });

@@ -48,7 +48,7 @@ export class Follower {
       while (!switchover.isRequested) {
         await this.#round();
         if (verification.isComplete() && this.#isInSync) switchover.announce();
-        await sleep(this.#fault === null ? ROUND_MS : RETRY_MS);
+        await (this.#fault === null ? sleep(ROUND_MS) : sleep(RETRY_MS));
       }
       await this.#finish(verification);
       this.#report();
