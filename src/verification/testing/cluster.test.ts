@@ -116,7 +116,7 @@ test('invalid arguments are rejected', async () => {
   for (const servers of [0, 10, 1.5, '3'] as number[]) {
     await assert.rejects(startTestCluster({ servers }), { code: 'INVALID_ARGUMENT' });
   }
-  for (const wrong of [5, { size: 5 }] as object[]) {
+  for (const wrong of [5, { size: 5 }, { electionTimeoutMs: 10 }, { electionTimeoutMs: '3s' }] as object[]) {
     await assert.rejects(startTestCluster(wrong), { code: 'INVALID_ARGUMENT' });
   }
   const cluster = await startTestCluster({ servers: 1 });

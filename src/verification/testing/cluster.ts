@@ -24,6 +24,8 @@ import type { RedisPorts } from './redis-ports.ts';
 
 const MIB = 1024 * 1024;
 const REQUEST_TIMEOUT_MS = 30_000;
+const ELECTION_TIMEOUT_MS = 150;
+const ELECTION_TIMEOUT_MS_MAX = 10_000;
 const PRNG_SEED_MAX = 2 ** 48 - 1;
 /** The simulated machine that hosts the clients. It is never part of a partition. */
 const CLIENT = -1;
@@ -47,7 +49,7 @@ const WORLD: MachineWorld = {
   replica: {
     tickMs: 10,
     heartbeatIntervalMs: 30,
-    electionTimeoutMs: 150,
+    electionTimeoutMs: ELECTION_TIMEOUT_MS,
     diskStallMsMax: 2_000,
     logBytesMax: 8 * MIB,
     dirtyBytesMax: 32 * MIB,
@@ -79,10 +81,12 @@ export class TestCluster implements AsyncDisposable {
   readonly #clients = new Set<Client>();
   #redisPorts: Promise<RedisPorts> | null = null;
   readonly #hasSentinels: boolean;
+  readonly #electionTimeoutMs: number;
   #isClosed = false;
 
   /** Use `startTestCluster` to create a cluster. */
-  constructor(size: number, seed: number, hasSentinels = false) {
+  constructor(size: number, seed: number, hasSentinels = false, electionTimeoutMs = ELECTION_TIMEOUT_MS) {
+    this.#electionTimeoutMs = electionTimeoutMs;
     this.#hasSentinels = hasSentinels;
     const prng = createPrng(seed);
     const fork = (): ReturnType<typeof createPrng> => createPrng(prng.uint32());
@@ -90,7 +94,7 @@ export class TestCluster implements AsyncDisposable {
     const serverIds = Array.from({ length: size }, (_, id) => id);
     const shared = {
       serverIds,
-      world: WORLD,
+      world: { ...WORLD, replica: { ...WORLD.replica, electionTimeoutMs } },
       passwords: scryptPasswords,
       scheduler: realTime,
       network: this.#network,
@@ -137,7 +141,7 @@ export class TestCluster implements AsyncDisposable {
     this.#redisPorts ??= import('./redis-ports.ts').then(async ({ RedisPorts }) => {
       const ports = new RedisPorts(this.#servers, {
         requestTimeoutMs: REQUEST_TIMEOUT_MS,
-        electionTimeoutMs: WORLD.replica.electionTimeoutMs,
+        electionTimeoutMs: this.#electionTimeoutMs,
         hasSentinels: this.#hasSentinels,
       });
       await ports.open();
@@ -288,9 +292,11 @@ export interface TestClusterOptions {
   readonly servers?: number;
   /** Gives each server a Sentinel port besides its Redis port. Default: false. */
   readonly sentinel?: boolean;
+  /** From 150, the default, to 10,000. Raise it if a busy machine must cause no election. */
+  readonly electionTimeoutMs?: number;
 }
 
-const optionNames = new Set(['servers', 'sentinel']);
+const optionNames = new Set(['servers', 'sentinel', 'electionTimeoutMs']);
 
 /**
  * Starts a cluster for testing a program that uses kvraft. It runs the real server code in this process,
@@ -299,12 +305,16 @@ const optionNames = new Set(['servers', 'sentinel']);
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkNames(options, optionNames);
-  const { servers = 3, sentinel = false } = options;
+  const { servers = 3, sentinel = false, electionTimeoutMs: timeoutMs = ELECTION_TIMEOUT_MS } = options;
+  if (!Number.isInteger(timeoutMs) || timeoutMs < ELECTION_TIMEOUT_MS || timeoutMs > ELECTION_TIMEOUT_MS_MAX)
+    throw invalid(
+      `electionTimeoutMs: must be an integer from ${ELECTION_TIMEOUT_MS} to ${ELECTION_TIMEOUT_MS_MAX}`,
+    );
   if (typeof sentinel !== 'boolean') throw invalid('sentinel: must be true or false');
   if (!Number.isInteger(servers) || servers < 1 || servers > limits.serversMax) {
     throw invalid(`servers: must be an integer from 1 to ${limits.serversMax}, got ${String(servers)}`);
   }
-  const cluster = new TestCluster(servers, randomInt(PRNG_SEED_MAX), sentinel);
+  const cluster = new TestCluster(servers, randomInt(PRNG_SEED_MAX), sentinel, timeoutMs);
   await cluster.founded();
   return cluster;
 }

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CLOSED, redisStage, type RawRedis } from '#test/support/server/protocols/redis/redis.js';
 
+/** An election on a busy machine would clear the caches. */
+const STABLE = { electionTimeoutMs: 3_000 };
 const ALL = '>2 $10 invalidate _';
 const invalidation = (key: string): string => `>2 $10 invalidate *1 $${key.length} ${key}`;
 
@@ -21,7 +23,7 @@ async function receives(redis: RawRedis, ...wanted: string[]): Promise<void> {
 }
 
 test('writes through other servers and protocols, expiry and the end of a lease invalidate a key', async (t) => {
-  const { open, cluster } = await redisStage(t, 2);
+  const { open, cluster } = await redisStage(t, 2, STABLE);
   const [redis, writer] = [await track(await open(0)), await open(1)];
   const db = await cluster.client({ servers: [1] });
   const lease = await db.lease({ ttl: 60_000 });
@@ -48,7 +50,7 @@ test('writes through other servers and protocols, expiry and the end of a lease 
 });
 
 test('an invalidation follows the reply that it concerns, and precedes later ones', async (t) => {
-  const { open } = await redisStage(t);
+  const { open } = await redisStage(t, 1, STABLE);
   const [redis, writer] = [await track(await open()), await open()];
   redis.send('GET k', 'SET k 1', 'GET k', 'SET k 2', 'SET k 3');
   await receives(redis, '_', '+OK', invalidation('k'), '$1 1', '+OK', invalidation('k'), '+OK');
@@ -63,7 +65,7 @@ test('an invalidation follows the reply that it concerns, and precedes later one
 });
 
 test('no read in a block or a script goes untracked', async (t) => {
-  const { open } = await redisStage(t);
+  const { open } = await redisStage(t, 1, STABLE);
   const writer = await open();
   for (const [options, commands] of [
     ['OPTIN', 'CLIENT CACHING YES;MULTI;PTTL k;GET k;EXEC;GET other'],
@@ -82,7 +84,7 @@ test('no read in a block or a script goes untracked', async (t) => {
 });
 
 test('a full table invalidates its oldest keys, and a closed connection leaves nothing in it', async (t) => {
-  const { open } = await redisStage(t);
+  const { open } = await redisStage(t, 1, STABLE);
   const [redis, other] = [await track(await open()), await open()];
   await other.expect(['CONFIG SET tracking-table-max-keys 2', '+OK']);
   redis.send('EXISTS a b c');
@@ -97,7 +99,7 @@ test('a full table invalidates its oldest keys, and a closed connection leaves n
 });
 
 test('a client counts nowhere after QUIT, even if it keeps its socket open', async (t) => {
-  const { open } = await redisStage(t);
+  const { open } = await redisStage(t, 1, STABLE);
   const [redis, other] = [await track(await open()), await open()];
   redis.socket.allowHalfOpen = true;
   await redis.expect(['SUBSCRIBE c', /:1$/], ['QUIT', '+OK']);
@@ -109,7 +111,7 @@ test('a client counts nowhere after QUIT, even if it keeps its socket open', asy
 });
 
 test('a server without a leader clears the caches, and then closes tracking connections before the others', async (t) => {
-  const { open, cluster } = await redisStage(t, 2);
+  const { open, cluster } = await redisStage(t, 2, { electionTimeoutMs: 500 });
   const [redis, source, target, other] = [
     await track(await open(0)),
     await open(1),

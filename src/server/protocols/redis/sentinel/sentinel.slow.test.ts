@@ -10,7 +10,7 @@ async function receives(subscriber: RawRedis, wanted: string): Promise<void> {
 }
 
 test('a Sentinel port announces lost and returning followers and a new leader, and no application messages', async (t) => {
-  const { cluster, open, portOf } = await redisStage(t, 3, true);
+  const { cluster, open, portOf } = await redisStage(t, 3, { sentinel: true });
   const leader = await cluster.leader();
   const [own, other] = [(leader + 1) % 3, (leader + 2) % 3];
   const port = Number(new URL(await cluster.sentinelUrl(own)).port);

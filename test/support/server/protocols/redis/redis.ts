@@ -3,7 +3,11 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { encodeReply } from '#dist/api/redis/reply.js';
-import { startTestCluster, type TestCluster } from '#dist/verification/testing/cluster.js';
+import {
+  startTestCluster,
+  type TestCluster,
+  type TestClusterOptions,
+} from '#dist/verification/testing/cluster.js';
 import { replyEnd } from '#dist/server/protocols/redis/wire/resp-replies.js';
 
 /** What `RawRedis.next` returns once the server has closed the connection. */
@@ -79,8 +83,12 @@ export interface RedisStage {
 }
 
 /** Starts a cluster that stops when the test ends. */
-export async function redisStage(t: TestContext, servers = 1, sentinel = false): Promise<RedisStage> {
-  const cluster = await startTestCluster({ servers, sentinel });
+export async function redisStage(
+  t: TestContext,
+  servers = 1,
+  options: TestClusterOptions = {},
+): Promise<RedisStage> {
+  const cluster = await startTestCluster({ servers, ...options });
   const clients: RawRedis[] = [];
   t.after(() => {
     for (const client of clients) client[Symbol.dispose]();
