@@ -192,14 +192,19 @@ function deliverNew(
 ): Entry[] {
   const entries = stream.range(group.lastId + 1n, ID_MAX, options.count);
   for (const { id } of entries) {
-    // Entries before the first one may have been trimmed without being read.
-    const isCounted =
-      group.entriesRead >= 0 && group.lastId >= stream.idAt(0) && !stream.hasGapsFrom(group.lastId);
-    group.entriesRead = isCounted ? group.entriesRead + 1 : stream.addedThrough(id);
-    group.lastId = id;
+    advance(stream, group, id);
     if (!options.isAcknowledged) stream.deliver(group, consumer, id, db.nowMs, 1);
   }
   return entries;
+}
+
+/** Moves a group to its next entry. */
+function advance(stream: Stream, group: Group, id: StreamId): void {
+  // Entries before the first one may have been trimmed without being read.
+  const isCounted =
+    group.entriesRead >= 0 && group.lastId >= stream.idAt(0) && !stream.hasGapsFrom(group.lastId);
+  group.entriesRead = isCounted ? group.entriesRead + 1 : stream.addedThrough(id);
+  group.lastId = id;
 }
 
 function xack(db: Database, [, key, name, ...ids]: Args): Reply {
@@ -231,7 +236,9 @@ function xclaim(db: Database, args: Args): Reply {
     else if (name === 'lastid' && hasValue) lastId = strictId(args[++at]);
     else fail(`Unrecognized XCLAIM option '${args[at]}'`);
   }
-  if (lastId > group.lastId) group.lastId = lastId;
+  // Redis replicates each entry of XREADGROUP as XCLAIM, and version 7.2 omits the count from which the lag is computed.
+  if (db.isImport && lastId > group.lastId && lastId === ids[0]) advance(stream, group, lastId);
+  else if (lastId > group.lastId) group.lastId = lastId;
   const consumer = consumerOf(db, key, stream, group, consumerName);
   const claimed = ids.flatMap((id) => {
     const entry = stream.entry(id, flags.has('justid'));
