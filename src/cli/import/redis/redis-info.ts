@@ -34,10 +34,15 @@ export async function readInfo(send: Send, ...sections: readonly string[]): Prom
 
 export function refuseUnlessStandalone({ fields }: RedisInfo): void {
   const mode = fields.get('redis_mode') ?? fields.get('server_mode');
-  if (mode === 'sentinel' || mode === 'cluster' || fields.get('cluster_enabled') === '1')
+  if (mode === 'sentinel')
     throw new KvraftError(
       'INVALID_ARGUMENT',
-      'the URL must name a standalone Redis, not a Sentinel or a Redis Cluster node',
+      "the URL names a Sentinel: use the master's address, which SENTINEL MASTERS shows",
+    );
+  if (mode === 'cluster' || fields.get('cluster_enabled') === '1')
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'the URL must name a standalone Redis, not a Redis Cluster node',
     );
 }
 

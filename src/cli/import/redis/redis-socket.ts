@@ -7,6 +7,7 @@ import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { tryPassword } from '../../../base/input/credentials.ts';
 import { readPem } from '../../../base/input/files.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
+import { tlsFault } from '../../../base/tls/tls-faults.ts';
 import type { RedisOptions } from './options.ts';
 import { encodeCommand, RespReader } from './resp.ts';
 
@@ -42,10 +43,19 @@ function parseUrl(text: string): { url: URL; username: string; password: string 
   throw invalid('expected a URL such as redis://host:6379 or rediss://user:password@host:6379/0');
 }
 
-const PASSWORD_ADVICE = 'Put the password in the URL or in KVRAFT_REDIS_PASSWORD';
-
 const isRejectedLogin = (error: unknown): boolean =>
   /^(?:NOAUTH|WRONGPASS|ERR invalid password)/.test(messageOf(error));
+
+/** What to check after a connection has failed before its login was complete. */
+function adviceFor(cause: unknown, { tls, password }: RedisEndpoint): string {
+  if (isRejectedLogin(cause))
+    return password === '' ? ' Put the password in the URL or in KVRAFT_REDIS_PASSWORD' : '';
+  if (tlsFault(cause) !== null)
+    return '; check --redis-ca, --redis-cert and --redis-key, and that the port uses TLS';
+  return tls === null && messageOf(cause).includes('ECONNRESET')
+    ? '; if the port uses TLS, use rediss://'
+    : '';
+}
 
 function pemOf(file: string | undefined): Buffer | undefined {
   try {
@@ -92,6 +102,7 @@ export class RedisSocket {
   /** Fires when the server has been silent for too long. A socket's own timeout would be reset by writes. */
   readonly #silence: NodeJS.Timeout;
   #failure: KvraftError | null = null;
+  #isLoggedIn = false;
   #isReplicating = false;
 
   constructor(endpoint: RedisEndpoint) {
@@ -120,6 +131,7 @@ export class RedisSocket {
       // Either command may be forbidden or renamed.
       const rejection = (await this.ask([['PING'], ['CLIENT', 'SETNAME', clientName]])).find(isRejectedLogin);
       if (rejection !== undefined) throw rejection;
+      this.#isLoggedIn = true;
     } catch (error) {
       throw this.#fail(error);
     }
@@ -186,7 +198,7 @@ export class RedisSocket {
 
   /** Closes the socket, and returns the error for its first failure. */
   #fail(cause: unknown): KvraftError {
-    const advice = isRejectedLogin(cause) ? ` ${PASSWORD_ADVICE}` : '';
+    const advice = this.#isLoggedIn ? '' : adviceFor(cause, this.#endpoint);
     const message = `Redis at ${this.#endpoint.address}: ${messageOf(cause)}${advice}`;
     // `UNAUTHENTICATED` would refer the user to the credentials for kvraft.
     const code = cause instanceof KvraftError ? 'INVALID_ARGUMENT' : 'UNREACHABLE';

@@ -109,10 +109,13 @@ function refuseNewerData({ stored, count }: Survey, target: Target, mirror: Mirr
     stored === null
       ? hasWritesSinceNote(mirror, target.address, count)
       : stored.state === 'abandoned' || hasWritesSince(stored, count);
-  if (isUsed)
-    throw new Refusal(
-      'clients have written to Redis since the last export, so it may have newer data than kvraft: use --force to discard that',
-    );
+  if (!isUsed) return;
+  // A promoted replica has counted the writes of the export itself.
+  const reason =
+    stored !== null && stored.state !== 'abandoned' && stored.runId !== count.runId
+      ? 'Redis has failed over or restarted since the last export, and clients may have written to it'
+      : 'clients have written to Redis since the last export';
+  throw new Refusal(`${reason}, so it may have newer data than kvraft: use --force to discard that`);
 }
 
 /** A note matches by the process or by the address, because a server can have several addresses, and can restart. */

@@ -197,7 +197,10 @@ export class Target {
   async #inspect(): Promise<Observation> {
     const seen = await this.observe();
     const { fields, count, stored } = seen;
-    if (fields.get('role') === 'slave') throw this.#unavailable('is a read-only replica');
+    if (fields.get('role') === 'slave')
+      throw this.#unavailable(
+        `is a read-only replica of ${fields.get('master_host')}:${fields.get('master_port')}`,
+      );
     const isTakenOver = stored !== null && stored.owner !== this.#owner && stored.runId === count.runId;
     if (isTakenOver && this.progress !== null) throw new Refusal('another export has taken over this Redis');
     const known = [this.count, stored].flatMap((each) => (each?.runId === count.runId ? [each.writes] : []));
