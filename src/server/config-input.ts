@@ -80,6 +80,8 @@ export interface ConfigInput {
   readonly etcdMemberPrefix?: string;
   /** The master name under which Redis Sentinel clients find the cluster. Default: `kvraft`. */
   readonly redisMasterName?: string;
+  /** The version that Redis clients see in HELLO and INFO. It adds no commands. Default: `7.2.0`. */
+  readonly redisVersion?: string;
   /** The addresses at which clients reach the Redis ports, each as `[id=]host[:port]`. `{id}` in a host is the server's id. */
   readonly redisAnnounce?: readonly string[];
   /** Likewise for the Sentinel ports. By default, they have the hosts of the Redis ports. */

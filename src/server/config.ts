@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { decodeLeniently } from '../base/input/text.ts';
 import { limits } from '../base/limits.ts';
+import { REDIS_VERSION } from '../api/redis/request.ts';
 import type { HistoryLimits } from '../state/history/history.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../replication/replica/options.ts';
 import type { TextDialectName } from './protocols/text/wire/text-dialects.ts';
@@ -63,6 +64,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly etcdMemberPrefix: string;
   /** The master name under which Redis Sentinel clients find the cluster. */
   readonly redisMasterName: string;
+  /** The version that Redis clients see in HELLO and INFO. */
+  readonly redisVersion: string;
   readonly redisAnnounce: readonly Announcement[];
   readonly sentinelAnnounce: readonly Announcement[];
   readonly replica: ReplicaOptions;
@@ -167,6 +170,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     etcdCompacts: top.flag('etcdCompacts', true),
     etcdMemberPrefix: parseName(top, 'etcdMemberPrefix', ETCD_MEMBER_PREFIX),
     redisMasterName: parseName(top, 'redisMasterName', REDIS_MASTER_NAME),
+    redisVersion: parseRedisVersion(top),
     redisAnnounce: parseAnnouncements(top, 'redisAnnounce'),
     sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce'),
     replica: parseReplicaOptions(top),
@@ -213,6 +217,12 @@ function parseName(
   if (/^[\w.-]{1,128}$/.test(name)) return name;
   const allowed = 'letters, digits, dots, hyphens and underscores';
   throw top.fault(setting, `must consist of 1 to 128 ${allowed}, got ${JSON.stringify(name)}`);
+}
+
+function parseRedisVersion(top: TopFields): string {
+  const version = top.word('redisVersion', REDIS_VERSION);
+  if (/^\d{1,3}(\.\d{1,3}){2}$/.test(version)) return version;
+  throw top.fault('redisVersion', `expected a version such as "7.4.0", got ${JSON.stringify(version)}`);
 }
 
 function parseReplicaOptions(top: TopFields): ReplicaOptions {

@@ -54,6 +54,7 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
       `server ${own.id} has a SentinelPort, which requires a RedisPort`,
     );
   return {
+    version: config.redisVersion,
     masterName: config.redisMasterName,
     mode: listener.protocol === 'sentinel' ? 'sentinel' : self.sentinel === null ? 'combined' : 'data',
     failureTimeoutMs:

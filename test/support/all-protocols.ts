@@ -4,6 +4,7 @@ import { limits } from '#dist/base/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { RELEASE } from '#dist/base/releases.js';
+import { REDIS_VERSION } from '#dist/api/redis/request.js';
 import { Admission } from '#dist/server/listeners/admission.js';
 import type { Listener } from '#dist/server/listeners/listener.js';
 import { etcdAnswers } from '#dist/server/protocols/etcd/etcd-answers.js';
@@ -60,7 +61,7 @@ export async function allProtocols(t: TestContext): Promise<AllProtocols> {
   };
   const rpcService = new RpcService({ ...options, engine, serverId: 0, servers: () => [ADDRESS] });
   const cluster = {
-    ...{ masterName: 'kvraft', own: () => ADDRESS, leader: () => 0, quorum: () => 1 },
+    ...{ version: REDIS_VERSION, masterName: 'kvraft', own: () => ADDRESS, leader: () => 0, quorum: () => 1 },
     ...{ mode: 'combined' as const, failureTimeoutMs: 0, parameters: {} },
     servers: () => [{ id: 0, data: ADDRESS, sentinel: null }],
     progress: () => ({ term: 1, appliedIndex: 0 }),

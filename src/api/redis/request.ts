@@ -6,6 +6,9 @@ import type { RespVersion } from './reply.ts';
 
 export { DATABASES };
 
+/** The version of Redis whose commands kvraft implements. */
+export const REDIS_VERSION = '7.2.0';
+
 /** All Redis keys have this prefix in the store. */
 export const REDIS_PREFIX = 'redis/';
 

@@ -42,6 +42,7 @@ const shared: Required<
   historyBytesMax: 50_000_000,
   etcdCompacts: false,
   etcdMemberPrefix: 'etcd-',
+  redisVersion: '7.4.0',
   redisMasterName: 'mymaster',
   redisAnnounce: ['kv-{id}.example.com'],
   sentinelAnnounce: ['0=example.com:36379'],

@@ -1,4 +1,5 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { REDIS_VERSION } from '../../api/redis/request.ts';
 import type { Announcement } from '../config-announce.ts';
 import type { AuditConfig } from '../config-security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
@@ -57,6 +58,7 @@ const settings: Settings = {
   // These defaults are left out, because earlier releases reject the settings.
   etcdMemberPrefix: ({ etcdMemberPrefix: prefix }) => (prefix === ETCD_MEMBER_PREFIX ? undefined : prefix),
   redisMasterName: ({ redisMasterName: name }) => (name === REDIS_MASTER_NAME ? undefined : name),
+  redisVersion: ({ redisVersion: version }) => (version === REDIS_VERSION ? undefined : version),
   redisAnnounce: ({ redisAnnounce }) => textsOf(redisAnnounce),
   sentinelAnnounce: ({ sentinelAnnounce }) => textsOf(sentinelAnnounce),
   scrubIntervalMs: ({ scrubIntervalMs: ms }) => (ms === SCRUB_INTERVAL_MS ? undefined : ms),

@@ -1,6 +1,7 @@
 import { limits } from '../../base/limits.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { REDIS_VERSION } from '../../api/redis/request.ts';
 import { Admission } from '../../server/listeners/admission.ts';
 import type { ClientStream } from '../../server/listeners/client-port.ts';
 import { SocketPort } from '../../server/listeners/socket-port.ts';
@@ -116,7 +117,12 @@ export class RedisPorts {
   #clusterOf(server: SimServer, mode: PortMode, { clock }: SimProcess): RedisCluster {
     const servers = this.#servers;
     return {
-      ...{ masterName: 'kvraft', mode, failureTimeoutMs: this.#options.electionTimeoutMs },
+      ...{
+        version: REDIS_VERSION,
+        masterName: 'kvraft',
+        mode,
+        failureTimeoutMs: this.#options.electionTimeoutMs,
+      },
       own: () => this.addressOf(server.id, mode === 'sentinel'),
       servers: () =>
         servers.map(({ id }) => ({

@@ -149,6 +149,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       ...{ requestTimeoutMs: '10s', heartbeatIntervalMs: 100, electionTimeoutMs: '1s', diskStallMsMax: '5s' },
       scrubIntervalMs: '1d',
       etcdMemberPrefix: 'etcd-',
+      redisVersion: '7.4.0',
     } as Record<string, unknown>;
     for (const end of ['minimum', 'maximum'] as const) {
       const settings = Object.entries(schema.properties.config.properties).map(([name, range]) => [

@@ -47,10 +47,12 @@ async function useTwoServers([first = 0, second = 0]: readonly number[], masterN
 
 test('two Raft servers with client threads share their Redis clients, channels and keys', async () => {
   const ports = await freePorts(2);
-  const settings = { clientThreads: 1, redisMasterName: 'mymaster' };
+  const settings = { clientThreads: 1, redisMasterName: 'mymaster', redisVersion: '7.4.0' };
   await using cluster = await ProcessCluster.create(2, settings, (id) => ({ RedisPort: ports[id] }));
   cluster.startAll();
   await useTwoServers(ports, 'mymaster');
+  using redis = new RawRedis(ports[0]!);
+  await redis.expect(['HELLO', /version \$5 7\.4\.0 /], ['INFO server', /redis_version:7\.4\.0 /]);
 });
 
 test('a primary and its backup share their Redis clients, channels and keys', async () => {

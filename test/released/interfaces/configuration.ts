@@ -61,6 +61,7 @@ const everyName = {
   redisMasterName: 'mymaster',
   scrubIntervalMs: 3_600_000,
   etcdMemberPrefix: 'etcd-',
+  redisVersion: '7.4.0',
   founding: 'all',
   finishUpgrade: 'manual',
   tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true, mode: 'prefer' },

@@ -32,6 +32,8 @@ export interface PeerProgress {
 
 /** What a Redis port needs to know about its server and the cluster. */
 export interface RedisCluster {
+  /** The version of Redis that HELLO and INFO report. */
+  readonly version: string;
   readonly masterName: string;
   readonly mode: PortMode;
   /** How long a leader can be silent before it is replaced. */

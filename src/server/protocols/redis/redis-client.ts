@@ -15,7 +15,6 @@ import type { RedisCluster } from './cluster-view.ts';
 import type { SentinelMonitor } from './sentinel/monitor.ts';
 import { Encoded, error } from './wire/resp-replies.ts';
 
-export const REDIS_VERSION = '7.2.0';
 /** The user that a client means if it sends only a password. */
 export const DEFAULT_USER = 'default';
 export const NO_LOGIN = error('NOAUTH Authentication required.');

@@ -1,4 +1,5 @@
 import { limits } from '../../../base/limits.ts';
+import { REDIS_VERSION } from '../../../api/redis/request.ts';
 import { Admission } from '../../../server/listeners/admission.ts';
 import type { ConnectionStream } from '../../../server/listeners/client-connection.ts';
 import type { RedisSetup } from '../../../server/protocols/redis/redis-client.ts';
@@ -32,6 +33,7 @@ export function redisPortOf(server: ClientServer, requestTimeoutMs: number): Pip
         valueBytesMax: limits.valueBytesCeiling,
         admission: new Admission({ clock }),
         cluster: {
+          version: REDIS_VERSION,
           masterName: 'kvraft',
           mode: 'combined',
           failureTimeoutMs: 0,

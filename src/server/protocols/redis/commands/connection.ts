@@ -3,13 +3,7 @@ import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseToken } from '../../../../base/token.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
-import {
-  DEFAULT_USER,
-  REDIS_VERSION,
-  type ResultOrTask,
-  type PortCommand,
-  type RedisClient,
-} from '../redis-client.ts';
+import { DEFAULT_USER, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
 import { logDenial } from '../denials.ts';
 import { helloFields } from '../sentinel/roles.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
@@ -90,7 +84,7 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
   const greet = (): Reply => {
     client.resp = resp;
     client.name = name;
-    const fields = { server: 'redis', version: REDIS_VERSION, proto: resp, id: client.id };
+    const fields = { server: 'redis', version: client.setup.cluster.version, proto: resp, id: client.id };
     return map([...Object.entries(fields).flat(), ...helloFields(client), 'modules', []]);
   };
   if (login !== null) return logIn(client, ...login, greet);

@@ -4,7 +4,7 @@ import { DATABASES } from '../../../../api/redis/request.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
-import { REDIS_VERSION, type RedisClient, type ResultOrTask } from '../redis-client.ts';
+import type { RedisClient, ResultOrTask } from '../redis-client.ts';
 import { replicationInfo, sentinelInfo } from '../sentinel/roles.ts';
 import { verbatim } from '../wire/resp-replies.ts';
 
@@ -18,7 +18,7 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
   Server({ setup: { cluster, clock } }) {
     const mode = cluster.mode === 'sentinel' ? 'sentinel' : 'standalone';
     return {
-      ...{ redis_version: REDIS_VERSION, redis_mode: mode, server_name: 'kvraft', server_mode: mode },
+      ...{ redis_version: cluster.version, redis_mode: mode, server_name: 'kvraft', server_mode: mode },
       ...{ tcp_port: cluster.own().port, server_time_usec: Math.round(clock.wallMs() * 1_000) },
     };
   },
