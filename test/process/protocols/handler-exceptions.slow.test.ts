@@ -249,6 +249,15 @@ for (const [name, scenario] of Object.entries(scenarios)) {
   );
 }
 
+test("exceptions in a port's periodic work are counted, and the work continues", async () => {
+  spared = new Set();
+  for (let count = 0; count < 2; count++) {
+    isArmed = true;
+    await until('a timer calls the protocol layer', async () => !isArmed);
+  }
+  assert.equal(await metric('kvraft_handler_exceptions_total'), thrown);
+});
+
 test('damage is not treated as a bug of one connection', () => {
   const guard = new Guard(new ExceptionLog(nodeClock, silentLogger).report, () => assert.fail('closed'));
   for (const code of ['STORE_DAMAGED', 'LOG_DAMAGED'] as const)

@@ -20,13 +20,13 @@ export function withMonitor(setup: Omit<RedisSetup, 'monitor'>): RedisSetup {
 /** Starts the periodic work of a port. */
 export function startTicks({ clock, monitor, service, admission }: RedisSetup): Timer {
   const tick = (): void => {
-    monitor.tick();
-    service.redis.statistics.sample(clock.monotonicMs());
     let pauseMs = TICK_EVERY_MS;
     try {
+      monitor.tick();
+      service.redis.statistics.sample(clock.monotonicMs());
       if (!service.redis.countExpiries()) pauseMs = COUNT_EVERY_MS;
     } catch (error) {
-      // Like a client's read, the scan can find damage.
+      // As with a client's request, a bug must not end the process, and the scan can find damage.
       admission.onException(error);
     }
     timer = clock.setTimer(pauseMs, tick);
