@@ -9,9 +9,10 @@
  *     cursor = BASE + (44 bits: the chain's hash) (2 bits: how often the scan has restarted) (6 bits: the page in the chain)
  */
 import { createHash } from 'node:crypto';
-import { bytesOf, encodeUtf8, textOf } from '../../../base/byte-strings.ts';
+import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { limits } from '../../../base/limits.ts';
+import { copyText } from '../../../api/redis/encoding.ts';
 
 /** A cursor is a safe integer with 16 digits. It differs from all positions, which start with 1. */
 const BASE = 3e15;
@@ -197,7 +198,7 @@ export class ScanCursors {
       successor: null,
     };
     if (chain.positions[page] === undefined) chain.bytes += position.length + PAGE_OVERHEAD_BYTES;
-    chain.positions[page] ??= copyOf(position);
+    chain.positions[page] ??= copyText(position);
     this.#latest.add(name, chain);
     return chain;
   }
@@ -246,7 +247,7 @@ class Chains {
   }
 
   add(name: string, chain: Chain): void {
-    const copy = copyOf(name);
+    const copy = copyText(name);
     const owned = this.#byUser.get(userOf(copy)) ?? { chains: new Map<string, Chain>(), bytes: 0 };
     this.#byUser.set(userOf(copy), owned);
     owned.chains.set(copy, chain);
@@ -273,6 +274,3 @@ const userOf = (name: string): string => name.slice(name.indexOf(' ') + 1);
 const chainId = (seed: string, restarts: number): number => hashOf(seed) * (RESTARTS_MAX + 1) + restarts;
 
 const hashOf = (text: string): number => createHash('sha1').update(text).digest().readUIntBE(0, 6) % HASHES;
-
-/** A slice would keep its whole reply or log entry in memory. */
-const copyOf = (text: string): string => textOf(bytesOf(text));

@@ -1,4 +1,4 @@
-import { bytesOf, textOf } from '../../../base/byte-strings.ts';
+import { copyText } from '../../../api/redis/encoding.ts';
 import { limits } from '../../../base/limits.ts';
 import type { Tracker } from './tracker.ts';
 
@@ -85,7 +85,7 @@ export class TrackingTable {
 
   #addKey(key: string): TrackedKey {
     // Copied, because a slice would keep its whole request in memory.
-    const tracked = { key: textOf(bytesOf(key)), readers: new Set<Tracker>() };
+    const tracked = { key: copyText(key), readers: new Set<Tracker>() };
     this.#keys.set(tracked.key, tracked);
     this.#keyBytes += key.length + KEY_BYTES;
     return tracked;

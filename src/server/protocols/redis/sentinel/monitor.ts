@@ -64,7 +64,7 @@ export class SentinelMonitor {
     return this.#health.get(server) ?? { isDown: false, isCutOff: false, appliedIndex, seenMs };
   }
 
-  /** Records that a client has been told of this master. */
+  /** Records that this master has been reported to a client. */
   named(master: RedisServer): RedisServer {
     this.#masters.set(master.id, master);
     return master;
