@@ -4,7 +4,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuSeconds } from '../dist/bench/load/cpu-time.js';
+import { cpuSeconds } from '../dist/test/support/process-usage.js';
 import { connect } from '../dist/client/index.js';
 import { freePorts } from '../dist/test/support/ports.js';
 import { ProcessCluster, useProductionTimeouts } from '../dist/test/support/processes.js';

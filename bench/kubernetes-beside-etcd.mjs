@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { cpuSeconds } from '../dist/bench/load/cpu-time.js';
+import { cpuSeconds } from '../dist/test/support/process-usage.js';
 import { createSystem } from '../dist/bench/systems/installed.js';
 import { isHealthy } from '../dist/test/support/etcd.js';
 import { Kubernetes } from '../dist/test/support/kubernetes.js';

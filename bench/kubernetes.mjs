@@ -4,9 +4,8 @@
 // test/third-party/programs/install.mjs`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { cpuSeconds } from '../dist/bench/load/cpu-time.js';
+import { cpuSeconds, memoryUse } from '../dist/test/support/process-usage.js';
 import { directoryBytes } from '../dist/bench/systems/directory-bytes.js';
-import { memoryUse } from '../dist/bench/systems/memory-use.js';
 import { startKvraft } from '../dist/test/support/etcd.js';
 import { Kubernetes } from '../dist/test/support/kubernetes.js';
 import { isAlive, until } from '../dist/test/support/processes.js';

@@ -1,4 +1,4 @@
-import { cpuSeconds, threadSeconds } from './cpu-time.ts';
+import { cpuSeconds, threadSeconds } from '#test/support/process-usage.js';
 import { deviceBytes } from './device-bytes.ts';
 import { Histogram } from './histogram.ts';
 import type { Interval, KillResult, LoadResult, ThreadTimes } from './job.ts';

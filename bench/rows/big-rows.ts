@@ -1,4 +1,4 @@
-import { memoryUse } from '../systems/memory-use.ts';
+import { memoryUse } from '#test/support/process-usage.js';
 import { firstAnswer } from '../systems/first-answer.ts';
 import type { System } from '../systems/system.ts';
 import { wires } from '../wires/wires.ts';

@@ -1,5 +1,5 @@
+import { cpuSecondsOf } from '#test/support/process-usage.js';
 import { openCaller, type Caller } from '../load/callers.ts';
-import { cpuSecondsOf } from '../load/cpu-time.ts';
 import { Histogram } from '../load/histogram.ts';
 import type { Effort, Row } from './row.ts';
 import { ratio, type Sample } from './sample.ts';

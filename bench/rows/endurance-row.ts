@@ -1,7 +1,7 @@
+import { memoryUse } from '#test/support/process-usage.js';
 import { DiskProbe } from '../systems/disk-probe.ts';
 import { directoryBytes } from '../systems/directory-bytes.ts';
 import { MachineProbe } from '../systems/machine-probe.ts';
-import { memoryUse } from '../systems/memory-use.ts';
 import { calmMaxMs } from '../systems/time-span.ts';
 import type { Row } from './row.ts';
 import { value } from './sample.ts';

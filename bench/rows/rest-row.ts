@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuSecondsOf } from '../load/cpu-time.ts';
+import { cpuSecondsOf, memoryUse } from '#test/support/process-usage.js';
 import { directoryBytes } from '../systems/directory-bytes.ts';
-import { memoryUse } from '../systems/memory-use.ts';
 import type { Row } from './row.ts';
 import { value } from './sample.ts';
 

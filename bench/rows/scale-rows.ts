@@ -1,6 +1,6 @@
 import { connect, type Client } from '#dist/client/index.js';
+import { memoryUse } from '#test/support/process-usage.js';
 import { withBystander } from '../load/bystander.ts';
-import { memoryUse } from '../systems/memory-use.ts';
 import { rest } from '../systems/rest.ts';
 import type { System } from '../systems/system.ts';
 import { wires } from '../wires/wires.ts';

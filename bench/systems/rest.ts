@@ -1,4 +1,4 @@
-import { cpuSecondsOf } from '../load/cpu-time.ts';
+import { cpuSecondsOf } from '#test/support/process-usage.js';
 import type { System } from './system.ts';
 
 /** A system is idle when its servers together use less than this fraction of a core. */
