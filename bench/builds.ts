@@ -46,12 +46,12 @@ export async function compareBuilds(
   });
   const builds = [
     await Kvraft.create(setupIn('this'), { name }),
-    await Kvraft.create(setupIn('other'), { checkout: other }),
+    await Kvraft.create({ ...setupIn('other'), checkout: other }),
   ] as const;
   try {
     for (const build of builds) {
       await build.start();
-      await prepare(build, standard.keys, effort, say);
+      await prepare(build, standard.keys, effort, (step) => say(`${build.name}: ${step}`));
       await build.pause();
     }
     const tables: string[] = [];

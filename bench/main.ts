@@ -12,7 +12,8 @@ import { failuresOf, jsonReport, markdownReport, textReport } from './report/rep
 import { lostWrites, type RowResult } from './report/results.ts';
 import { allRows, chooseRows } from './rows/rows.ts';
 import { runRows } from './runner.ts';
-import { versionOf } from './systems/installed.ts';
+import { revisionOf, versionOf } from './systems/installed.ts';
+import { nodeProgram, nodeVersion, variantsOf } from './systems/variants.ts';
 
 const SYSTEMS = systemNames.filter((name) => name !== 'kvraft-users');
 const MIB = 2 ** 20;
@@ -28,6 +29,8 @@ interface Options {
   readonly backlogJobs: number;
   readonly storeKeys: number;
   readonly baseline?: string;
+  readonly node: readonly string[];
+  readonly clients?: true;
   readonly curves?: true;
   readonly long?: true;
   readonly list?: true;
@@ -60,7 +63,17 @@ function readOptions(): Options {
     .option('--history-mib <n>', "limit kvraft's history, so that it fills sooner", positive)
     .option('--backlog-jobs <n>', 'number of jobs in the backlog row', positive, 2_000_000)
     .option('--store-keys <n>', 'number of keys in the large store', positive, 10_000_000)
-    .option('--baseline <checkout>', 'an earlier build to compare the start-up time with')
+    .option(
+      '--baseline <checkout>',
+      'an earlier build that also takes turns in the rows of --clients and in start-five',
+    )
+    .option(
+      '--node <versions>',
+      'comma-separated Node.js major versions or programs: the first runs the servers, the others are compared with it',
+      words,
+      [],
+    )
+    .option('--clients', 'measure only the rows of Redis and etcd clients, which docs/performance.md shows')
     .option('--curves', 'also measure the curves for the plots (implied by --html)')
     .option('--long', 'also run the long rows, such as the large store and the endurance run')
     .option('--against <checkout>', 'compare with the build in another checkout instead of other stores')
@@ -81,10 +94,14 @@ function writeFiles(report: Report, { json, markdown, html }: Options): void {
 }
 
 async function run(options: Options): Promise<number> {
-  const { seconds, warmUp, minutes, historyMib, backlogJobs, storeKeys, baseline } = options;
+  const { seconds, warmUp, minutes, historyMib, backlogJobs, storeKeys } = options;
+  const baseline = options.baseline && resolve(options.baseline);
+  const [node, ...otherNodes] = options.node.map(nodeProgram);
+  const variants = variantsOf(baseline, otherNodes);
   const rounds = options.rounds ?? (options.against === undefined ? 1 : 5);
   const rows = chooseRows(allRows, {
     only: options.only,
+    clients: options.clients ?? false,
     curves: options.curves ?? options.html !== undefined,
     long: options.long ?? false,
   });
@@ -109,7 +126,8 @@ async function run(options: Options): Promise<number> {
   const setup = {
     folder,
     historyBytes: historyMib && historyMib * MIB,
-    baseline: baseline && resolve(baseline),
+    baseline,
+    node,
   };
   const say = (line: string): void => console.error(line);
   if (options.against !== undefined) {
@@ -121,11 +139,21 @@ async function run(options: Options): Promise<number> {
   const systems = SYSTEMS.filter(
     (name) => options.systems.includes(name) && (name !== 'baseline' || baseline !== undefined),
   );
-  const versions = Object.fromEntries(systems.map((name) => [name, versionOf(name)]));
+  const versions = {
+    kvraft: versionOf('kvraft'),
+    ...Object.fromEntries(systems.map((name) => [name, versionOf(name)])),
+    node: nodeVersion(node),
+    ...Object.fromEntries(
+      variants.map(({ name, setup }) => [
+        name,
+        setup.checkout ? revisionOf(setup.checkout) : nodeVersion(setup.node),
+      ]),
+    ),
+  };
   const settings = { rounds, seconds, warmUp, historyMib };
   const reportOf = (results: readonly RowResult[]): Report => ({ machine, versions, settings, results });
   const results = await runRows(rows, {
-    ...{ setup, systems, effort, say },
+    ...{ setup, systems, variants, effort, say },
     onRow: (soFar) => writeFiles(reportOf(soFar), options),
   });
   console.log(textReport(reportOf(results)));

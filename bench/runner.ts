@@ -4,13 +4,15 @@ import type { RowResult } from './report/results.ts';
 import { audit, prepare } from './rows/fill.ts';
 import type { Effort, Row } from './rows/row.ts';
 import type { Round, Sample } from './rows/sample.ts';
-import { createSystem, createSystems, versionOf } from './systems/installed.ts';
+import { createSystem, createSystems, versionOf, type Systems } from './systems/installed.ts';
 import type { System, SystemSetup } from './systems/system.ts';
+import { contenderOf, type Contender, type Variant } from './systems/variants.ts';
 
 export interface RunnerOptions {
   readonly setup: Omit<SystemSetup, 'keysMax'>;
   readonly effort: Effort;
   readonly systems: readonly SystemName[];
+  readonly variants: readonly Variant[];
   readonly say: (line: string) => void;
   /** Called after each row with all results so far, in row order, because a long run may be interrupted. */
   readonly onRow: (results: readonly RowResult[]) => void;
@@ -39,7 +41,11 @@ export async function runRows(rows: readonly Row[], options: RunnerOptions): Pro
       record,
     );
   for (const row of runnable.filter(({ ownSystems }) => ownSystems !== undefined))
-    record(await runRounds(row, options, (name) => measureOwn(row, name, options)));
+    record(
+      await runRounds(row, options, (name, variant) =>
+        measureOwn(row, name, setupOf(options, row.id, variant), options.effort),
+      ),
+    );
   return inOrder();
 }
 
@@ -48,6 +54,19 @@ function wanted(rows: readonly Row[], { systems }: RunnerOptions): SystemName[] 
   return [...names].filter((name) => systems.includes(name) && versionOf(name) !== null);
 }
 
+/** The systems that a variant runs for these rows. The main variant is `undefined`, and runs all of them. */
+function wantedOf(variant: Variant | undefined, rows: readonly Row[], options: RunnerOptions): SystemName[] {
+  if (variant === undefined) return wanted(rows, options);
+  const comparing = rows.filter((row) => row.comparesVariants);
+  return wanted(comparing, options).filter((name) => name.startsWith('kvraft'));
+}
+
+const setupOf = ({ setup }: RunnerOptions, directory: string, variant?: Variant): RunnerOptions['setup'] => ({
+  ...setup,
+  ...variant?.setup,
+  folder: join(setup.folder, directory, variant?.name ?? 'main'),
+});
+
 /** Only the system whose turn it is runs. A system is never given idle time for its background work. */
 async function runSharing(
   rows: readonly Row[],
@@ -55,9 +74,9 @@ async function runSharing(
   options: RunnerOptions,
   record: (result: RowResult) => void,
 ): Promise<void> {
-  const { setup, effort, say } = options;
-  const folder = join(setup.folder, String(keys));
-  const { owners, byName } = await createSystems(wanted(rows, options), { ...setup, folder, keysMax: keys });
+  const { effort, say } = options;
+  const systems = new Map<Variant | undefined, Systems>();
+  const owners = new Map<Contender, System>();
   // Empty systems are measured while idle, so they keep running.
   const turn = async <T>(system: System, action: () => Promise<T>): Promise<T> => {
     if (keys === 0) return action();
@@ -65,40 +84,46 @@ async function runSharing(
     return action().finally(() => system.pause());
   };
   try {
-    for (const system of owners) {
-      await system.start();
-      if (keys === 0) continue;
-      await prepare(system, keys, effort, say);
-      await system.pause();
+    for (const variant of [undefined, ...options.variants]) {
+      const setup = { ...setupOf(options, String(keys), variant), keysMax: keys };
+      const created = await createSystems(wantedOf(variant, rows, options), setup);
+      systems.set(variant, created);
+      for (const system of created.owners) {
+        const contender = contenderOf(system.name, variant);
+        owners.set(contender, system);
+        await system.start();
+        if (keys === 0) continue;
+        await prepare(system, keys, effort, (step) => say(`${contender}: ${step}`));
+        await system.pause();
+      }
     }
     for (const row of rows) {
-      const result = await runRounds(row, options, (name) => {
-        const system = byName(name);
+      const result = await runRounds(row, options, (name, variant) => {
+        const system = (systems.get(variant) as Systems).byName(name);
         return turn(system, () => row.measure(system, effort));
       });
       record(result);
       // Reading the keys back is a pause in the writes, so it follows only a crash and the last row.
       const isLast = row === rows.at(-1);
       if (keys === 0 || (!isLast && row.kills === undefined)) continue;
-      for (const system of owners) {
+      for (const [contender, system] of owners) {
         if (!system.storesKeys || (!isLast && !row.systems.includes(system.name))) continue;
-        result.audits[system.name] = await turn(system, () => audit(system, keys));
+        result.audits[contender] = await turn(system, () => audit(system, keys));
       }
       record(result);
     }
   } finally {
-    for (const system of owners) await system.stop();
+    for (const system of owners.values()) await system.stop();
   }
 }
 
-async function measureOwn(row: Row, name: SystemName, { setup, effort }: RunnerOptions): Promise<Sample> {
-  const folder = join(setup.folder, row.id);
-  const system = await createSystem(name, {
-    ...setup,
-    folder,
-    keysMax: row.keys,
-    ...row.ownSystems?.(effort),
-  });
+async function measureOwn(
+  row: Row,
+  name: SystemName,
+  setup: RunnerOptions['setup'],
+  effort: Effort,
+): Promise<Sample> {
+  const system = await createSystem(name, { ...setup, keysMax: row.keys, ...row.ownSystems?.(effort) });
   return row.measure(system, effort).finally(() => system.stop());
 }
 
@@ -106,24 +131,27 @@ async function measureOwn(row: Row, name: SystemName, { setup, effort }: RunnerO
 async function runRounds(
   row: Row,
   options: RunnerOptions,
-  measure: (name: SystemName) => Promise<Sample>,
+  measure: (name: SystemName, variant?: Variant) => Promise<Sample>,
 ): Promise<RowResult> {
   const { say, effort } = options;
-  const names = wanted([row], options);
+  const turns = [undefined, ...options.variants].flatMap((variant) =>
+    wantedOf(variant, [row], options).map((name) => ({ name, variant })),
+  );
   const [first] = row.metrics;
   const rounds: Round[] = [];
   const failures: string[] = [];
   while (rounds.length < (row.rounds ?? effort.rounds)) {
     const round: Round = {};
     rounds.push(round);
-    for (const name of names) {
+    for (const { name, variant } of turns) {
+      const contender = contenderOf(name, variant);
       try {
-        const sample = await measure(name);
-        round[name] = sample;
+        const sample = await measure(name, variant);
+        round[contender] = sample;
         const figure = sample.values[first?.key ?? '']?.toFixed(first?.digits);
-        say(`${row.id} ${rounds.length}: ${name} ${figure ?? '–'} ${first?.label}`);
+        say(`${row.id} ${rounds.length}: ${contender} ${figure ?? '–'} ${first?.label}`);
       } catch (error) {
-        failures.push(`${row.id} failed on ${name}: ${(error as Error).message}`);
+        failures.push(`${row.id} failed on ${contender}: ${(error as Error).message}`);
         say(failures.at(-1) ?? '');
       }
     }

@@ -128,12 +128,16 @@ test('a chart line passes through its points, with the origin at the bottom left
 });
 
 test('rows are selected by group, ID or ID prefix', () => {
-  const ids = (only: string[], more: { curves?: boolean; long?: boolean } = {}): string[] =>
-    chooseRows(allRows, { only, curves: false, long: false, ...more }).map(({ id }) => id);
+  const ids = (
+    only: string[],
+    more: { clients?: boolean; curves?: boolean; long?: boolean } = {},
+  ): string[] =>
+    chooseRows(allRows, { only, clients: false, curves: false, long: false, ...more }).map(({ id }) => id);
   assert.deepEqual(ids(['write-50']), ['write-50']);
   assert.deepEqual(ids(['store', 'kill']), ['kill', 'store-tenth', 'store-full']);
   assert.ok(!ids([]).includes('endurance') && !ids([]).includes('keys-10000') && ids([]).includes('kill'));
   assert.ok(ids([], { long: true }).includes('backlog') && ids([], { curves: true }).includes('keys-10000'));
+  assert.ok(ids([], { clients: true }).includes('redis-set') && !ids([], { clients: true }).includes('kill'));
   assert.throws(() => ids(['nothing']), /unknown row: nothing/);
   assert.equal(new Set(allRows.map(({ id }) => id)).size, allRows.length);
 });

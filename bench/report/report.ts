@@ -6,7 +6,7 @@ import { figuresTable, goalsTable, markdown, plainText, type Table } from './tab
 /** All results of a run. */
 export interface Report {
   readonly machine: Machine;
-  /** The version of each system, or null if it is not installed. */
+  /** The version of each system, of the servers' `node` and of each variant, or null if it is not installed. */
   readonly versions: Readonly<Record<string, string | null>>;
   readonly settings: {
     readonly rounds: number;
@@ -33,13 +33,13 @@ function auditTexts({ results }: Report): string[] {
       ];
 }
 
-/** Variants of a system, which have its version. */
-const VARIANT = /-|^baseline$/;
+/** Other names of a system, which have its version. */
+const ALIAS = /^(kvraft|valkey|alone)-/;
 
 function versionsText({ versions, settings }: Report): string {
   const { rounds, seconds, warmUp, historyMib } = settings;
   const systems = Object.entries(versions)
-    .filter(([name, version]) => version !== null && !VARIANT.test(name))
+    .filter(([name, version]) => version !== null && !ALIAS.test(name))
     .map(([name, version]) => `${name} ${version}`);
   const history = historyMib === undefined ? '' : `; history limited to ${historyMib} MiB`;
   return `${systems.join(', ')}; ${rounds} × ${seconds} s after ${warmUp} s of warm-up${history}`;

@@ -1,12 +1,12 @@
-import type { SystemName } from '../load/job.ts';
 import type { Audit } from '../rows/fill.ts';
 import type { Row } from '../rows/row.ts';
 import type { Goal, Round } from '../rows/sample.ts';
+import type { ByContender, Contender } from '../systems/variants.ts';
 
 export interface RowResult {
   readonly row: Row;
   readonly rounds: readonly Round[];
-  readonly audits: Partial<Record<SystemName, Audit>>;
+  readonly audits: ByContender<Audit>;
   /** The error of each measurement that failed. */
   readonly failures?: readonly string[];
 }
@@ -29,7 +29,7 @@ export function spreadOf(figures: readonly number[]): Spread | null {
   return { median: (lower + upper) / 2, low, high };
 }
 
-export function valueSpread(rounds: readonly Round[], system: SystemName, key: string): Spread | null {
+export function valueSpread(rounds: readonly Round[], system: Contender, key: string): Spread | null {
   return spreadOf(rounds.flatMap((round) => round[system]?.values[key] ?? []));
 }
 

@@ -1,10 +1,10 @@
-import type { SystemName } from '../load/job.ts';
+import type { Contender } from '../systems/variants.ts';
 import { goalResults, valueSpread, type RowResult, type Spread } from './results.ts';
 
 /** A table of strings. The first row is the header. */
 export type Table = readonly (readonly string[])[];
 
-const grouped = (figure: number, digits: number): string =>
+export const grouped = (figure: number, digits: number): string =>
   figure.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 
 /** Formats a number with about three significant digits. */
@@ -30,11 +30,11 @@ export function goalsTable(results: readonly RowResult[]): Table {
 
 /** Tabulates a row's medians, with the range for the first metric. */
 export function figuresTable({ row, rounds }: RowResult): Table {
-  const systems = row.systems.filter((system) => rounds.some((round) => round[system] !== undefined));
+  const systems = [...new Set(rounds.flatMap((round) => Object.keys(round) as Contender[]))];
   const lines = systems.map((system) => [system, ...row.metrics.map((metric, i) => cell(system, metric, i))]);
   return [[row.title, ...row.metrics.map(({ label }) => label)], ...lines];
 
-  function cell(system: SystemName, metric: (typeof row.metrics)[number], index: number): string {
+  function cell(system: Contender, metric: (typeof row.metrics)[number], index: number): string {
     const spread = valueSpread(rounds, system, metric.key);
     if (spread === null) return '–';
     const { median, low, high } = spread;

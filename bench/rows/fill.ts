@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { connect, KvraftError } from '#dist/client/index.js';
 import type { SweepJob } from '../load/job.ts';
 import type { Violation } from '../load/ledger.ts';
@@ -10,7 +11,9 @@ import { standard } from './standard.ts';
 const CHECKED_MAX = 200_000;
 /** The initial warm-up, as a multiple of the usual one. Without it, the first row would measure the JIT compiler. */
 const FIRST_WARM_UP_TIMES = 5;
-const HISTORY_CHECK_MS = 2_000;
+const HISTORY_VALUE_BYTES = 256 * 1_024;
+/** The writes between two checks for a compaction. */
+const HISTORY_WRITES = 16;
 const HISTORY_TIMEOUT_MS = 15 * 60_000;
 
 /** Up to 16 requests in flight on each connection, and fewer for large values. */
@@ -45,27 +48,29 @@ export async function prepare(
   say: (line: string) => void,
 ): Promise<void> {
   if (system.name === 'nats') return;
-  say(`${system.name}: writing ${keys} keys …`);
+  say(`writing ${keys} keys …`);
   await fill(system, keys);
   if (keys !== standard.keys) return;
-  await overwrite(system, 1, FIRST_WARM_UP_TIMES * warmUpMs);
-  if (!(system instanceof Kvraft)) return;
-  say(`${system.name}: filling the history …`);
-  await fillHistory(system);
+  if (system instanceof Kvraft) {
+    say('filling the history …');
+    await fillHistory(system);
+  }
+  const job = await bulk(system, keys, standard.valueBytes);
+  const measureMs = FIRST_WARM_UP_TIMES * warmUpMs;
+  await system.run({ ...job, kind: 'closed', work: 'write', depth: 1, warmUpMs: 0, measureMs });
 }
 
-async function overwrite(system: System, depth: number, measureMs: number): Promise<void> {
-  const job = await bulk(system, standard.keys, standard.valueBytes);
-  await system.run({ ...job, kind: 'closed', work: 'write', depth, warmUpMs: 0, measureMs });
-}
-
-/** Overwrites keys until the servers compact their history. From then on, writes also pay for compaction. */
+/**
+ * Overwrites a key until the servers compact their history. From then on, writes also pay for compaction. Large
+ * values get there sooner, and compaction deletes whole files, whatever the size of their values.
+ */
 async function fillHistory(system: Kvraft): Promise<void> {
   const key = 'key-history';
+  const value = randomBytes(HISTORY_VALUE_BYTES);
   await using client = await connect(system.clientOptions);
   const { version } = await client.put(key, '');
   for (const endMs = performance.now() + HISTORY_TIMEOUT_MS; performance.now() < endMs;) {
-    await overwrite(system, 16, HISTORY_CHECK_MS);
+    await Promise.all(Array.from({ length: HISTORY_WRITES }, () => client.put(key, value)));
     try {
       await client.get(key, { at: version });
     } catch (error) {

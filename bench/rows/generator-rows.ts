@@ -1,4 +1,4 @@
-import { h2loadValues, type H2loadShape } from './h2load.ts';
+import { measureH2load, whyNoH2load, type H2loadShape } from './h2load.ts';
 import { measureLoad } from './load-rows.ts';
 import type { Row } from './row.ts';
 import type { Sample } from './sample.ts';
@@ -13,7 +13,7 @@ const shapes: readonly H2loadShape[] = [
 export const generatorRows: readonly Row[] = shapes.map((shape) => ({
   id: `etcd-client-${shape.connections}x${shape.depth}`,
   title: `etcd writes with our client and with h2load, ${shape.connections} × ${shape.depth} in flight`,
-  ...{ systems: ['etcd'], keys: standard.keys, group: 'long' },
+  ...{ systems: ['etcd'], keys: standard.keys, group: 'long', whySkipped: whyNoH2load },
   goals: [
     {
       ...{ text: 'our client drives etcd as hard as h2load: ≥ 0.95', sense: '≥', bound: 0.95 },
@@ -30,7 +30,7 @@ export const generatorRows: readonly Row[] = shapes.map((shape) => ({
   ],
   async measure(system, effort): Promise<Sample> {
     const ours = await measureLoad(system, shape, effort);
-    const theirs = await h2loadValues(system, shape, effort);
-    return { values: { ...ours.values, ...theirs } };
+    const theirs = await measureH2load(system, shape, effort);
+    return { values: { ...ours.values, h2loadPerSecond: theirs.values['perSecond'] ?? 0 } };
   },
 }));

@@ -108,8 +108,8 @@ export function loadRow(
   };
 }
 
-const atLeast = (bound: number, other: SystemName, kvraft: SystemName = 'kvraft'): Goal => ({
-  ...{ text: `${kvraft === 'kvraft' ? '' : `${kvraft} `}rate ≥ ${bound} × ${other}`, sense: '≥', bound },
+export const atLeast = (bound: number, other: SystemName, kvraft: SystemName = 'kvraft'): Goal => ({
+  ...{ text: `rate ≥ ${bound} × ${other}`, sense: '≥', bound },
   of: ratio('perSecond', other, kvraft),
 });
 const writers: SystemName[] = ['kvraft', 'floor', 'etcd'];
@@ -127,13 +127,7 @@ export const loadRows: readonly Row[] = [
     'write, 50 connections',
     ['floor', 'etcd', 'kvraft', 'kvraft-redis', 'valkey'],
     writes(50),
-    [
-      atLeast(0.75, 'floor'),
-      atLeast(5, 'etcd'),
-      atLeast(2, 'valkey'),
-      atLeast(1.5, 'valkey', 'kvraft-redis'),
-      atLeast(0.9, 'kvraft', 'kvraft-redis'),
-    ],
+    [atLeast(0.75, 'floor'), atLeast(5, 'etcd'), atLeast(2, 'valkey')],
   ),
   loadRow('write-50x16', 'write, 50 × 16 in flight', writers, writes(50, 16), [atLeast(0.4, 'floor')]),
   loadRow('write-1000', 'write, 1,000 connections', writers, writes(1_000), []),

@@ -3,9 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { cpuSecondsOf, withPeakMemory } from '#test/support/process-usage.js';
-import { THIS_CHECKOUT } from '../systems/kvraft.ts';
+import { withPeakMemory } from '#test/support/process-usage.js';
+import { PLATFORMS } from '../systems/kvraft.ts';
 import type { System } from '../systems/system.ts';
+import { countCpu, type ServerCosts } from './outside-client.ts';
 import type { Row } from './row.ts';
 import { ratio, value, type Goal, type Metric } from './sample.ts';
 import { standard } from './standard.ts';
@@ -13,8 +14,8 @@ import { standard } from './standard.ts';
 /** The number of concurrent `add` calls, and the concurrency of the worker. */
 const CONCURRENCY = 50;
 const STALL_MS = 60_000;
+const JOB_BYTES = 200;
 const BACKLOG_JOB_BYTES = 1_024;
-const PLATFORMS = join(THIS_CHECKOUT, 'test', 'third-party', 'platforms');
 
 /** The part of BullMQ that these rows use. It is optional, so its own types may be missing. */
 interface BullMq {
@@ -39,14 +40,21 @@ const whySkipped = (): string | false =>
 /** The start time of a phase, followed by the completion time of each job. */
 type Times = number[];
 
+interface Phases {
+  readonly added: Times;
+  readonly processed: Times;
+  readonly costs: Readonly<Record<'added' | 'processed', ServerCosts>>;
+}
+
 /** Adds jobs until `isEnough` returns true, and then processes them. */
 async function addAndDrain(
   system: System,
   jobBytes: number,
   isEnough: (jobs: number, elapsedMs: number) => boolean,
-): Promise<{ readonly added: Times; readonly processed: Times }> {
+): Promise<Phases> {
   const { Queue, Worker } = createRequire(join(PLATFORMS, 'package.json'))('bullmq') as BullMq;
-  const connection = { host: '127.0.0.1', port: system.ports[await system.leader()] };
+  const leader = await system.leader();
+  const connection = { host: '127.0.0.1', port: system.ports[leader] };
   const queue = new Queue('bench', { connection });
   let worker: Closable | undefined;
   let fail = (_error: Error): void => undefined;
@@ -58,6 +66,7 @@ async function addAndDrain(
   };
   try {
     queue.on('error', fail);
+    const addingCosts = countCpu(system, leader);
     const startMs = performance.now();
     const added = [startMs];
     let jobs = 0;
@@ -70,13 +79,16 @@ async function addAndDrain(
       }
     };
     await Promise.race([failed, Promise.all(Array.from({ length: CONCURRENCY }, produce))]);
+    const costsOfAdded = addingCosts(jobs);
+    const processingCosts = countCpu(system, leader);
     const processed = [performance.now()];
     const drained = new Promise<void>((resolve) => {
       worker = new Worker('bench', () => Promise.resolve(), { connection, concurrency: CONCURRENCY });
+      worker.on('failed', (_job: unknown, error: Error) => fail(error));
       worker.on('error', fail).on('completed', () => note(processed) === added.length && resolve());
     });
     await Promise.race([failed, drained]);
-    return { added, processed };
+    return { added, processed, costs: { added: costsOfAdded, processed: processingCosts(jobs) } };
   } finally {
     clearTimeout(stall);
     await Promise.all([worker?.close(true), queue.close()]);
@@ -99,26 +111,35 @@ const rateMetrics: readonly Metric[] = [
   { key: 'addedPerSecond', label: 'added per second', digits: 0 },
 ];
 
-const quarterOfValkey = (phase: string): Goal => ({
-  ...{ text: `jobs ${phase} ≥ 0.25 × valkey-alone`, sense: '≥', bound: 0.25 },
-  of: ratio(`${phase}PerSecond`, 'valkey-alone', 'kvraft-redis'),
+const shareOfValkey = (phase: string, bound: number): Goal => ({
+  ...{ text: `jobs ${phase} ≥ ${bound} × valkey`, sense: '≥', bound },
+  of: ratio(`${phase}PerSecond`, 'valkey', 'kvraft-redis'),
+});
+
+const costMetrics = (phase: string): Metric[] => [
+  { key: `${phase}LeaderCpuUs`, label: `${phase}: leader µs/job`, digits: 0 },
+  { key: `${phase}FollowerCpuUs`, label: 'follower', digits: 0 },
+];
+
+const phaseValues = (phase: 'added' | 'processed', phases: Phases): Record<string, number> => ({
+  [`${phase}PerSecond`]: rateOf(phases[phase]),
+  [`${phase}LeaderCpuUs`]: phases.costs[phase].leaderCpuUs,
+  [`${phase}FollowerCpuUs`]: phases.costs[phase].followerCpuUs,
 });
 
 export const queueRow: Row = {
   id: 'bullmq',
-  title: `BullMQ, jobs of ${standard.valueBytes} bytes, ${CONCURRENCY} at a time`,
-  ...{ systems: ['kvraft-redis', 'valkey-alone'], keys: standard.keys, group: 'goals', whySkipped },
-  metrics: [...rateMetrics, { key: 'serverCpuUs', label: 'servers µs/job', digits: 0 }],
-  goals: [quarterOfValkey('added'), quarterOfValkey('processed')],
+  title: `BullMQ, jobs of ${JOB_BYTES} bytes, ${CONCURRENCY} at a time`,
+  ...{ systems: ['kvraft-redis', 'valkey'], keys: standard.keys, group: 'goals', whySkipped },
+  metrics: [...rateMetrics, ...costMetrics('processed'), ...costMetrics('added')],
+  goals: [shareOfValkey('added', 0.6), shareOfValkey('processed', 0.5)],
   async measure(system, { warmUpMs, measureMs }) {
     // Processing a job takes about twice as long as adding it.
-    const run = (ms: number): ReturnType<typeof addAndDrain> =>
-      addAndDrain(system, standard.valueBytes, (jobs, elapsedMs) => jobs > 0 && elapsedMs >= ms / 3);
+    const run = (ms: number): Promise<Phases> =>
+      addAndDrain(system, JOB_BYTES, (jobs, elapsedMs) => jobs > 0 && elapsedMs >= ms / 3);
     await run(warmUpMs);
-    const usedBefore = cpuSecondsOf(system.pids);
-    const { added, processed } = await run(measureMs);
-    const serverCpuUs = ((cpuSecondsOf(system.pids) - usedBefore) * 1e6) / (added.length - 1);
-    return { values: { addedPerSecond: rateOf(added), processedPerSecond: rateOf(processed), serverCpuUs } };
+    const phases = await run(measureMs);
+    return { values: { ...phaseValues('added', phases), ...phaseValues('processed', phases) } };
   },
 };
 

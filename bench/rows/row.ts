@@ -25,6 +25,8 @@ export interface Row {
   readonly goals: readonly Goal[];
   /** `curves` (for plots) and `long` rows run only on request. */
   readonly group: 'goals' | 'curves' | 'long';
+  /** Set if the variants of kvraft (`--baseline`, `--node`) also take turns in this row. */
+  readonly comparesVariants?: true;
   /** Overrides the number of rounds from the command line. */
   readonly rounds?: number;
   /** Set if the row kills servers. The keys are read back after it. */

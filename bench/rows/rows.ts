@@ -7,6 +7,7 @@ import { generatorRows } from './generator-rows.ts';
 import { killRow } from './kill-row.ts';
 import { followersRow, loadRows, sizeRows } from './load-rows.ts';
 import { backlogRow, queueRow } from './queue-rows.ts';
+import { redisRows } from './redis-rows.ts';
 import { restRow } from './rest-row.ts';
 import type { Row } from './row.ts';
 import { scaleRows } from './scale-rows.ts';
@@ -14,14 +15,19 @@ import { startRows } from './start-rows.ts';
 import { storeRows } from './store-rows.ts';
 import { threadRows } from './thread-rows.ts';
 
+/** The rows in which an outside client drives both kvraft and the store that it replaces. */
+export const clientRows: readonly Row[] = [...redisRows, queueRow, ...etcdApiRows].map((row) => ({
+  ...row,
+  comparesVariants: true,
+}));
+
 /** All rows, in report order. The memory row must run before the restart row. */
 export const allRows: readonly Row[] = [
   ...loadRows,
   followersRow,
   ...threadRows,
   ...callRows,
-  ...etcdApiRows,
-  queueRow,
+  ...clientRows,
   killRow,
   restRow,
   memoryRow,
@@ -39,18 +45,21 @@ export const allRows: readonly Row[] = [
 export interface Choice {
   /** Row IDs or ID prefixes. If empty, all rows of the selected groups run. */
   readonly only: readonly string[];
+  /** Selects `clientRows` instead of the groups. */
+  readonly clients: boolean;
   readonly curves: boolean;
   readonly long: boolean;
 }
 
 /** Selects rows. Throws if an entry of `only` matches no row. */
-export function chooseRows(rows: readonly Row[], { only, curves, long }: Choice): Row[] {
+export function chooseRows(rows: readonly Row[], { only, clients, curves, long }: Choice): Row[] {
   const unknown = only.find((word) => !rows.some(({ id }) => id.startsWith(word)));
   if (unknown !== undefined)
     throw new Error(`unknown row: ${unknown}; rows: ${rows.map(({ id }) => id).join(', ')}`);
   return rows.filter(({ id, group }) => {
     if (only.length > 0)
       return only.some((word) => (rows.some((row) => row.id === word) ? id === word : id.startsWith(word)));
+    if (clients) return clientRows.some((row) => row.id === id);
     return group === 'goals' || (group === 'curves' && curves) || (group === 'long' && long);
   });
 }

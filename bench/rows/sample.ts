@@ -1,4 +1,5 @@
 import type { Interval, SystemName } from '../load/job.ts';
+import type { ByContender } from '../systems/variants.ts';
 
 /** One measurement of one system. The name of each value includes its unit. */
 export interface Sample {
@@ -7,7 +8,7 @@ export interface Sample {
 }
 
 /** One round of a row: all systems in turn. */
-export type Round = Partial<Record<SystemName, Sample>>;
+export type Round = ByContender<Sample>;
 
 /** A column of a row's table. */
 export interface Metric {

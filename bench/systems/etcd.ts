@@ -1,6 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from './ports.ts';
+import { programPath } from './programs.ts';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
@@ -35,7 +36,7 @@ export class Etcd extends System {
         ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
         ...['--quota-backend-bytes', String(QUOTA_BYTES)],
       ];
-      return new ServerProcess('etcd', args, join(folder, `log-${id}`));
+      return new ServerProcess(programPath('etcd'), args, join(folder, `log-${id}`));
     });
   }
 

@@ -3,6 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SystemName } from '../load/job.ts';
 import { freePorts, isListening } from './ports.ts';
+import { programPath, valkeyTool } from './programs.ts';
 import { outputOf, ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
@@ -26,16 +27,21 @@ const valkeyArgs: Recipe['args'] = (id, ports, folder) => [
   ...(id === 0 ? [] : ['--replicaof', '127.0.0.1', ports[0] ?? '']),
 ];
 
-/** A primary with two replicas. The load generator follows each write with `WAITAOF 1 1`. */
+/** A primary with two asynchronous replicas. Only our own load generator follows each write with `WAITAOF 1 1`. */
 const valkey: Recipe = {
-  ...{ name: 'valkey', command: 'valkey-server', servers: 3, args: valkeyArgs },
+  ...{ name: 'valkey', command: programPath('valkey-server'), servers: 3, args: valkeyArgs },
   isReady: (port) =>
-    outputOf('valkey-cli', '-h', '127.0.0.1', '-p', String(port), 'INFO', 'replication')?.match(
+    outputOf(valkeyTool('valkey-cli'), '-h', '127.0.0.1', '-p', String(port), 'INFO', 'replication')?.match(
       /state=online/g,
     )?.length === 2,
 };
 
-const valkeyAlone: Recipe = { name: 'valkey-alone', command: 'valkey-server', servers: 1, args: valkeyArgs };
+const valkeyAlone: Recipe = {
+  name: 'valkey-alone',
+  command: programPath('valkey-server'),
+  servers: 1,
+  args: valkeyArgs,
+};
 
 /** memcached, with enough memory for all keys. */
 const memcached: Recipe = {

@@ -1,9 +1,11 @@
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SystemName } from '../load/job.ts';
 import { Etcd } from './etcd.ts';
 import { createFloor, createMemcached, createValkey, createValkeyAlone } from './fixed-leader.ts';
 import { isProtocolName, Kvraft, KvraftProtocol, sharesKeys, THIS_CHECKOUT } from './kvraft.ts';
 import { Nats } from './nats.ts';
+import { programPath } from './programs.ts';
 import { outputOf } from './server-process.ts';
 import type { System, SystemSetup } from './system.ts';
 
@@ -18,10 +20,10 @@ const versionIn = (output: string | null): string | null =>
 
 const kvraft = (name: SystemName): Known => ({
   create: (setup) => Kvraft.create(setup, { name }),
-  version: () => revision() ?? 'unknown',
+  version: () => revisionOf(THIS_CHECKOUT),
 });
 
-const valkeyVersion = (): string | null => versionIn(outputOf('valkey-server', '--version'));
+const valkeyVersion = (): string | null => versionIn(outputOf(programPath('valkey-server'), '--version'));
 
 const known: Record<SystemName, Known> = {
   kvraft: kvraft('kvraft'),
@@ -30,13 +32,16 @@ const known: Record<SystemName, Known> = {
   'kvraft-redis': kvraft('kvraft-redis'),
   baseline: {
     create: (setup) =>
-      Kvraft.create({ ...setup, historyBytes: undefined }, { name: 'baseline', checkout: setup.baseline }),
+      Kvraft.create({ ...setup, historyBytes: undefined, checkout: setup.baseline }, { name: 'baseline' }),
     version: () => 'of --baseline',
   },
   'alone-0': kvraft('alone-0'),
   'alone-1': kvraft('alone-1'),
   'alone-2': kvraft('alone-2'),
-  etcd: { create: (setup) => Etcd.create(setup), version: () => versionIn(outputOf('etcd', '--version')) },
+  etcd: {
+    create: (setup) => Etcd.create(setup),
+    version: () => versionIn(outputOf(programPath('etcd'), '--version')),
+  },
   nats: {
     create: (setup) => Nats.create(setup),
     version: () => versionIn(outputOf('nats-server', '--version')),
@@ -47,10 +52,11 @@ const known: Record<SystemName, Known> = {
   floor: { create: createFloor, version: () => process.version },
 };
 
-/** The commit under test, marked as dirty if the checkout has changes. */
-function revision(): string | null {
-  const commit = outputOf('git', '-C', THIS_CHECKOUT, 'describe', '--always', '--dirty');
-  return commit === null ? null : commit.trim();
+/** The version and commit of a checkout, marked as dirty if it has changes. */
+export function revisionOf(checkout: string): string {
+  const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as { version: string };
+  const commit = outputOf('git', '-C', checkout, 'describe', '--always', '--dirty');
+  return commit === null ? version : `${version} (${commit.trim()})`;
 }
 
 /** Creates a system in its own subdirectory of `setup.folder`. */

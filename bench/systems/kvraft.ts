@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/replication/net/admin-client.js';
@@ -13,6 +13,8 @@ import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
 export const THIS_CHECKOUT = join(import.meta.dirname, '..', '..', '..');
+/** The optional package with BullMQ and the supported versions of Node.js. */
+export const PLATFORMS = join(THIS_CHECKOUT, 'test', 'third-party', 'platforms');
 const SERVERS = 3;
 const STATUS_TIMEOUT_MS = 2_000;
 
@@ -30,7 +32,6 @@ export const sharesKeys = (name: SystemName): boolean => name === 'kvraft-etcd';
 type PortSetting = 'ClientPort' | 'LogPort' | (typeof protocolPorts)[ProtocolName];
 
 interface Build {
-  readonly checkout?: string | undefined;
   /** `kvraft-users` requires authentication, and `alone-…` is a single server. */
   readonly name?: SystemName;
   /** Further protocols that the servers offer. */
@@ -53,10 +54,9 @@ export class Kvraft extends System {
     setup: SystemSetup,
     ports: ReadonlyMap<PortSetting, readonly number[]>,
     name: SystemName,
-    checkout: string,
   ) {
     super(setup);
-    const { folder, historyBytes: historyBytesMax } = setup;
+    const { folder, historyBytes: historyBytesMax, checkout = THIS_CHECKOUT, node } = setup;
     mkdirSync(folder, { recursive: true });
     this.name = name;
     this.#portsBySetting = ports;
@@ -69,15 +69,17 @@ export class Kvraft extends System {
     }));
     const clientThreads = (singleServerThreads as Partial<Record<string, number>>)[name];
     writeFileSync(this.config, JSON.stringify({ path: 'data', clientThreads, historyBytesMax, servers }));
+    // The command is a shell script that runs the first `node` on the PATH.
+    const env = { ...process.env, ...(node && { PATH: dirname(node) + delimiter + process.env['PATH'] }) };
     this.servers = servers.map(({ Id }) => {
       const args = ['server', String(Id), '--config', this.config];
-      return new ServerProcess(this.command, args, join(folder, `log-${Id}`));
+      return new ServerProcess(this.command, args, join(folder, `log-${Id}`), env);
     });
   }
 
   static async create(
     setup: SystemSetup,
-    { checkout = THIS_CHECKOUT, name = 'kvraft', protocols = isProtocolName(name) ? [name] : [] }: Build = {},
+    { name = 'kvraft', protocols = isProtocolName(name) ? [name] : [] }: Build = {},
   ): Promise<Kvraft> {
     const count = name in singleServerThreads ? 1 : (setup.servers ?? SERVERS);
     const settings = [
@@ -86,12 +88,7 @@ export class Kvraft extends System {
       ...protocols.map((protocol) => protocolPorts[protocol]),
     ] as const;
     const free = await freePorts(count * settings.length);
-    return new Kvraft(
-      setup,
-      new Map(settings.map((setting) => [setting, free.splice(0, count)])),
-      name,
-      checkout,
-    );
+    return new Kvraft(setup, new Map(settings.map((setting) => [setting, free.splice(0, count)])), name);
   }
 
   portsOf(setting: PortSetting): readonly number[] {

@@ -13,12 +13,14 @@ export class ServerProcess {
   readonly #command: string;
   readonly #args: readonly string[];
   readonly #logFile: string;
+  readonly #env: NodeJS.ProcessEnv;
   #child: ChildProcess | null = null;
 
-  constructor(command: string, args: readonly string[], logFile: string) {
+  constructor(command: string, args: readonly string[], logFile: string, env = process.env) {
     this.#command = command;
     this.#args = args;
     this.#logFile = logFile;
+    this.#env = env;
   }
 
   get pid(): number {
@@ -33,7 +35,7 @@ export class ServerProcess {
 
   start(): void {
     const log = openSync(this.#logFile, 'a');
-    const child = spawn(this.#command, this.#args, { stdio: ['ignore', log, log] });
+    const child = spawn(this.#command, this.#args, { stdio: ['ignore', log, log], env: this.#env });
     closeSync(log);
     this.#child = child;
     running.add(child);

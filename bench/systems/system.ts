@@ -33,6 +33,10 @@ export interface SystemSetup {
   readonly historyBytes?: number | undefined;
   /** The built checkout that the system `baseline` runs. */
   readonly baseline?: string | undefined;
+  /** kvraft only: the built checkout to run, if not this one. */
+  readonly checkout?: string | undefined;
+  /** kvraft only: the `node` program for the servers, if not the one on the PATH. */
+  readonly node?: string | undefined;
 }
 
 /** A store under test: its servers and its load generator. */

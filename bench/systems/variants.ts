@@ -1,0 +1,47 @@
+import { existsSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import type { SystemName } from '../load/job.ts';
+import { PLATFORMS } from './kvraft.ts';
+import { outputOf } from './server-process.ts';
+import type { SystemSetup } from './system.ts';
+
+/** Another way to run kvraft's servers, which takes turns with the main one: an earlier build, or another Node.js. */
+export interface Variant {
+  /** `baseline`, or `node-` and a major version. */
+  readonly name: string;
+  readonly setup: Pick<SystemSetup, 'checkout' | 'node'>;
+}
+
+/** A system, or a variant of it, such as `kvraft-redis@baseline`. */
+export type Contender = SystemName | `${SystemName}@${string}`;
+
+export type ByContender<T> = { [name in SystemName]?: T } & { [name: `${string}@${string}`]: T };
+
+export const contenderOf = (system: SystemName, variant?: Variant): Contender =>
+  variant === undefined ? system : `${system}@${variant.name}`;
+
+/** Resolves a major version from the test platforms, or the path of a `node` program. Throws if there is none. */
+export function nodeProgram(choice: string): string {
+  const isMajor = /^\d+$/.test(choice);
+  const file = isMajor ? join(PLATFORMS, 'node_modules', `node-${choice}`, 'bin', 'node') : resolve(choice);
+  if (basename(file) === 'node' && existsSync(file)) return file;
+  throw new Error(
+    isMajor
+      ? `Node.js ${choice} is not installed: run npm ci --prefix test/third-party/platforms`
+      : `${choice} is not a program named node`,
+  );
+}
+
+/** A version such as `v20.20.2`. */
+export const nodeVersion = (node = 'node'): string => outputOf(node, '--version')?.trim() ?? 'unknown';
+
+export const nodeVariantName = (version: string): string => `node-${/\d+/.exec(version)?.[0]}`;
+
+export function variantsOf(baseline: string | undefined, otherNodes: readonly string[]): Variant[] {
+  if (baseline !== undefined && !existsSync(join(baseline, 'bin', 'kvraft.js')))
+    throw new Error(`${baseline} is not a checkout of kvraft`);
+  return [
+    ...(baseline === undefined ? [] : [{ name: 'baseline', setup: { checkout: baseline } }]),
+    ...otherNodes.map((node) => ({ name: nodeVariantName(nodeVersion(node)), setup: { node } })),
+  ];
+}
