@@ -87,6 +87,9 @@ export function endpointOf(
   };
 }
 
+/** A timeout is counted in ticks, so that the time in which this process was busy or suspended counts as only one. */
+const TIMEOUT_TICKS = 10;
+
 interface Pipeline {
   readonly length: number;
   readonly replies: RedisReply[];
@@ -99,8 +102,9 @@ export class RedisSocket {
   readonly #socket: Socket;
   readonly #reader = new RespReader();
   readonly #pending: Pipeline[] = [];
-  /** Fires when the server has been silent for too long. A socket's own timeout would be reset by writes. */
-  readonly #silence: NodeJS.Timeout;
+  /** Measures how long the server has been silent. A socket's own timeout would be reset by writes. */
+  readonly #ticks: NodeJS.Timeout;
+  #silentTicks = 0;
   #failure: KvraftError | null = null;
   #isLoggedIn = false;
   #isReplicating = false;
@@ -111,9 +115,13 @@ export class RedisSocket {
     this.#socket = tls === null ? connect({ host, port }) : connectTls({ host, port, ...tls });
     this.#socket.setNoDelay().on('data', this.#receive);
     this.#socket.on('error', (error) => this.#fail(error)).on('close', () => this.close());
-    this.#silence = setTimeout(() => {
-      if (this.#pending.length > 0 || this.#isReplicating) this.#fail(new Error('the connection timed out'));
-    }, timerDelay(timeoutMs));
+    this.#ticks = setInterval(
+      () => {
+        if (++this.#silentTicks > TIMEOUT_TICKS && (this.#pending.length > 0 || this.#isReplicating))
+          this.#fail(new Error('the connection timed out'));
+      },
+      timerDelay(timeoutMs / TIMEOUT_TICKS),
+    );
   }
 
   /** `clientName` appears in CLIENT LIST, if the user is allowed to set it. */
@@ -142,7 +150,7 @@ export class RedisSocket {
     return new Promise((resolve, reject) => {
       if (this.#failure !== null) return reject(this.#failure);
       if (commands.length === 0) return resolve([]);
-      if (this.#pending.length === 0) this.#silence.refresh();
+      if (this.#pending.length === 0) this.#silentTicks = 0;
       this.#pending.push({ length: commands.length, replies: [], resolve, reject });
       this.post(commands);
     });
@@ -164,7 +172,7 @@ export class RedisSocket {
     yield this.#reader.rest;
     try {
       for await (const chunk of this.#socket) {
-        this.#silence.refresh();
+        this.#silentTicks = 0;
         yield chunk as Buffer;
       }
     } catch (error) {
@@ -179,7 +187,7 @@ export class RedisSocket {
   }
 
   readonly #receive = (chunk: Buffer): void => {
-    this.#silence.refresh();
+    this.#silentTicks = 0;
     try {
       this.#reader.add(chunk);
       for (let first = this.#pending[0]; first !== undefined; first = this.#pending[0]) {
@@ -203,7 +211,7 @@ export class RedisSocket {
     // `UNAUTHENTICATED` would refer the user to the credentials for kvraft.
     const code = cause instanceof KvraftError ? 'INVALID_ARGUMENT' : 'UNREACHABLE';
     this.#failure ??= new KvraftError(code, message, { cause });
-    clearTimeout(this.#silence);
+    clearInterval(this.#ticks);
     this.#socket.destroy();
     for (const { reject } of this.#pending.splice(0)) reject(this.#failure);
     return this.#failure;
