@@ -29,6 +29,22 @@ export function temporaryDirectory(): string {
   throw new KvraftError('INVALID_CONFIG', message);
 }
 
+export class TemporaryDirectoryFull extends KvraftError {
+  constructor(cause: unknown) {
+    super(
+      'NO_SPACE',
+      `the temporary directory ${temporaryDirectory()} is full: free some space, or set TMPDIR`,
+      { cause },
+    );
+  }
+}
+
+/** Throws the error of a write to a temporary file. Node.js names no path if an open file runs out of space. */
+export function failTemporaryWrite(error: unknown): never {
+  const { code } = error as NodeJS.ErrnoException;
+  throw code === 'ENOSPC' || code === 'EDQUOT' ? new TemporaryDirectoryFull(error) : error;
+}
+
 function isDirectory(path: string, access: number): boolean {
   try {
     accessSync(path, access);

@@ -11,6 +11,7 @@ import { namespaces } from '../../state/namespaces.ts';
 import { decodeRecord } from '../../state/keys/records.ts';
 import { isHidden } from '../../base/own-keys.ts';
 import { BackupFile } from '../backup/reader.ts';
+import { failTemporaryWrite } from '../own-directories.ts';
 import { openUnnamedFile } from './spool.ts';
 
 export interface SavedKey {
@@ -60,7 +61,7 @@ export class SavedState implements AsyncDisposable {
     this.savedMs = 0;
     for await (const chunk of chunks) {
       this.savedMs ||= performance.now();
-      await this.#file.appendFile(chunk);
+      await this.#file.appendFile(chunk).catch(failTemporaryWrite);
     }
   }
 

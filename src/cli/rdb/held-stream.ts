@@ -7,7 +7,7 @@ import { deserialize, serialize } from 'node:v8';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { encodePayload } from '../../api/redis/rdb/payload.ts';
 import { inParts, rowBytes, withPlaceholders, type Part, type Row } from '../../base/collections/read.ts';
-import { openTemporaryFile } from '../own-directories.ts';
+import { failTemporaryWrite, openTemporaryFile } from '../own-directories.ts';
 
 /** Restoring a larger stream at once would delay the other clients of the store. */
 const PAYLOAD_BYTES_MAX = 4 * 1024 * 1024;
@@ -59,7 +59,11 @@ export class HeldStream implements Disposable {
   #spill(): void {
     this.#file ??= openTemporaryFile();
     const chunk = serialize(this.#entries.splice(0));
-    writeFileSync(this.#file, chunk);
+    try {
+      writeFileSync(this.#file, chunk);
+    } catch (error) {
+      failTemporaryWrite(error);
+    }
     this.#chunks.push(chunk.length);
   }
 

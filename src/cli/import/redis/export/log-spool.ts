@@ -1,9 +1,10 @@
 /** Reads the committed log into temporary files, because the servers do not keep it while a copy runs or Redis is down. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RpcLogPage } from '../../../../api/rpc/rpc-replies.ts';
-import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../base/errors.ts';
 import type { EntryId } from '../../../../replication/replica/log-export.ts';
 import type { Feed } from '../../../backup/archive/cluster-feed.ts';
+import { TemporaryDirectoryFull } from '../../../own-directories.ts';
 import { Spool } from '../../spool.ts';
 import { Refusal } from './failures.ts';
 
@@ -77,7 +78,7 @@ export class LogSpool implements AsyncDisposable {
       } catch (error) {
         if (!(error instanceof KvraftError) || error instanceof Refusal || error.code === 'COMPACTED')
           throw error;
-        this.fault = `kvraft: ${messageOf(error)}`;
+        this.fault = error instanceof TemporaryDirectoryFull ? error.message : `kvraft: ${error.message}`;
         await sleep(RETRY_MS, undefined, { signal });
       }
     }

@@ -8,7 +8,7 @@ import { statfsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../base/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../../base/errors.ts';
-import { temporaryDirectory } from '../../../own-directories.ts';
+import { temporaryDirectory, TemporaryDirectoryFull } from '../../../own-directories.ts';
 import { Spool } from '../../spool.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';
@@ -106,7 +106,7 @@ export class ReplicationLink implements AsyncDisposable {
         await this.#drain(bytes ?? (await this.#reattach()));
       } catch (error) {
         this.#socket?.close();
-        if (this.#isClosed || !isTransient(error)) throw error;
+        if (this.#isClosed || !(isTransient(error) || error instanceof TemporaryDirectoryFull)) throw error;
         this.fault = messageOf(error);
         if (bytes === null) await sleep(RETRY_MS);
       }
