@@ -6,7 +6,7 @@ import { redisOptions, type ImportOptions } from './options.ts';
 export function registerImportRedis(parent: Command): void {
   const command = addConnectionOptions(parent.command('redis'))
     .description('copy the keys of a running Redis with their TTLs, and verify the copy')
-    .argument('<url>', 'redis://[user:password@]host[:port][/database], or rediss:// for TLS')
+    .argument('[url]', 'redis://[user:password@]host[:port][/database], or rediss:// for TLS')
     .option('--check', 'change nothing, and report what would not carry over')
     .option('--follow', 'keep copying changes until the applications switch')
     .option(
@@ -32,7 +32,7 @@ export function registerImportRedis(parent: Command): void {
       'after',
       '\nWith --follow, wait for "ready to switch", stop the writers of Redis, and press\nCtrl-C. Without it, stop them first. The exit code is 0 only if both sides are\nequal afterwards. The password can also be in KVRAFT_REDIS_PASSWORD.',
     )
-    .action(async (url: string, options: ImportOptions) => {
+    .action(async (url: string | undefined, options: ImportOptions) => {
       await (await import('./run-import.ts')).runImport(url, options, command);
     });
   for (const option of redisOptions()) command.addOption(option);

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { ALREADY_SWITCHED, type ImportStatus } from '../../../api/redis/import.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { Client } from '../../../client/index.ts';
-import { redisOf, type RedisAccess } from '../../client/collections.ts';
+import { redisOf } from '../../client/collections.ts';
 import { connectBy } from '../../client/one-shot-session.ts';
 import { parseDatabase } from '../../client/redis-command.ts';
 import { exitCodes } from '../../exit-codes.ts';
@@ -25,9 +25,15 @@ import { askIfAllowed, survey } from './survey.ts';
 
 const refusal = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
-export async function runImport(url: string, options: ImportOptions, command: Command): Promise<void> {
+export async function runImport(
+  url: string | undefined,
+  options: ImportOptions,
+  command: Command,
+): Promise<void> {
   if (options.ignoreWrites !== undefined && !options.follow)
     throw refusal('--ignore-writes requires --follow');
+  if (options.detach) return detach(command);
+  if (url === undefined) throw refusal('the URL of Redis is missing, such as redis://host:6379');
   const connect = (): RedisConnection => new RedisConnection(url, options);
   const source = connect();
   await using client = await connectBy(command);
@@ -50,7 +56,6 @@ async function importRedis(
 ): Promise<boolean> {
   const [{ source }, { signal }] = [ends, ends.switchover];
   const kvraft = options.follow ? waitingAccess(client, signal, options.timeout) : redisOf(client, signal);
-  if (options.detach) return detach(kvraft);
   const chosen = options.db ?? (source.database === null ? null : [parseDatabase(String(source.database))]);
   const info = await readInfo(source.send);
   refuseUnlessStandalone(info);
@@ -95,8 +100,10 @@ async function refuseLoop({ send }: RedisConnection): Promise<void> {
     throw refusal('kvraft export redis is writing to this Redis: stop it first');
 }
 
-/** Resolves with false unless the copy is a state that Redis once had. */
-async function detach(kvraft: RedisAccess): Promise<boolean> {
+/** Sets a failing exit code unless the copy is a state that Redis once had. */
+async function detach(command: Command): Promise<void> {
+  await using client = await connectBy(command);
+  const kvraft = redisOf(client, new AbortController().signal);
   const { following } = await importStatus(kvraft.send);
   if (following.length === 0) throw refusal('no import is following Redis');
   const target = await ImportTarget.begin(kvraft, following);
@@ -105,5 +112,5 @@ async function detach(kvraft: RedisAccess): Promise<boolean> {
   console.error(
     `detached: kvraft accepts writes again, and ${isWhole ? 'may lack the last writes of Redis' : 'its copy may be INCOMPLETE'}`,
   );
-  return isWhole;
+  if (!isWhole) process.exitCode = exitCodes.failed;
 }

@@ -7,7 +7,7 @@ import { counted } from '../../../counted.ts';
 import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';
-import { ALL_DATABASES, keyCount, readInfo } from '../redis-info.ts';
+import { ALL_DATABASES, readInfo } from '../redis-info.ts';
 import { lossesIn, readSetting } from '../survey.ts';
 import { isTransient } from '../transient.ts';
 import {
@@ -45,7 +45,7 @@ export async function follow(
   const target = await ImportTarget.begin(kvraft, databases, options.startOver);
   try {
     if (options.startOver) await target.advance(incompleteAt(positionOf(info)));
-    await followUntilSwitch({ ...ends, target }, keyCount(info, databases));
+    await followUntilSwitch({ ...ends, target });
     await target.end();
   } catch (error) {
     if (!(error instanceof KvraftError && error.code === 'LOCK_LOST'))
@@ -80,12 +80,11 @@ async function warnOfSideEffects({ side }: Pick<LiveEnds, 'side'>, kvraft: Redis
     console.error('warning: Redis counts this import towards min-replicas-to-write');
 }
 
-/** `keys` is an estimate, for the progress bar. */
-async function followUntilSwitch(ends: LiveEnds, keys: number): Promise<void> {
+async function followUntilSwitch(ends: LiveEnds): Promise<void> {
   const { source, target, switchover } = ends;
   for (let canReplicate = true; ;) {
     try {
-      return await (canReplicate ? replicate(ends, keys) : followInPasses(ends));
+      return await (canReplicate ? replicate(ends) : followInPasses(ends));
     } catch (error) {
       if ((error instanceof Diverged || error instanceof SnapshotNeeded) && target.checkpoint !== null)
         await target.advance(incompleteAt(target.checkpoint));
@@ -110,7 +109,7 @@ function describeRecovery(error: unknown): string | null {
   return isTransient(error) ? `${reason}: trying again` : null;
 }
 
-async function replicate(ends: LiveEnds, keys: number): Promise<void> {
+async function replicate(ends: LiveEnds): Promise<void> {
   const { source, side, target, switchover } = ends;
   const [resumes, sinceMs] = [target.checkpoint?.isWhole === true, timeOn(side)];
   await using link = new ReplicationLink(source.endpoint, switchover.signal);
@@ -121,7 +120,7 @@ async function replicate(ends: LiveEnds, keys: number): Promise<void> {
       incompleteAt(start),
       target.databases.flatMap((database) => [['SELECT', String(database)], ['FLUSHDB']]),
     );
-    const database = await loadSnapshot(link.snapshot, ends, keys);
+    const database = await loadSnapshot(link.snapshot, ends);
     await target.advance({ ...start, isWhole: true, database, sinceMs });
   } else console.error(`resuming at offset ${start.offset}`);
   await new Follower(ends, link).run();

@@ -5,15 +5,13 @@ import { createProgress } from '../../../client/progress.ts';
 import { counted } from '../../../counted.ts';
 import { KeyLoader } from '../../../rdb/key-loader.ts';
 import { Losses } from '../../../rdb/losses.ts';
+import type { Spool } from '../../spool.ts';
 import type { LiveEnds } from './ends.ts';
 
 /** Writes the keys of an RDB file, even expired ones. Returns the database that the stream after it has selected. */
-export async function loadSnapshot(
-  file: AsyncIterable<Buffer>,
-  { target, chosen }: LiveEnds,
-  keysExpected: number,
-): Promise<number> {
-  const [reader, losses, progress] = [new RdbReader(), new Losses(), createProgress('copying', 'keys')];
+export async function loadSnapshot(file: Spool, { target, chosen }: LiveEnds): Promise<number> {
+  const [reader, losses, progress] = [new RdbReader(), new Losses(), createProgress('copying', 'bytes')];
+  const bytes = file.unreadBytes;
   await using loader = new KeyLoader(target.write);
   let database = 0;
   // Functions and the global data of modules belong to no database. The survey reports their use.
@@ -29,7 +27,7 @@ export async function loadSnapshot(
       }
       // After a loss, the rest is read only to report all losses at once.
       if (losses.lines().length === 0) await loader.add(items);
-      progress.update(loader.keys, Math.max(loader.keys, keysExpected));
+      progress.update(bytes - file.unreadBytes, bytes);
     }
     reader.end();
     await loader.finish();
