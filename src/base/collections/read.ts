@@ -219,7 +219,9 @@ export interface Part {
 export const readParts = (source: Source): AsyncGenerator<Part, undefined> =>
   inParts(source.type === 'stream' ? readStream(source) : readPages(source));
 
-export async function* inParts(pages: AsyncIterable<readonly Row[]>): AsyncGenerator<Part, undefined> {
+export async function* inParts(
+  pages: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
+): AsyncGenerator<Part, undefined> {
   let rows: Row[] = [];
   let bytes = 0;
   for await (const page of pages) {

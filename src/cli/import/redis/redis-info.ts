@@ -18,7 +18,10 @@ export interface RedisInfo {
 }
 
 export async function readInfo(send: Send, ...sections: readonly string[]): Promise<RedisInfo> {
-  const text = (await call(send, 0, ['INFO', ...sections]))[0] as string;
+  return parseInfo((await call(send, 0, ['INFO', ...sections]))[0] as string);
+}
+
+export function parseInfo(text: string): RedisInfo {
   const databases = text.matchAll(/^db(\d+):keys=(\d+)(?:.*(?:subexpiry|keys_with_volatile_items)=(\d+))?/gm);
   return {
     fields: new Map(

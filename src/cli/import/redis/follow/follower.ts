@@ -7,10 +7,11 @@ import { KvraftError, messageOf } from '../../../../base/errors.ts';
 import { counted } from '../../../counted.ts';
 import { databaseSizes } from '../import-target.ts';
 import { timeOn } from '../key-reader.ts';
-import { keyCount, readInfo, refuseIfStale, type RedisInfo } from '../redis-info.ts';
+import { keyCount, refuseIfStale, type RedisInfo } from '../redis-info.ts';
 import { isTransient } from '../transient.ts';
 import { Diverged, positionOf } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
+import type { Originals } from './inexact-keys.ts';
 import { LiveVerification, requireNoDifference } from './live-verification.ts';
 import { awaitMaster } from './master.ts';
 import { RETRY_MS, type ReplicationLink } from './replication-link.ts';
@@ -61,9 +62,14 @@ export class Follower {
     return this.#fault === null && performance.now() - this.#confirmedMs < LAG_MS_MAX;
   }
 
+  get #hasInexactKeys(): boolean {
+    return [...this.#applier.inexact].some(({ name }) => !this.#ends.ignored.hasKey(name));
+  }
+
   async #finish(verification: LiveVerification): Promise<void> {
     await this.#confirm();
     const before = this.#applier.lastWrite;
+    while (this.#hasInexactKeys && this.#applier.lastWrite === before) await this.#confirm();
     const differing = await verification.compareBusyKeys();
     do {
       await sleep(ROUND_MS);
@@ -85,9 +91,10 @@ export class Follower {
     const [link, applier, { side, switchover }] = [this.#link, this.#applier, this.#ends];
     switchover.signal.throwIfAborted();
     const [askedMs, sourceMs] = [performance.now(), timeOn(side)];
-    const info = await this.#readInfo();
-    if (info !== null && (await this.#reach(info))) {
-      await this.#compareCounts(info);
+    const originals = await this.#readSource();
+    if (originals !== null && (await this.#reach(originals.info))) {
+      await applier.replaceInexact(originals);
+      await this.#compareCounts(originals.info);
       [this.#confirmedMs, applier.sinceMs, this.#fault] = [askedMs, sourceMs, null];
       return;
     }
@@ -97,12 +104,12 @@ export class Follower {
     if (failure !== null) throw failure;
   }
 
-  async #readInfo(): Promise<RedisInfo | null> {
+  async #readSource(): Promise<Originals | null> {
     const { source } = this.#ends;
     try {
-      const info = await readInfo(source.send);
-      refuseIfStale(info);
-      return info;
+      const originals = await this.#applier.inexact.read(source.send);
+      refuseIfStale(originals.info);
+      return originals;
     } catch (error) {
       if (!isTransient(error)) throw error;
       this.#fault = messageOf(error);

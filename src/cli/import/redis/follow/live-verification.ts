@@ -158,7 +158,9 @@ export class LiveVerification implements Disposable {
     await this.#catchUp();
     this.#applier.onWrite = null;
     const wrong = KeyNames.of(
-      differing.filter((name) => unchanged.has(name)).map((name) => storeKey(database, name)),
+      differing
+        .filter((name) => unchanged.has(name) && !this.#applier.inexact.has(database, name))
+        .map((name) => storeKey(database, name)),
     );
     requireNoDifference(wrong);
     this.#busy.set(

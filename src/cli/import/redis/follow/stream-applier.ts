@@ -6,6 +6,7 @@ import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';
 import { RespReader } from '../resp.ts';
 import { Diverged, type Checkpoint } from './checkpoint.ts';
 import type { IgnoredWrites } from './ignored-writes.ts';
+import { InexactKeys, type Originals } from './inexact-keys.ts';
 import type { ReplicationLink } from './replication-link.ts';
 import { relativeTtlMs, translate, warningFor, wordOf, type Write } from './translate.ts';
 
@@ -31,6 +32,7 @@ export class StreamApplier {
   lastWrite: { readonly text: string; readonly atMs: number } | null = null;
   /** Called for each command after it has been applied. */
   onWrite: ((write: Write) => void) | null = null;
+  readonly inexact: InexactKeys = new InexactKeys();
   readonly #link: Pick<ReplicationLink, 'commands' | 'position'>;
   readonly #source: Side;
   readonly #target: ImportTarget;
@@ -75,6 +77,12 @@ export class StreamApplier {
       for (let args = this.#reader.next(); args !== undefined; args = this.#reader.next())
         this.#add(args as string[]);
     }
+  }
+
+  /** Call this when `offset` is that of the originals. */
+  async replaceInexact(originals: Originals): Promise<void> {
+    await this.inexact.replace(originals, this.#target);
+    for (const { database, name } of originals.dumps) this.onWrite?.({ database, args: ['RESTORE', name] });
   }
 
   #add(args: readonly string[]): void {
@@ -143,7 +151,10 @@ export class StreamApplier {
     if (last !== undefined) this.lastWrite = { text: describe([last]), atMs: performance.now() };
     this.offset = offset;
     this.count += writes.length;
-    for (const write of writes) this.onWrite?.(write);
+    for (const write of writes) {
+      this.inexact.add(write);
+      this.onWrite?.(write);
+    }
   }
 
   /**

@@ -29,7 +29,7 @@ const IGNORED = new Set([
 
 export const wordOf = (arg = ''): string => arg.toLowerCase();
 
-const indexOfWord = (args: Args, word: string, from: number): number =>
+export const indexOfWord = (args: Args, word: string, from: number): number =>
   args.findIndex((arg, at) => at >= from && wordOf(arg) === word);
 
 /** `chosen` are the databases to import, or null for all. */
@@ -60,10 +60,8 @@ export function translate(args: Args, database: number, chosen: readonly number[
 export function warningFor(name: string, args: Args): string | null {
   if (name === 'function' && /^(load|restore)$/i.test(args[1] ?? ''))
     return 'Redis has loaded functions, which kvraft does not support';
-  if (name === 'sort' && indexOfWord(args, 'by', 2) !== -1)
-    return 'SORT with BY can store elements of equal weight in another order than in Redis';
-  if (name === 'zremrangebylex' || (name === 'zrangestore' && indexOfWord(args, 'bylex', 5) !== -1))
-    return `${name.toUpperCase()} can select other members than in Redis unless their scores are equal`;
+  if (name === 'zremrangebylex')
+    return 'ZREMRANGEBYLEX can select other members than in Redis unless their scores are equal';
   return null;
 }
 
@@ -75,7 +73,8 @@ function isChosen(database: number, chosen: readonly number[] | null): boolean {
   return chosen?.includes(database) ?? true;
 }
 
-function destinationOf(name: string, args: Args): number | null {
+/** The other database that MOVE or COPY writes to, if any. */
+export function destinationOf(name: string, args: Args): number | null {
   if (name === 'move') return Number(args[2]);
   const at = name === 'copy' ? args.map(wordOf).lastIndexOf('db') : -1;
   return at >= 3 ? Number(args[at + 1]) : null;
