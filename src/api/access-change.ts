@@ -19,6 +19,8 @@ export interface Grants {
   readonly ranges?: readonly RangeGrant[];
   /** Allows taking backups and recording their time. */
   readonly backup?: true;
+  /** Redis commands that the role's users cannot run, whatever their other roles allow. See `isCommandName`. */
+  readonly deny?: readonly string[];
 }
 
 /** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
@@ -125,6 +127,7 @@ function* sizesOf(change: AccessChange): Generator<readonly [what: string, size:
     }
     const { ranges = [] } = grants;
     yield ['ranges in one role', ranges.length, limits.roleRangesMax];
+    yield ['denied commands in one role', grants.deny?.length ?? 0, limits.roleDeniedCommandsMax];
     bounds.push(...ranges.flatMap(({ start, end }) => [start, end ?? '']));
   }
   for (const bound of bounds) yield ['bytes in a prefix', bound.length, limits.prefixBytesMax];
@@ -181,6 +184,10 @@ const NAME = /^(?! )[^\p{Cc}\p{Cs}\u2028\u2029:]+(?<! )$/u;
 export const isAccessName = (value: unknown): value is string =>
   typeof value === 'string' && value.length <= limits.nameCharsMax && NAME.test(value);
 
+/** Whether the value has the form of a Redis command's name: in lower case, and `container|name` for a subcommand. */
+export const isCommandName: Check = (value) =>
+  typeof value === 'string' && /^[a-z_]{1,32}(\|[a-z-]{1,32})?$/.test(value);
+
 export const isBase64: Check = (value) =>
   typeof value === 'string' && value.length > 0 && value.length <= 256 && /^[\w+/=-]+$/.test(value);
 
@@ -233,6 +240,7 @@ export const isGrants: Check = hasFields({
   manage: isPrefixes,
   ranges: isOptional(isList(isRange, limits.roleRangesMax)),
   backup: isOptional((value) => value === true),
+  deny: isOptional(isList(isCommandName, limits.roleDeniedCommandsMax)),
 });
 
 export const isPasswordHash = hasFields({

@@ -364,6 +364,8 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
     return { name: 'changing an alarm', release: releaseOf('alarms') };
   if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.backup === true)
     return { name: 'the backup permission', release: releaseOf('backupPermission') };
+  if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.deny !== undefined)
+    return { name: 'denying commands', release: releaseOf('deniedCommands') };
   return 'clientName' in op ? { name: 'storing a client name', release: 3 } : rowOf(op);
 }
 

@@ -66,6 +66,7 @@ export const limits = {
   /** The limit on a role's prefixes, separately for read, write and manage. */
   rolePrefixesMax: 100,
   roleRangesMax: 1_000,
+  roleDeniedCommandsMax: 500,
   nameCharsMax: 128,
   /** Stored with leases, so lowering it would invalidate old log entries. */
   clientNameCharsMax: 128,

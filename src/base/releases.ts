@@ -11,7 +11,7 @@ export const RELEASE = 4;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 6;
+export const DRAFT: number = 7;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -101,6 +101,8 @@ const FEATURES = {
   replicatedSettings: 4,
   /** A role can have the permission to take backups. */
   backupPermission: 4,
+  /** A role can deny Redis commands. */
+  deniedCommands: 4,
   /** A server notifies its peers while a long entry or read stalls it. */
   stallNotices: 4,
   /** A Redis request in the log can have a tag, which client-side caching needs. */

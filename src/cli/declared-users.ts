@@ -18,7 +18,10 @@ const texts = list(text, limits.usersMax);
 const declaration = record({
   /** Whether authentication is enabled. */
   required: flag,
-  roles: list(record({ name: text, read: texts, write: texts, backup: optional(flag) }), limits.rolesMax),
+  roles: list(
+    record({ name: text, read: texts, write: texts, backup: optional(flag), deny: optional(texts) }),
+    limits.rolesMax,
+  ),
   users: list(record({ name: text, roles: texts, passwordFile: optional(text) }), limits.usersMax),
 });
 
@@ -104,12 +107,15 @@ async function apply(
   const failures: string[] = [];
   const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
   const current = await access.list();
-  for (const { name, read, write, backup = false } of roles) {
+  for (const { name, read, write, backup = false, deny = [] } of roles) {
     const role = current.roles.find((each) => each.name === name);
     const isCurrent =
       role !== undefined &&
-      isSame([role.read, role.write, role.manage, role.backup ?? false], [read, write, [], backup]);
-    if (!isCurrent) await access.setRole(name, { read, write, backup }).catch(failed(`role ${name}`));
+      isSame(
+        [role.read, role.write, role.manage, role.backup ?? false, role.deny ?? []],
+        [read, write, [], backup, deny],
+      );
+    if (!isCurrent) await access.setRole(name, { read, write, backup, deny }).catch(failed(`role ${name}`));
   }
   const setUser = async ({ name, roles }: User, password: string | null | Error): Promise<void> => {
     if (password instanceof Error) throw password;

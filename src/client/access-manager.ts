@@ -5,6 +5,7 @@ import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
 import { excessOf, tooNew, type UserChange, type AccessChange } from '../api/rpc/rpc-requests.ts';
 import {
   accessFailure,
+  checkedCommand,
   checkedName,
   checkedPassword,
   checkedRole,
@@ -14,7 +15,7 @@ import {
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
-import type { RangeGrant } from '../api/wire/access-page.ts';
+import type { Grants, RangeGrant } from '../api/wire/access-page.ts';
 import type {
   Access,
   AccessInfo,
@@ -80,10 +81,11 @@ export class AccessManager implements Access {
     checkOptions(options, optionNames.role);
     const change = { action: 'set-role', role: checkedRole(name), grants: grantsOf(options) } as const;
     // A server before release 4, which reports no settings, would refuse the change without saying why.
-    if (options.backup === true && (await pageFrom(this.#sender, '', options)).settings === undefined)
+    const newer = change.grants.backup ? 'the backup permission' : change.grants.deny && 'denied commands';
+    if (newer !== undefined && (await pageFrom(this.#sender, '', options)).settings === undefined)
       throw new KvraftError(
         'UNSUPPORTED_VERSION',
-        'this server is too old for the backup permission: upgrade it to kvraft 0.4.0 or later',
+        `this server is too old for ${newer}: upgrade it to kvraft 0.4.0 or later`,
       );
     await this.#change(change, options);
   }
@@ -126,15 +128,17 @@ function listOf<T>(list: readonly T[], what: string): readonly T[] {
   throw invalid(`${what} must be an array`);
 }
 
-function grantsOf({ read = [], write = [], manage = [], backup = false }: RoleOptions) {
+function grantsOf({ read = [], write = [], manage = [], backup = false, deny = [] }: RoleOptions): Grants {
   if (typeof backup !== 'boolean') throw invalid('backup must be true or false');
   const prefixes = (given: readonly Bytes[], what: string): string[] =>
     listOf(given, what).map((prefix) => bytesText(prefix, 'a prefix'));
+  const denied = new Set(listOf(deny, 'deny').map(checkedCommand));
   return {
     read: prefixes(read, 'read'),
     write: prefixes(write, 'write'),
     manage: prefixes(manage, 'manage'),
     ...(backup && { backup }),
+    ...(denied.size > 0 && { deny: [...denied] }),
   };
 }
 
@@ -143,13 +147,22 @@ const userOf = ({ tokens, ...user }: AccessPage['users'][number]): UserInfo => (
   tokens: tokens.map(({ id, ttlMs }) => ({ id, ttl: ttlMs === 0 ? null : ttlMs })),
 });
 
-const roleOf = ({ name, read, write, manage, ranges, backup }: AccessPage['roles'][number]): RoleInfo => ({
+const roleOf = ({
+  name,
+  read,
+  write,
+  manage,
+  ranges,
+  backup,
+  deny,
+}: AccessPage['roles'][number]): RoleInfo => ({
   name,
   read: read.map(shownBytes),
   write: write.map(shownBytes),
   manage: manage.map(shownBytes),
   ...(ranges !== undefined && { ranges: ranges.map(rangeOf) }),
   ...(backup && { backup }),
+  ...(deny && { deny }),
 });
 
 const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({

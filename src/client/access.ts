@@ -30,6 +30,11 @@ export interface UserOptions extends CallOptions {
 export interface RoleOptions extends CallOptions, Grants {
   /** Allows taking backups, which contain all keys. Requires cluster version 4. */
   readonly backup?: boolean;
+  /**
+   * Redis commands that the role's users cannot run, whatever their other roles allow, such as `flushall`, `config|get`
+   * or all of `client`. Requires cluster version 4.
+   */
+  readonly deny?: readonly string[];
 }
 
 export interface TokenOptions extends CallOptions {
@@ -63,6 +68,8 @@ export interface RoleInfo extends Required<Grants> {
   readonly ranges?: readonly RangeInfo[];
   /** Present if the role has the backup permission. Administrators do not need it. */
   readonly backup?: true;
+  /** The Redis commands that the role denies, if any. */
+  readonly deny?: readonly string[];
 }
 
 /** A permission on the keys from `start` (inclusive) to `end` (exclusive). An `end` of `null` means no upper bound. */

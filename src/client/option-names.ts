@@ -45,7 +45,7 @@ export const optionNames = {
     at: true,
   }),
   user: names<UserOptions>({ ...call, password: true, roles: true, ifAbsent: true, ifPresent: true }),
-  role: names<RoleOptions>({ ...call, read: true, write: true, manage: true, backup: true }),
+  role: names<RoleOptions>({ ...call, read: true, write: true, manage: true, backup: true, deny: true }),
   quota: names<QuotaOptions>({ ...call, keys: true, bytes: true, requests: true }),
   token: names<TokenOptions>({ ...call, ttl: true }),
   lease: names<LeaseOptions>({ ...call, ttl: true }),

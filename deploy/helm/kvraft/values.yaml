@@ -64,7 +64,7 @@ auth:
   required: true
   # A Secret with the password of each user, under the user's name.
   secretName: ''
-  # For example, shop: { read: [config/], write: [sessions/] }, or offsite: { backup: true }
+  # For example, shop: { read: [config/], write: [sessions/], deny: [flushall] }, or offsite: { backup: true }
   roles: {}
   # For example, shop: { roles: [shop] }. A user with password: false logs in with a token or a certificate.
   users: {}

@@ -51,6 +51,8 @@ export interface Grants {
   readonly ranges: readonly KeyRange[];
   /** True if the role allows taking backups. */
   readonly backup?: boolean | undefined;
+  /** The Redis commands that the role's users cannot run. */
+  readonly deny?: readonly string[] | undefined;
 }
 
 export interface Role extends Grants {

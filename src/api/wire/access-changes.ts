@@ -1,7 +1,7 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { capacityError, isAccessName, type AccessChange } from '../access-change.ts';
+import { capacityError, isAccessName, isCommandName, type AccessChange } from '../access-change.ts';
 import type { OpStatus } from '../replies.ts';
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
@@ -20,6 +20,17 @@ export function checkedName(name: unknown, what: 'user' | 'role'): string {
 export function checkedRole(name: unknown): string {
   if (name === 'admin') throw invalid('the admin role is built in and cannot be changed or removed');
   return checkedName(name, 'role');
+}
+
+/** Returns the stored form of a command that a role denies: `config|set` for `CONFIG SET`. */
+export function checkedCommand(name: unknown): string {
+  const stored = typeof name === 'string' ? name.toLowerCase().replace(' ', '|') : '';
+  if (isCommandName(stored)) return stored;
+  throw invalid(
+    stored.startsWith('@')
+      ? `cannot deny the category ${quoted(name)}: name its commands, which ACL CAT lists`
+      : `invalid command name ${quoted(name)}: name one Redis command, such as flushall or config|set`,
+  );
 }
 
 export function checkedPassword(password: unknown): string {

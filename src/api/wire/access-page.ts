@@ -1,6 +1,6 @@
 import type { ShownQuota, Grants } from '../access-change.ts';
 
-export type { RangeGrant } from '../access-change.ts';
+export type { Grants, RangeGrant } from '../access-change.ts';
 
 export interface ShownToken {
   readonly id: string;

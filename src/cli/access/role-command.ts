@@ -12,6 +12,7 @@ interface SetOptions {
   readonly write?: readonly string[];
   readonly manage?: readonly string[];
   readonly backup?: boolean;
+  readonly deny?: readonly string[];
 }
 
 export function registerRole(program: Command, session: ClientSession): void {
@@ -32,6 +33,11 @@ export function registerRole(program: Command, session: ClientSession): void {
       collect,
     )
     .option('--backup', 'allow taking backups, which contain all keys')
+    .option(
+      '--deny <command>',
+      "refuse this Redis command to the role's users, whatever their other roles allow",
+      collect,
+    )
     .addHelpText(
       'after',
       `
@@ -40,12 +46,17 @@ An empty prefix matches all keys.
 Examples:
   kvraft role set reader --read ''
   kvraft role set app --read config/ --write sessions/
+  kvraft role set queues --write redis/ --deny flushall --deny flushdb --deny keys
   kvraft role set backup --backup`,
     )
     .action(
-      (name: string, { read = [], write = [], manage = [], backup = false }: SetOptions, command: Command) =>
+      (
+        name: string,
+        { read = [], write = [], manage = [], backup = false, deny = [] }: SetOptions,
+        command: Command,
+      ) =>
         change(session, command, (access, options) =>
-          access.setRole(name, { read, write, manage, backup, ...options }),
+          access.setRole(name, { read, write, manage, backup, deny, ...options }),
         ),
     );
 
@@ -70,10 +81,11 @@ Examples:
     );
 }
 
-/** The columns for ranges and backups appear only if a role uses them. */
+/** The columns for ranges, backups and denied commands appear only if a role uses them. */
 function roleTable(roles: readonly RoleInfo[]): string {
   const hasRanges = roles.some(({ ranges }) => ranges !== undefined);
   const hasBackup = roles.some(({ backup }) => backup);
+  const hasDenials = roles.some(({ deny }) => deny !== undefined);
   const heads = [
     'role',
     'read',
@@ -81,12 +93,14 @@ function roleTable(roles: readonly RoleInfo[]): string {
     'manage',
     ...(hasRanges ? ['ranges'] : []),
     ...(hasBackup ? ['backup'] : []),
+    ...(hasDenials ? ['deny'] : []),
   ];
-  const rows = roles.map(({ name, read, write, manage, ranges = [], backup }) => [
+  const rows = roles.map(({ name, read, write, manage, ranges = [], backup, deny = [] }) => [
     name,
     ...[read, write, manage].map((prefixes) => prefixes.map(prefixText).join(' ') || '-'),
     ...(hasRanges ? [ranges.map(rangeText).join(', ') || '-'] : []),
     ...(hasBackup ? [backup || manage.includes('') ? 'yes' : '-'] : []),
+    ...(hasDenials ? [deny.join(' ') || '-'] : []),
   ]);
   return tableOf([heads, ...rows]);
 }
@@ -100,13 +114,14 @@ const keyText = (key: Bytes): string => (key === '' ? 'the first key' : lineText
 
 const prefixText = (prefix: Bytes): string => (prefix === '' ? 'everything' : lineText(Buffer.from(prefix)));
 
-const roleJson = ({ name, read, write, manage, ranges, backup }: RoleInfo): object => ({
+const roleJson = ({ name, read, write, manage, ranges, backup, deny }: RoleInfo): object => ({
   name,
   read: read.map(prefixJson),
   write: write.map(prefixJson),
   manage: manage.map(prefixJson),
   ...(ranges !== undefined && { ranges: ranges.map(rangeJson) }),
   ...(backup && { backup }),
+  ...(deny && { deny }),
 });
 
 const rangeJson = ({ right, start, end }: RangeInfo): object => ({

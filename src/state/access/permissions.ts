@@ -5,6 +5,8 @@ import type { Grants, KeyRange, PermissionLevel } from '../../api/access-change.
 export class Permissions {
   /** True for administrators too. */
   readonly mayBackUp: boolean;
+  /** The Redis commands that any of the user's roles denies, or null if there are none. */
+  readonly deniedCommands: ReadonlySet<string> | null;
   readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
 
   constructor(all: readonly Grants[]) {
@@ -18,6 +20,16 @@ export class Permissions {
       manage: joined(manage),
     };
     this.mayBackUp = this.mayAll('manage') || all.some(({ backup }) => backup === true);
+    const denied = all.flatMap(({ deny = [] }) => deny);
+    this.deniedCommands = denied.length === 0 ? null : new Set(denied);
+  }
+
+  /** Whether a role denies a Redis command, which is named as in its row. A denied container covers its subcommands. */
+  denies(command: string): boolean {
+    const denied = this.deniedCommands;
+    if (denied === null) return false;
+    const bar = command.indexOf('|');
+    return denied.has(command) || (bar !== -1 && denied.has(command.slice(0, bar)));
   }
 
   may(right: PermissionLevel, key: string): boolean {
@@ -57,6 +69,10 @@ export class Permissions {
     });
   }
 }
+
+/** Redis's words for a denied command, without the error code. */
+export const commandDenial = (user: string, command: string): string =>
+  `User ${user} has no permissions to run the '${command}' command`;
 
 export const ALL_PERMISSIONS = new Permissions([{ read: [], write: [], manage: [''] }]);
 export const NO_PERMISSIONS = new Permissions([]);

@@ -53,5 +53,10 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
   if (key === SETTINGS_KEY) return isSettings(value);
   if (!isAccessName(decodeUtf8(key.slice(1)))) return false;
   if (!key.startsWith(namespaces.role)) return key.startsWith(namespaces.user) && isUser(value);
-  return isGrants(value) && ((value as Grants).backup !== true || supports(release, 'backupPermission'));
+  if (!isGrants(value)) return false;
+  const { backup, deny } = value as Grants;
+  return (
+    (backup === undefined || supports(release, 'backupPermission')) &&
+    (deny === undefined || supports(release, 'deniedCommands'))
+  );
 }

@@ -131,6 +131,8 @@ function checkSizes(db: Database, args: readonly string[]): void {
 /** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
 export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
   db.work.charge(COST.command + args.length);
+  if (db.context.permissions?.denies(command.name) === true)
+    throw db.deniedCommand(command.name, command.access === 'read' ? 'read' : 'write');
   let position = 0;
   const keys = keysOf(command, args);
   for (const key of keys) db.require(rightOf(command, position++), key);

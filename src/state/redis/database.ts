@@ -5,7 +5,7 @@
 import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../base/releases.ts';
-import { rangeOf, type Permissions } from '../access/permissions.ts';
+import { commandDenial, rangeOf, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import {
   collectionType,
@@ -204,6 +204,12 @@ export class Database {
     const isAllowed = permissions?.mayRange(right, start, end) !== false;
     this.accesses?.push({ right, key: start, isPrefix: true, isAllowed });
     if (!isAllowed) throw this.denial(`all keys of database ${this.index}`);
+  }
+
+  /** The error for a command that a role denies. The audit log records it as a denial on the database. */
+  deniedCommand(name: string, right: 'read' | 'write'): RedisError {
+    this.accesses?.push({ right, key: this.prefix, isPrefix: true, isAllowed: false });
+    return new RedisError(`NOPERM ${commandDenial(encodeUtf8(this.context.user), name)}`);
   }
 
   /** Whether a command that only needs to read the key can also update it. */

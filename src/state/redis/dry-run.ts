@@ -14,6 +14,8 @@ export interface Denial {
 /** The commands that require an administrator. */
 export const ADMIN_COMMANDS: readonly string[] = ['acl|log', 'config|resetstat', 'config|set'];
 
+const PORT_CONTAINERS = /^(acl|client|command|config|function|module|pubsub|sentinel)$/;
+
 /** `prefix` is that of the selected database, and `command` is undefined for a command of the port. Returns null if it is allowed. */
 export function denialOf(
   permissions: Permissions,
@@ -22,8 +24,10 @@ export function denialOf(
   args: readonly string[],
 ): Denial | null {
   const first = option(args[0]);
-  const name = command?.name ?? (/^(acl|config|pubsub)$/.test(first) ? `${first}|${option(args[1])}` : first);
-  if (!isCommandAllowed(permissions, prefix, name)) return { reason: 'command', object: name };
+  const isSubcommand = args.length > 1 && PORT_CONTAINERS.test(first);
+  const name = command?.name ?? (isSubcommand ? `${first}|${option(args[1])}` : first);
+  if (permissions.denies(name) || !isCommandAllowed(permissions, prefix, name))
+    return { reason: 'command', object: name };
   const may = (right: 'read' | 'write', key: string): boolean =>
     permissions.may(right, key) && permissions.may('read', key);
   const keys = command === undefined ? (name === 'watch' ? args.slice(1) : []) : keysOf(command, args);

@@ -26,6 +26,7 @@ import { parseInteger } from '../../api/redis/numbers.ts';
 import { channelKey } from './pubsub.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from '../../api/redis/request.ts';
+import type { Permissions } from '../access/permissions.ts';
 import { literalPrefix } from './glob.ts';
 
 /** By the group names of the Redis documentation. */
@@ -124,6 +125,16 @@ export const usesScripts = ({ commands }: RedisRequest): boolean =>
 const SCRIPT_COMMANDS = new Set<unknown>(
   commandGroups['scripting']?.filter(({ access }) => access === 'logged'),
 );
+
+/** The name of the first command of a request that the user's roles deny, or null. */
+export function firstDenied({ commands }: RedisRequest, permissions: Permissions): string | null {
+  if (permissions.deniedCommands === null) return null;
+  for (const args of commands) {
+    const name = rowOf(args)?.name;
+    if (name !== undefined && permissions.denies(name)) return name;
+  }
+  return null;
+}
 
 /** A key that a command names, with its database's prefix. */
 export interface NamedKey {

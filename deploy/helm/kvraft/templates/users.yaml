@@ -29,6 +29,9 @@
 {{- if $role.backup }}
 {{- $_ := set $entry "backup" true }}
 {{- end }}
+{{- if $role.deny }}
+{{- $_ := set $entry "deny" $role.deny }}
+{{- end }}
 {{- $roles = append $roles $entry }}
 {{- end }}
 # The leader applies changes to this file and to the passwords without a restart.

@@ -8,6 +8,7 @@ import type { Principal } from '../../service/access/principal.ts';
 import type { WriteOutcome } from '../../service/kv-service.ts';
 import {
   accessFailure,
+  checkedCommand,
   checkedName,
   checkedPassword,
   checkedRole,
@@ -53,6 +54,7 @@ const ranges = list(
   record({ right: oneOf('read', 'write', 'both'), start: prefixBytes, end: orNull(prefixBytes) }),
   limits.roleRangesMax,
 );
+const commands = optional(list(made(text, checkedCommand), limits.roleDeniedCommandsMax));
 const limit = optional(whole(0, Number.MAX_SAFE_INTEGER - 1));
 
 /** Names are in the body, because browsers and proxies would change one such as `..` in a path. */
@@ -73,6 +75,7 @@ const changeShape = operation({
     manage: optional(prefixes),
     ranges: optional(ranges),
     backup: optional(flag),
+    deny: commands,
   }),
   'remove-role': record({ op: oneOf('remove-role'), role }),
   'create-token': record({ op: oneOf('create-token'), user, ttl: optional(duration) }),
@@ -109,7 +112,15 @@ const pageShape = record({
     Infinity,
   ),
   roles: list(
-    record({ name: text, read: prefixes, write: prefixes, manage: prefixes, ranges, backup: optional(flag) }),
+    record({
+      name: text,
+      read: prefixes,
+      write: prefixes,
+      manage: prefixes,
+      ranges,
+      backup: optional(flag),
+      deny: commands,
+    }),
     Infinity,
   ),
   quotas: list(
@@ -181,7 +192,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
         return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin };
       }),
     })),
-    roles: page.roles.map(({ name, read, write, manage, ranges = [], backup }) => ({
+    roles: page.roles.map(({ name, read, write, manage, ranges = [], backup, deny }) => ({
       name,
       read: read.map(escapeBytes),
       write: write.map(escapeBytes),
@@ -190,6 +201,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
         return { right, start: escapeBytes(start), end: end === null ? null : escapeBytes(end) };
       }),
       backup,
+      deny,
     })),
     quotas: page.quotas.map(({ prefix, limits, used, isCounted }) => ({
       prefix: escapeBytes(prefix),
@@ -224,13 +236,14 @@ class Changing {
       case 'remove-user':
         return this.#apply({ action: request.op, user: request.user });
       case 'set-role': {
-        const { role, read = [], write = [], manage = [], ranges = [], backup } = request;
+        const { role, read = [], write = [], manage = [], ranges = [], backup, deny = [] } = request;
         const grants = {
           read,
           write,
           manage,
           ...(ranges.length > 0 && { ranges }),
           ...(backup === true && { backup }),
+          ...(deny.length > 0 && { deny: [...new Set(deny)] }),
         };
         return this.#apply({ action: request.op, role, grants });
       }

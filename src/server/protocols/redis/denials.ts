@@ -8,6 +8,8 @@ import type { RedisClient } from './redis-client.ts';
 /** The error of a key or channel that was checked only when the command ran. */
 const LATE_DENIAL = /^-(NOPERM|ERR ACL failure in script:) .*? to access the '(.*)' (key|channel)/;
 
+const COMMAND_DENIAL = /^-[^\r]*? has no permissions to run the '([^']*)' command/;
+
 /** The policy's error for a key of the store. */
 const POLICY_DENIAL = / is not allowed to (?:read|write) "redis\/(channels|\d+)\/(.*)"\r/;
 
@@ -37,15 +39,14 @@ export function logIfDenied(client: RedisClient, request: RedisRequest | null, r
   const isInScript = reply.startsWith('-ERR ACL failure in script:');
   if (permissions === null || !(isInScript || reply.startsWith('-NOPERM '))) return;
   const commands = request?.commands ?? [client.lastCommand.split('|')];
-  let denial: Denial | null = null;
+  const [, command] = COMMAND_DENIAL.exec(reply.slice(0, 1_024)) ?? [];
+  let denial: Denial | null = command === undefined ? null : { reason: 'command', object: command };
   for (const args of commands)
     denial ??= denialOf(permissions, databasePrefix(request?.database ?? client.db), rowOf(args), args);
   denial ??= namedIn(reply.slice(0, 1_024)) ?? {
     reason: 'command',
     object: request?.commands[0]?.[0]?.toLowerCase() ?? client.lastCommand,
   };
-  logDenial(client, {
-    ...denial,
-    context: isInScript ? 'lua' : request?.watched === undefined ? 'toplevel' : 'multi',
-  });
+  const isInBlock = request === null ? client.transaction !== null : request.watched !== undefined;
+  logDenial(client, { ...denial, context: isInScript ? 'lua' : isInBlock ? 'multi' : 'toplevel' });
 }

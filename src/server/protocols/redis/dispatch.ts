@@ -1,5 +1,6 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../base/limits.ts';
+import { commandDenial } from '../../../state/access/permissions.ts';
 import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
 import { hasArity, needsLog, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
@@ -126,6 +127,9 @@ function planCommand(client: RedisClient, args: Args): Step {
   // The policy checks the login for a single data command.
   if ((own !== null || transaction !== null) && own?.needs !== 'nothing' && !client.principal.isAuthenticated)
     return reject(client, args, NO_LOGIN);
+  // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
+  if ((own !== null || transaction !== null) && client.principal.enforcedPermissions?.denies(command.name))
+    return reject(client, args, error(`NOPERM ${commandDenial(client.userName, command.name)}`));
   if (client.isSubscribed && client.resp === 2 && own?.whileSubscribed !== true) {
     const allowed =
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';

@@ -187,7 +187,7 @@ function detailsOf(change: AccessChange): object | undefined {
       return { roles, password: password === undefined ? undefined : password === null ? 'removed' : 'set' };
     }
     case 'set-role': {
-      const { read, write, manage, ranges, backup } = change.grants;
+      const { read, write, manage, ranges, backup, deny } = change.grants;
       return {
         ...{ read: read.map(decodeUtf8), write: write.map(decodeUtf8), manage: manage.map(decodeUtf8) },
         ranges: ranges?.map(({ right, start, end }) => ({
@@ -196,6 +196,7 @@ function detailsOf(change: AccessChange): object | undefined {
           end: end && decodeUtf8(end),
         })),
         backup,
+        deny,
       };
     }
     case 'add-token':

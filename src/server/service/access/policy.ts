@@ -1,6 +1,6 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
-import type { Permissions } from '../../../state/access/permissions.ts';
+import { commandDenial, type Permissions } from '../../../state/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../../state/keys/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
@@ -13,7 +13,14 @@ import {
   type TransactionRequest,
 } from '../../../api/transaction.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
-import { namedKeys, scannedPrefixes, tooNewCommand, usesScripts } from '../../../state/redis/table.ts';
+import { undeniable } from '../../../state/redis/command-names.ts';
+import {
+  firstDenied,
+  namedKeys,
+  scannedPrefixes,
+  tooNewCommand,
+  usesScripts,
+} from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
 import { describeOp, describeRedis, type Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
@@ -105,13 +112,15 @@ export class Policy {
       if (closed !== null) return closed;
       principal.count();
       return request.type === 'write'
-        ? (switchDenial(principal, request.ops) ?? excessIn(request.ops))
+        ? (switchDenial(principal, request.ops) ?? invalidChange(request.ops))
         : null;
     }
     const permissions = principal.permissions;
     if (permissions === null) return authenticationRequired();
     if (request.type === 'write')
-      return this.#writeDenial(principal, permissions, request) ?? excessIn(request.ops);
+      return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops);
+    const command = request.type === 'redis' ? firstDenied(request.request, permissions) : null;
+    if (command !== null) return deniedCommand(principal.user, command);
     const missing = missingFor(request, permissions);
     return missing === null ? null : denied(principal.user, missing);
   }
@@ -146,6 +155,8 @@ export class Policy {
   ): KvraftError | null {
     let leases: Set<number> | undefined;
     for (const [index, op] of ops.entries()) {
+      const command = op.op === 'redis' ? op.request && firstDenied(op.request, permissions) : null;
+      if (command !== null) return deniedCommand(principal.user, command, index);
       const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return denied(principal.user, missing, index);
       // As in etcd, a user must not add a key that keeps the users of a shared lease from revoking it.
@@ -207,6 +218,11 @@ export class Policy {
     return true;
   }
 }
+
+const deniedCommand = (user: string, command: string, index?: number): KvraftError =>
+  new KvraftError('PERMISSION_DENIED', commandDenial(user, command), {
+    ...(index !== undefined && { index }),
+  });
 
 const NO_LEASES: readonly number[] = [];
 
@@ -274,10 +290,13 @@ function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | n
 }
 
 /** Checked after permissions, because a change can be derived from a user or role that the principal is not allowed to see. */
-function excessIn(ops: readonly Op[]): KvraftError | null {
+function invalidChange(ops: readonly Op[]): KvraftError | null {
   for (const op of ops) {
-    const excess = op.op === 'access' && op.change !== null ? excessOf(op.change) : null;
-    if (excess !== null) return excess;
+    if (op.op !== 'access' || op.change === null) continue;
+    const { change } = op;
+    const fault =
+      excessOf(change) ?? (change.action === 'set-role' ? undeniable(change.grants.deny ?? []) : null);
+    if (fault !== null) return fault;
   }
   return null;
 }

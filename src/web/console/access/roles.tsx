@@ -38,7 +38,7 @@ const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) =
 /** A role's permissions, with one line for each kind. */
 export function Permissions({ grants }: { readonly grants: Grants }) {
   const granted = permissions.filter(([right]) => grants[right].length > 0);
-  if (granted.length + grants.ranges.length === 0 && grants.backup !== true)
+  if (granted.length + grants.ranges.length === 0 && grants.backup !== true && grants.deny === undefined)
     return <span class="permission quiet">no permissions</span>;
   return (
     <>
@@ -56,6 +56,7 @@ export function Permissions({ grants }: { readonly grants: Grants }) {
         <Range range={range} />
       ))}
       {grants.backup === true && <span class="permission">Take backups</span>}
+      {grants.deny !== undefined && <span class="permission">Denied commands: {grants.deny.join(', ')}</span>}
     </>
   );
 }
@@ -122,6 +123,8 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
   const [lines, setLines] = useState(role === null ? [NEW_LINE] : linesOf(role));
   const [ranges, setRanges] = useState(role?.ranges ?? []);
   const [backup, setBackup] = useState(role?.backup ?? false);
+  const [denied, setDenied] = useState(role?.deny?.join(', ') ?? '');
+  const deny = denied.split(',').flatMap((command) => command.trim() || []);
   const isTaken = role === null && access.value?.roles.some((other) => other.name === name) === true;
   const prefixes = (wanted: Permission): string[] => [
     ...new Set(
@@ -140,7 +143,17 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
     <ChangeDialog
       title={role === null ? 'New role' : `Edit role ${name}`}
       verb={role === null ? 'Create role' : 'Save'}
-      change={isTaken ? null : { op: 'set-role', role: name, ...grants, ...(backup && { backup }) }}
+      change={
+        isTaken
+          ? null
+          : {
+              op: 'set-role',
+              role: name,
+              ...grants,
+              ...(backup && { backup }),
+              ...(deny.length > 0 && { deny }),
+            }
+      }
       done={role === null ? 'Role created.' : 'Role saved.'}
     >
       {role === null && (
@@ -202,6 +215,13 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
       <Checkbox isChecked={backup} onChange={changeBackup}>
         Take backups, which contain every key
       </Checkbox>
+      <Field
+        label="Denied Redis commands"
+        hint="Separated by commas, such as flushall, keys, config|get. No other role can allow them."
+        autocapitalize="none"
+        value={denied}
+        onInput={({ currentTarget }) => setDenied(currentTarget.value)}
+      />
       <p class="quiet">
         Manage on all keys makes a user an administrator. On a prefix, it is the same as read and write.
       </p>

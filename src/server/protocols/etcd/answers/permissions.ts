@@ -46,11 +46,12 @@ export function withPermission(grants: Grants, { permType, key, range_end }: Per
 export const withoutPermission = (grants: Grants, keys: KeyRange): Grants | null =>
   rangesOf(grants).some((range) => isSame(range, keys)) ? replaced(grants, keys, []) : null;
 
-/** Carries over the permissions that etcd lacks: managing other prefixes, and taking backups. */
+/** Carries over what etcd lacks: managing other prefixes, taking backups, and denied commands. */
 function replaced(grants: Grants, keys: KeyRange, added: readonly RangeGrant[]): Grants {
   const others = rangesOf({ ...grants, manage: [] }).filter((range) => !isSame(range, keys));
   const manage = grants.manage.filter((prefix) => !isSame(rangeOf(prefix), keys));
-  return { ...grantsOf([...others, ...added]), manage, ...(grants.backup && { backup: true }) };
+  const { backup, deny } = grants;
+  return { ...grantsOf([...others, ...added]), manage, ...(backup && { backup }), ...(deny && { deny }) };
 }
 
 const rangesOf = ({ read, write, manage, ranges = [] }: Grants): RangeGrant[] => [

@@ -45,6 +45,10 @@ function rulesOf(
   const prefix = databasePrefix(client.db);
   const writable = new Set(patternsOf(permissions, 'write', prefix));
   const readable = patternsOf(permissions, 'read', prefix).filter((pattern) => !writable.has(pattern));
+  const denied = new Set([
+    ...(permissions.mayAll('manage') ? [] : ADMIN_COMMANDS),
+    ...(permissions.deniedCommands ?? []),
+  ]);
   return {
     flags: ['on', ...(isOpenUser(client, name) ? ['nopass'] : []), 'sanitize-payload'],
     keys: [
@@ -52,10 +56,7 @@ function rulesOf(
       ...readable.map((pattern) => `%R~${pattern}`),
     ],
     channels: patternsOf(permissions, 'read', channelKey('')).map((pattern) => `&${pattern}`),
-    commands: [
-      '+@all',
-      ...(permissions.mayAll('manage') ? [] : ADMIN_COMMANDS.map((command) => `-${command}`)),
-    ],
+    commands: ['+@all', ...Array.from(denied, (command) => `-${command}`)],
   };
 }
 
