@@ -32,6 +32,7 @@ const wrappers = {
     'src/replication/wal/node-vfs.ts',
     'src/replication/wal/*-lock.ts',
     'src/replication/wal/free-space.ts',
+    'src/replication/wal/socket-directory.ts',
     'src/replication/store/lmdb-*.ts',
     'src/replication/net/tcp-*.ts',
     'src/replication/net/admin-client.ts',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import {
+import fs, {
   chmodSync,
   chownSync,
   mkdirSync,
@@ -11,6 +11,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -112,13 +113,22 @@ test('a regular file in place of the lock socket, as left by copying the directo
   lock.release();
 });
 
-test('a directory whose path exceeds the socket path limit can be locked', async (context) => {
-  const directory = `${directoryOf(context)}/${'long'.repeat(40)}`;
-  mkdirSync(directory);
-  const lock = await lockDirectory(directory);
-  await assert.rejects(lockDirectory(directory), { code: 'DATA_LOCKED' });
-  lock.release();
-});
+for (const hasProc of [true, false])
+  test(`a directory of any depth can be locked ${hasProc ? 'with' : 'without'} /proc`, async (context) => {
+    const { existsSync } = fs;
+    const exists = (path: string): boolean => (hasProc || !path.startsWith('/proc/')) && existsSync(path);
+    const { mock } = context.mock.method(fs, 'existsSync', exists);
+    syncBuiltinESMExports();
+    context.after(() => (mock.restore(), syncBuiltinESMExports()));
+    const parent = directoryOf(context);
+    for (let length = 1; length < 100; length += 3) {
+      const directory = `${parent}/${'ä'.repeat(length)}`;
+      const lock = await lockDirectory(directory);
+      await assert.rejects(lockDirectory(directory), /is in use by process/);
+      lock.release();
+      assert.deepEqual(readdirSync(directory), ['lock.1']);
+    }
+  });
 
 test(
   "a mount point can be locked although it has root's lost+found, but not with another of root's directories",

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import * as net from 'node:net';
-import { relative } from 'node:path';
 import { KvraftError, messageOf, refusedBySystem } from '../../base/errors.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
+import { socketDirectory, type SocketDirectory } from './socket-directory.ts';
 
 /** This process's exclusive lock on a data directory. */
 export interface DirectoryLock {
@@ -43,10 +43,6 @@ const ASKS_MAX = 5;
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   makeWritable(directory);
   if (process.platform === 'win32') return { release: await lockByPipe(directory) };
-  const descriptor = fs.openSync(directory, 'r');
-  // Socket paths are limited to about 100 bytes. This path is short wherever the directory is.
-  const short = `/proc/self/fd/${descriptor}`;
-  const root = fs.existsSync(short) ? short : shorter(directory, relative(process.cwd(), directory) || '.');
   const own = `${STARTING}${process.pid}.${randomBytes(6).toString('hex')}`;
   const server = net.createServer((socket) => {
     socket.unref();
@@ -54,13 +50,12 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
     socket.end(`${process.pid}\n`);
   });
   server.unref();
-  const release = (): void => {
-    server.close();
-    fs.closeSync(descriptor);
-  };
+  const release = (): void => void server.close();
+  let short: SocketDirectory | undefined;
   try {
-    await listen(server, `${root}/${own}`);
-    const number = await takeNumber(directory, root, own);
+    short = socketDirectory(directory);
+    await listen(server, `${short.path}/${own}`);
+    const number = await takeNumber(directory, short.path, own);
     tidy(directory, number);
     closeToOthers(directory);
   } catch (error) {
@@ -72,11 +67,11 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
       `${directory} cannot be locked: ${messageOf(error)} (its file system must allow sockets and hard links)`,
       { cause: error },
     );
+  } finally {
+    short?.release();
   }
   return { release };
 }
-
-const shorter = (one: string, other: string): string => (other.length < one.length ? other : one);
 
 /** The paths in a directory, except the `lost+found` of a mount point, which belongs to root. */
 const pathsIn = (directory: string): string[] =>
