@@ -21,7 +21,8 @@ export async function createLogger({ level, ...base }: LoggerOptions): Promise<L
     logger.warn({ lines }, 'log lines were dropped because the log could not be written'),
   );
   const readable = process.stderr.isTTY ? await readableLine(base) : null;
-  const write = (line: string): void => output.write(readable === null ? line : readable(line));
+  const write = (line: string): void =>
+    output.write(readable === null ? escapeControls(line) : readable(line));
   const logger: Logger = pino({ level, base, timestamp: pino.stdTimeFunctions.isoTime }, { write });
   return logger;
 }

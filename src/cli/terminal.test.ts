@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { OWN_ESCAPE, printable } from './terminal.ts';
 
@@ -15,6 +16,22 @@ test('control characters are escaped on a terminal, and unchanged in a pipe', ()
     assert.equal(printable(terminal, output), escaped);
     assert.equal(printable({}, output), output);
   }
+});
+
+test('messages and logs are escaped in a pipe too, but data is not', () => {
+  const script = `
+    const { escapeConsole } = await import('${new URL('terminal.js', import.meta.url).href}');
+    const { createLogger } = await import('${new URL('logger.js', import.meta.url).href}');
+    const key = 'a\\x9b31m';
+    escapeConsole();
+    console.log(key);
+    console.error(key);
+    (await createLogger({ level: 'info' })).info({ key }, 'logged');`;
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], {
+    encoding: 'utf8',
+  });
+  assert.equal(stdout, 'a\x9b31m\n');
+  assert.match(stderr, /^a\\u009b31m\n\{.*"key":"a\\u009b31m"/);
 });
 
 test('JSON keeps its meaning on a terminal', () => {

@@ -1,6 +1,7 @@
 /**
  * Escapes what commands print. Keys, values, names and messages can contain control characters, with which their author could clear the
- * screen of the reader, hide text or write to the clipboard. Output to a pipe or a file is not changed.
+ * screen of the reader, hide text or write to the clipboard. Standard output is data, so it is not changed in a pipe or a
+ * file. Standard error is always escaped, because logs are read on terminals later.
  */
 import { isUtf8 } from 'node:buffer';
 import { format } from 'node:util';
@@ -24,12 +25,15 @@ export const escapeControls = (text: string): string =>
     character < ' ' ? escapedByte(character) : `\\u${hex(character, 4)}`,
   );
 
+const isEscaped = (stream: { readonly isTTY?: boolean }): boolean =>
+  stream.isTTY === true || stream === process.stderr;
+
 /** Returns what to write to the stream. All output of commands passes through here. */
 export function printable<Output extends string | Uint8Array>(
   stream: { readonly isTTY?: boolean },
   output: Output,
 ): Output | string {
-  if (stream.isTTY !== true) return output;
+  if (!isEscaped(stream)) return output;
   if (typeof output === 'string') return escapeControls(output).replaceAll(OWN_COLOUR, '\x1b');
   if (isUtf8(output)) return escapeControls(asBuffer(output).toString());
   return asBuffer(output)
@@ -37,13 +41,13 @@ export function printable<Output extends string | Uint8Array>(
     .replaceAll(/[^\t\n\x20-\x7e]/g, escapedByte);
 }
 
-/** Makes `console.log` and `console.error` escape their output on a terminal. */
+/** Makes `console.log` and `console.error` escape their output. */
 export function escapeConsole(): void {
   for (const [method, stream] of [
     ['log', process.stdout],
     ['error', process.stderr],
   ] as const) {
-    if (!stream.isTTY) continue;
+    if (!isEscaped(stream)) continue;
     const print = console[method].bind(console);
     console[method] = (...values: unknown[]): void => print(printable(stream, format(...values)));
   }
