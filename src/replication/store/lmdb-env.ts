@@ -1,7 +1,14 @@
 import { open, type RootDatabase } from 'lmdb';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { mapBytesFor } from './lmdb-map-size.ts';
 import { diskError, UNREAD } from './backend.ts';
-import { checkDataFile, checkDescriptors, checkDiskSpace, reserveLockFile } from './lmdb-file.ts';
+import {
+  checkDataFile,
+  checkDescriptors,
+  checkDiskSpace,
+  dataFileBytes,
+  reserveLockFile,
+} from './lmdb-file.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { scanKeys, valueKeyOf } from './long-keys.ts';
 import { decodePosition, type PositionRecord } from './position-record.ts';
@@ -11,12 +18,6 @@ import type { RangeOptions, StateKey } from './store.ts';
 export type Env = RootDatabase<Uint8Array, StateKey>;
 export type ReadTransaction = ReturnType<Env['useReadTransaction']>;
 type CursorOptions = NonNullable<Parameters<Env['getRange']>[0]>;
-
-/**
- * The address space reserved for one environment (not disk space or memory). It far exceeds any state, so the
- * map never moves during a read, yet two maps fit in the 39 bits that some ARM kernels provide.
- */
-const MAP_BYTES = 2 ** 37;
 
 /** The maximum number of entries and bytes that a scan reads ahead before it releases its cursor. */
 const READ_AHEAD_ENTRIES_MAX = 256;
@@ -50,7 +51,6 @@ type EnvOptions = Parameters<typeof open>[0] & {
 
 const ENV_OPTIONS = {
   noSubdir: false,
-  mapSize: MAP_BYTES,
   keyEncoder,
   encoding: 'binary',
   compression: false,
@@ -65,8 +65,9 @@ const ENV_OPTIONS = {
 
 /** Opens the environment in a directory. All callers in one process share the environment. */
 export function openEnv(directory: string, readOnly: boolean): Env {
-  const options: EnvOptions = { ...ENV_OPTIONS, path: directory, readOnly };
   const isNew = !checkDataFile(directory);
+  const mapSize = mapBytesFor(isNew ? 0 : dataFileBytes(directory));
+  const options: EnvOptions = { ...ENV_OPTIONS, path: directory, readOnly, mapSize };
   try {
     if (!readOnly) {
       if (isNew) checkDiskSpace(directory);
