@@ -412,7 +412,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   save(bytesMax = Infinity): boolean {
-    if (!this.#parts.changes.save(bytesMax)) return false;
+    if (!this.#parts.changes.save(bytesMax) || !this.#parts.redis.pages.save(bytesMax)) return false;
     const { main, redis } = this.#parts.history;
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();
@@ -422,6 +422,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.history.save();
     saveHeader(this.#parts.storage, this.#header());
     this.#parts.storage.save();
+    this.#parts.redis.pages.endSave();
     return true;
   }
 
@@ -457,6 +458,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   stateHash(): string {
+    this.#parts.redis.pages.updateHash();
     return this.#parts.hash.digest([
       ...hashedCounters(this.#header()),
       ...this.#parts.quotas.counters,

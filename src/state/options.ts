@@ -45,6 +45,8 @@ export interface KvOptions {
   readonly purgedBytesMax: number;
   /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`). From release 4. */
   readonly workingSetBytes: number;
+  /** The memory that committed pages of collections can take before they are stored (`pages/page-cache.ts`). This may differ between servers. */
+  readonly unwrittenPageBytesMax: number;
   /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
   readonly separatedBytesMin: number;
   readonly valueFileBytesMin: number;
@@ -72,6 +74,7 @@ export const defaultKvOptions: KvOptions = {
   purgedRecordsMax: 1_000,
   purgedBytesMax: 4 * 1024 * 1024,
   workingSetBytes: 96 * 1024 * 1024,
+  unwrittenPageBytesMax: 16 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,
   hasRedisShortcuts: true,

@@ -51,6 +51,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const redis = new RedisState(storage, hash, {
     release: host.release,
     workingSetBytes: options.workingSetBytes,
+    unwrittenPageBytesMax: options.unwrittenPageBytesMax,
   });
   const settings = new Settings(storage, hash, host.release);
   const records = new PagedValues(storage, history);

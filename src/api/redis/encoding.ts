@@ -20,6 +20,13 @@ const LOOP_CHARS_MAX = 48;
 const NUMBER_BYTES_MAX = 8;
 const sharedBytes = /* @__PURE__ */ Buffer.allocUnsafeSlow(16 * 1024);
 
+/** Writes text without its length. The bytes must have space for it. */
+export function writeChars(bytes: Buffer, at: number, text: string): void {
+  const { length } = text;
+  if (length >= LOOP_CHARS_MAX) bytes.write(text, at, 'latin1');
+  else for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
+}
+
 /** Encodes like `encodeNumber` and `encodeText`, into bytes. All writers share their memory, so use one at a time. */
 export class Writer {
   #bytes = sharedBytes;
@@ -49,14 +56,17 @@ export class Writer {
 
   /** Writes text without its length. */
   chars(text: string): this {
-    const { length } = text;
-    this.#reserve(length);
-    const bytes = this.#bytes;
-    const at = this.#at;
-    if (length >= LOOP_CHARS_MAX) bytes.write(text, at, 'latin1');
-    else for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
-    this.#at = at + length;
+    this.#reserve(text.length);
+    writeChars(this.#bytes, this.#at, text);
+    this.#at += text.length;
     return this;
+  }
+
+  /** Copies the bytes from `start` up to `end`. */
+  bytes(source: Buffer, start: number, end: number): void {
+    this.#reserve(end - start);
+    source.copy(this.#bytes, this.#at, start, end);
+    this.#at += end - start;
   }
 
   #reserve(length: number): void {

@@ -2,6 +2,9 @@
  * The stored pages of large collections. A page's key is the collection's id and the page number, so renaming a collection touches no
  * page. Its value is a CRC-32 and a node (`node.ts`); the state hash covers the key and the checksum.
  *
+ * A committed page stays in a cache (`page-cache.ts`), and reaches the storage when the cache is full, before a checkpoint, or before
+ * its collection's pages are removed. The state hash includes it after `updateHash`.
+ *
  * When a record goes, for whatever reason and through whatever protocol, its id is discarded: the pages of a small collection
  * move to the history at once, and those of a large one in later expire commands. These also remove the subtrees that a trim has detached.
  *
@@ -9,6 +12,7 @@
  *     detached subtree         id, page    → the height of that branch, in one byte
  */
 import { crc32 } from 'node:zlib';
+import { bufferOf } from '../../base/buffer-of.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { RELEASE, supports } from '../../base/releases.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
@@ -18,8 +22,11 @@ import { collectionId, contentBytes } from '../keys/records.ts';
 import { defaultKvOptions } from '../options.ts';
 import type { StateHash } from '../state-hash.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
-import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
-import { childPagesOf, decodeNode, encodeNode, KIND, type Node } from './node.ts';
+import { Malformed, Writer } from '../../api/redis/encoding.ts';
+import type { Branch } from './branch.ts';
+import { ByteReader } from './byte-reader.ts';
+import { decodeNode, encodeNode, KIND, type Node } from './node.ts';
+import { PageCache, type CachedPage } from './page-cache.ts';
 
 export const CRC_BYTES = 4;
 /** Removing this much takes about as long as the write that caused it. */
@@ -68,7 +75,8 @@ function encodePage(node: Node, hasSizes: boolean): Uint8Array {
 export function childrenOfPage(bytes: Uint8Array | undefined): number[] {
   if (bytes === undefined || bytes[CRC_BYTES] === KIND.leaf) return [];
   try {
-    return childPagesOf(decodeNode(new Reader(textOf(bytes.subarray(CRC_BYTES))), 0, true));
+    const node = decodeNode(new ByteReader(bufferOf(bytes), CRC_BYTES), 0, true);
+    return node.isLeaf ? [] : node.children.map(({ page }) => page);
   } catch (error) {
     if (error instanceof Malformed) return [];
     throw error;
@@ -92,6 +100,7 @@ export interface PageOptions {
   /** Returns the cluster version. */
   readonly release: () => number;
   readonly workingSetBytes: number;
+  readonly unwrittenPageBytesMax: number;
 }
 
 /** What the history needs to know about pages. */
@@ -102,7 +111,9 @@ export interface PageHistory {
   noteEdit(id: number): void;
 }
 
-const LATEST: PageOptions = { release: () => RELEASE, workingSetBytes: defaultKvOptions.workingSetBytes };
+const LATEST: PageOptions = { ...defaultKvOptions, release: () => RELEASE };
+
+const checksumBytes = /* @__PURE__ */ new Uint8Array(CRC_BYTES);
 
 /** What is left of one batch of removals. */
 interface Budget {
@@ -120,10 +131,18 @@ export class PageStore {
   /** The number of discarded collections and detached subtrees that still have pages. */
   discardedCount = 0;
   history: PageHistory | null = null;
-  /** The committed nodes that `flush` has yet to store, by collection and page. Null removes the page. */
-  readonly #unwritten = new Map<number, Map<number, Node | null>>();
+  /** The memory that unwritten pages can take between batches. With 0, the storage has all pages after each batch. */
+  unwrittenBytesMax: number;
+  /** A lower limit while a checkpoint is being prepared, so that new writes cannot keep `save` from finishing. */
+  #savingBytesMax = Infinity;
+  #cache = new PageCache();
 
-  constructor(storage: PageStorage, hash: StateHash, { release, workingSetBytes } = LATEST) {
+  constructor(
+    storage: PageStorage,
+    hash: StateHash,
+    { release, workingSetBytes, unwrittenPageBytesMax } = LATEST,
+  ) {
+    this.unwrittenBytesMax = unwrittenPageBytesMax;
     this.#storage = storage;
     this.#hash = hash;
     this.#release = release;
@@ -138,9 +157,19 @@ export class PageStore {
     return supports(this.#release(), 'sizedBranches');
   }
 
-  /** Returns the encoded node, or undefined if the page does not exist. */
+  /** Returns a copy of a committed node, if it is cached. The copy is valid until `endBatch`. */
+  cached(id: number, page: number): Node | undefined {
+    return this.#isCaching ? this.#cache.get(id, page)?.node.copy() : undefined;
+  }
+
+  /** Caches a branch that has just been read. */
+  cacheBranch(id: number, branch: Branch): void {
+    if (this.#isCaching) this.#cache.addBranch(id, branch.copy());
+  }
+
+  /** Returns the encoded node of a page that is not `cached`, or undefined if the page does not exist. */
   read(id: number, page: number): Uint8Array | undefined {
-    if (this.#unwritten.get(id)?.has(page) === true) this.#flush(id);
+    if (this.#cache.get(id, page)?.isWritten === false) this.#flush(id);
     return this.#storage.get(pageKey(id, page))?.subarray(CRC_BYTES);
   }
 
@@ -149,11 +178,15 @@ export class PageStore {
     return this.#storage.get(key);
   }
 
-  /** Takes ownership of a node, or removes the page if `node` is null. Call `flush` before the batch ends. */
+  /** Commits a copy of a node, or removes the page if `node` is null. Call `endBatch` before the batch ends. */
   write(id: number, page: number, node: Node | null): void {
-    const pages = this.#unwritten.get(id);
-    if (pages === undefined) this.#unwritten.set(id, new Map([[page, node]]));
-    else pages.set(page, node);
+    // Only a damaged tree has the page numbers of strings. The history keeps those pages, so they must be stored at a fixed time.
+    if (node === null || page >= FIRST_STRING_PAGE)
+      return this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes));
+    const cached = this.#cache.get(id, page);
+    const copy = node.isLeaf ? node.lastingCopy() : node.copy();
+    if (cached?.isWritten === false) this.#cache.change(cached, copy);
+    else this.#cache.addUnwritten(id, copy, this.#storedChecksum(pageKey(id, page)));
   }
 
   /** Call this once for each transaction that changes pages of an existing collection, after it has committed. */
@@ -171,33 +204,56 @@ export class PageStore {
     this.#list(detachedKey(id, page), Uint8Array.of(height));
   }
 
-  /** Stores each page once, however often it was written. */
-  flush(): void {
-    for (const id of this.#unwritten.keys()) this.#flush(id);
+  /** Stores the pages that exceed the cache. Nodes that were loaded before this call must not be used after it. */
+  endBatch(): void {
+    this.#writeDownTo(this.#isCaching ? Math.min(this.unwrittenBytesMax, this.#savingBytesMax) : 0);
+    this.#cache.recycle();
   }
 
-  #flush(id: number): void {
-    for (const [page, node] of this.#unwritten.get(id) ?? [])
-      this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes));
-    this.#unwritten.delete(id);
+  /** Stores all committed pages. */
+  flush(): void {
+    this.#writeDownTo(0);
+  }
+
+  /** Stores about `bytesMax` of the committed pages, and returns true if none remain. Call `endSave` once the whole state is saved. */
+  save(bytesMax: number): boolean {
+    this.#savingBytesMax = Math.max(0, this.#cache.unwrittenBytes - bytesMax);
+    this.#writeDownTo(this.#savingBytesMax);
+    return this.#cache.unwrittenBytes === 0;
+  }
+
+  endSave(): void {
+    this.#savingBytesMax = Infinity;
+  }
+
+  /** Call this when the storage has been replaced. */
+  dropCache(): void {
+    this.#cache = new PageCache();
+    this.endSave();
+  }
+
+  /** Makes the state hash cover the unwritten pages. It does not use the storage. */
+  updateHash(): void {
+    for (const cached of this.#cache.unhashed)
+      this.#encodeAndHash(pageKey(cached.id, cached.node.page), cached);
   }
 
   replace(key: StateKey, bytes: Uint8Array | null, isCold = false): void {
-    if (numberOfPage(key) >= FIRST_STRING_PAGE) this.history?.keep(key);
+    const page = numberOfPage(key);
+    if (page >= FIRST_STRING_PAGE) this.history?.keep(key);
     const storage = this.#storage;
-    // The checksum is enough, which spares reading a value file.
-    const old = storage.lazyGet ? storage.lazyGet(key, true) : storage.get(key, true);
-    if (old !== undefined) this.#hash.removeEntry(key, old.subarray(0, CRC_BYTES));
-    if (bytes !== null) {
-      this.#hash.addEntry(key, bytes.subarray(0, CRC_BYTES));
-      if (isCold && storage.putCold) storage.putCold(key, bytes);
-      else storage.put(key, bytes);
-    } else if (old !== undefined) storage.delete(key);
+    const stored = this.#storedChecksum(key);
+    const cached = this.#cache.get(collectionOfPage(key), page);
+    this.#rehash(key, cached?.isWritten === false ? cached.checksum : stored, bytes && readUint32(bytes, 0));
+    if (cached !== undefined) this.#cache.remove(cached);
+    if (bytes === null) {
+      if (stored !== null) storage.delete(key);
+    } else if (isCold && storage.putCold) storage.putCold(key, bytes);
+    else storage.put(key, bytes);
   }
 
   /** `bytes` is the size of the collection's contents. */
   discard(id: number, bytes: number): void {
-    // Only this collection: the others have been charged for one rewrite of their pages.
     this.#flush(id);
     if (bytes > REMOVED_AT_ONCE_BYTES || this.#hasDetached(id))
       this.#list(discardedKey(id), bytesOf(pageKey(id, 0)));
@@ -210,11 +266,65 @@ export class PageStore {
     const limit = Math.min(this.discardedCount, budget.pages);
     for (const [key, value] of [...this.#storage.range({ ...prefixRange(namespaces.discarded), limit })]) {
       const id = collectionOfPage(key);
+      this.#flush(id);
       if (key.length === PAGE_KEY_BYTES) {
         this.#removeSubtree(id, numberOfPage(key), value[0] ?? 0, budget);
         this.#list(key, undefined);
         if (budget.pages <= 0) return;
       } else if (!this.#removeCollection(id, textOf(value), budget)) return;
+    }
+  }
+
+  /** Release 3 charges for the bytes that a batch reads, and its branches lose their sizes when they are stored. */
+  get #isCaching(): boolean {
+    return this.hasSizes;
+  }
+
+  #flush(id: number): void {
+    for (const cached of this.#cache.pagesOf(id)) if (!cached.isWritten) this.#store(cached);
+  }
+
+  /** Stores the pages that have been unwritten for longest, until the rest take at most this much memory. */
+  #writeDownTo(bytesMax: number): void {
+    if (this.#cache.unwrittenBytes <= bytesMax) return;
+    for (const cached of this.#cache.unwritten) {
+      this.#store(cached);
+      if (this.#cache.unwrittenBytes <= bytesMax) return;
+    }
+  }
+
+  #store(cached: CachedPage): void {
+    const { id, node } = cached;
+    const key = pageKey(id, node.page);
+    this.#storage.put(key, this.#encodeAndHash(key, cached));
+    this.#cache.remove(cached);
+    if (!node.isLeaf) this.cacheBranch(id, node);
+  }
+
+  #encodeAndHash(key: StateKey, cached: CachedPage): Uint8Array {
+    const bytes = encodePage(cached.node, this.hasSizes);
+    const checksum = readUint32(bytes, 0);
+    this.#rehash(key, cached.checksum, checksum);
+    this.#cache.hashed(cached, checksum);
+    return bytes;
+  }
+
+  /** Null if the page does not exist. It spares reading a value file. */
+  #storedChecksum(key: StateKey): number | null {
+    const storage = this.#storage;
+    const stored = storage.lazyGet ? storage.lazyGet(key, true) : storage.get(key, true);
+    return stored === undefined ? null : readUint32(stored, 0);
+  }
+
+  /** Replaces the checksum of a page in the state hash, where null stands for no page. */
+  #rehash(key: StateKey, old: number | null, next: number | null): void {
+    if (old !== null) {
+      writeUint32(checksumBytes, 0, old);
+      this.#hash.removeEntry(key, checksumBytes);
+    }
+    if (next !== null) {
+      writeUint32(checksumBytes, 0, next);
+      this.#hash.addEntry(key, checksumBytes);
     }
   }
 

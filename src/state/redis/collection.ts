@@ -10,19 +10,12 @@
  * Only a request that outgrows its working set (`working-set.ts`) writes pages earlier, under numbers that nothing stored refers to.
  */
 import { bufferOf } from '../../base/buffer-of.ts';
-import { textOf } from '../../base/byte-strings.ts';
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
-import { Malformed, Reader, Writer } from '../../api/redis/encoding.ts';
+import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { CRC_BYTES, pageKey, type PageStore } from '../pages/pages.ts';
-import {
-  copyNode,
-  decodeNode,
-  ENTRY_OVERHEAD_BYTES,
-  memoryOf,
-  ownBytesOf,
-  type Node,
-} from '../pages/node.ts';
+import { ByteReader } from '../pages/byte-reader.ts';
+import { decodeNode, ENTRY_OVERHEAD_BYTES, workingBytesOf, type Node } from '../pages/node.ts';
 import { Tree, type Pages } from './tree.ts';
 import { costOfPage, LimitExceeded, type Work } from './work.ts';
 import type { PageHolder } from './working-set.ts';
@@ -73,8 +66,7 @@ export class Collection implements Pages, PageHolder {
     this.#store = store;
     this.#removed = removed;
     this.work = work;
-    const reader =
-      record && new Reader(bufferOf(rawValue(record)).toString('latin1', COLLECTION.headerBytes));
+    const reader = record && new ByteReader(bufferOf(rawValue(record)), COLLECTION.headerBytes);
     if (record !== undefined && reader !== undefined) {
       this.id = collectionId(record);
       this.#lastPage = this.#lastCommittedPage = reader.number();
@@ -96,10 +88,6 @@ export class Collection implements Pages, PageHolder {
     return this.#store.hasSizes;
   }
 
-  get hasDropped(): boolean {
-    return this.#drops > 0;
-  }
-
   get workingSetBytes(): number {
     return this.#store.workingSetBytes;
   }
@@ -115,17 +103,21 @@ export class Collection implements Pages, PageHolder {
     let node = this.#nodes?.get(page);
     let readBytes = 0;
     if (node === undefined) {
-      const bytes = this.#read(page);
-      node = this.#decode(bytes, page);
+      node = this.#store.cached(this.id, page);
+      if (node === undefined) {
+        const bytes = this.#read(page);
+        node = this.#decode(bytes, page);
+        readBytes = bytes.length;
+        if (!node.isLeaf && this.#removed === undefined) this.#store.cacheBranch(this.id, node);
+      }
       (this.#nodes ??= new Map()).set(page, node);
-      readBytes = bytes.length;
     }
     const used = (this.#used ??= new Map());
     const usedAt = used.get(page);
     if (usedAt === this.#drops || this.#changed?.has(page) === true) return node;
     used.set(page, this.#drops);
-    const [entries, bytes] = [node.keys.length, ownBytesOf(node)];
-    this.work.workingSet.loaded(this, bytes + ENTRY_OVERHEAD_BYTES * entries);
+    const { length: entries, ownBytes: bytes } = node;
+    this.work.workingSet.loaded(this, workingBytesOf(node));
     // A page that the request has dropped costs work again, but earns none.
     if (usedAt === undefined) this.work.usePage({ isLeaf: node.isLeaf, entries, bytes, readBytes });
     else this.work.charge(costOfPage(entries, bytes));
@@ -133,7 +125,9 @@ export class Collection implements Pages, PageHolder {
   }
 
   peek(page: number): Node {
-    return this.#nodes?.get(page) ?? this.#decode(this.#read(page), page);
+    return (
+      this.#nodes?.get(page) ?? this.#store.cached(this.id, page) ?? this.#decode(this.#read(page), page)
+    );
   }
 
   save(node: Node): boolean {
@@ -141,7 +135,7 @@ export class Collection implements Pages, PageHolder {
     const changed = (this.#changed ??= new Set());
     const isScheduled = changed.has(node.page);
     if (!isScheduled) {
-      workingSet.changed(this, node.page === 0 ? 0 : memoryOf(node));
+      workingSet.changed(this, node.page === 0 ? 0 : workingBytesOf(node));
       // A committed page must not be overwritten before the request commits, so it can only be spilled under a new number.
       if (workingSet.hasSpilled && node.page <= this.#lastCommittedPage) this.free(node);
       if (node.page === 0) (this.#used ??= new Map()).set((node.page = ++this.#lastPage), this.#drops);
@@ -183,7 +177,7 @@ export class Collection implements Pages, PageHolder {
       if (page <= this.#lastCommittedPage) continue;
       const node = this.#nodes?.get(page) ?? null;
       this.#store.spill((this.id ||= ++this.#store.lastId), page, node);
-      if (node !== null) this.work.workingSet.spilled(ownBytesOf(node));
+      if (node !== null) this.work.workingSet.spilled(node.ownBytes);
       this.#changed?.delete(page);
     }
   }
@@ -202,7 +196,7 @@ export class Collection implements Pages, PageHolder {
   }
 
   #decode(bytes: Uint8Array, page: number): Node {
-    return decodeNode(new Reader(textOf(bytes)), page, this.hasSizes);
+    return decodeNode(new ByteReader(bufferOf(bytes)), page, this.hasSizes);
   }
 
   /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
@@ -229,11 +223,8 @@ export class Collection implements Pages, PageHolder {
     if (this.#changed !== null && this.#lastCommittedPage > 0) this.#store.noteEdit(this.id);
     this.#lastCommittedPage = this.#lastPage;
     if (this.#changed === null) return;
-    for (const page of this.id === 0 ? [] : this.#changed) {
-      const node = this.#nodes?.get(page);
-      // A later request may change the node and then fail.
-      this.#store.write(this.id, page, node === undefined ? null : copyNode(node));
-    }
+    for (const page of this.id === 0 ? [] : this.#changed)
+      this.#store.write(this.id, page, this.#nodes?.get(page) ?? null);
     for (const [page, height] of this.#detached ?? []) this.#store.detach(this.id, page, height);
     this.#changed = this.#detached = null;
   }

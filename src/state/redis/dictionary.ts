@@ -65,7 +65,7 @@ export class Dictionary {
     const old = index < 0 ? undefined : tree.valueAt(index);
     if (index < 0) tree.insertAt(tree.count, key, value);
     else tree.replaceAt(index, value);
-    if (tree.leafKeys === null) {
+    if (!tree.isFlat) {
       const entries = this.entries();
       tree.remove(0, tree.count);
       this.collection.meta = HASHED;
@@ -202,7 +202,7 @@ export class Dictionary {
 
   #indexOf(key: string): number {
     this.collection.work.charge(COST.element + this.size + costOfComparing(key.length));
-    return (this.#tree.leafKeys as readonly string[]).indexOf(key);
+    return this.#tree.indexOf(key);
   }
 }
 

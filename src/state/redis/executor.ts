@@ -206,7 +206,7 @@ export class RedisExecutor {
 
   /** Must follow the last of consecutive calls of `run`, before anything else uses the state. */
   finish(): void {
-    this.#parts.state.pages.flush();
+    this.#parts.state.pages.endBatch();
     this.#known = [];
   }
 

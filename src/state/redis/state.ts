@@ -196,6 +196,7 @@ export class RedisState {
 
   load(): void {
     this.pubsub.load();
+    this.pages.dropCache();
     const bytes = this.#storage.get(HEADER_KEY);
     const reader = bytes && new Reader(textOf(bytes));
     const next = (): number => reader?.number() ?? 0;

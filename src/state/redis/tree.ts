@@ -4,17 +4,12 @@
  *
  *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`pages/node.ts`)
  */
-import { copyText, Malformed, type Reader, type Writer } from '../../api/redis/encoding.ts';
-import {
-  childFor,
-  countOf,
-  decodeNode,
-  emptyLeaf,
-  encodeNode,
-  ownBytesOf,
-  removeEntries,
-} from '../pages/node.ts';
-import { ENTRY_OVERHEAD_BYTES, type Child, type Node } from '../pages/node.ts';
+import { Malformed, type Writer } from '../../api/redis/encoding.ts';
+import { Branch, childOf, type Child } from '../pages/branch.ts';
+import type { ByteReader } from '../pages/byte-reader.ts';
+import { Leaf } from '../pages/leaf.ts';
+import { bytesBelow, childFor, countOf, decodeNode, encodeNode } from '../pages/node.ts';
+import { ENTRY_OVERHEAD_BYTES, type Node } from '../pages/node.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
 const ENTRIES_MAX = 64;
@@ -30,8 +25,6 @@ export interface Pages {
   readonly work: Work;
   /** True if branches store the sizes of their children, and subtrees can be detached. */
   readonly hasSizes: boolean;
-  /** True once the request has dropped decoded pages. */
-  readonly hasDropped: boolean;
   load(page: number): Node;
   /** Like `load`, but neither keeps the node nor charges for it. */
   peek(page: number): Node;
@@ -44,10 +37,19 @@ export interface Pages {
   shrink(): void;
 }
 
-/** A position in one node on the way from the root to an entry. */
+/** A position in a branch. */
 interface Step {
-  readonly node: Node;
+  readonly node: Branch;
   readonly at: number;
+  /** The position of the branch in its parent; null for the root. */
+  readonly above: Step | null;
+}
+
+/** A position in a leaf, and the way to it from the root. */
+interface Path {
+  readonly leaf: Leaf;
+  readonly at: number;
+  readonly above: Step | null;
 }
 
 export class Tree {
@@ -56,9 +58,9 @@ export class Tree {
   bytes = 0;
   readonly #pages: Pages;
   /** A page number until the root is needed. */
-  #storedRoot: Node | number = emptyLeaf();
+  #storedRoot: Node | number = new Leaf();
 
-  constructor(pages: Pages, reader?: Reader) {
+  constructor(pages: Pages, reader?: ByteReader) {
     this.#pages = pages;
     this.count = reader?.number() ?? 0;
     if (reader === undefined || this.count === 0) return;
@@ -84,6 +86,8 @@ export class Tree {
     if (typeof root === 'number') return;
     if (root.isLeaf && this.bytes <= NODE_BYTES_MAX) this.#pages.free(root);
     else if (root.page === 0) this.#pages.save(root);
+    // The storage can overwrite the old record in place.
+    if (root.isLeaf && root.page === 0) root.unshare();
   }
 
   /** Call this after `placeRoot`. */
@@ -116,90 +120,90 @@ export class Tree {
     return Math.min(this.count, Math.ceil(Math.max(this.count / ENTRIES_MAX, this.bytes / NODE_BYTES_MAX)));
   }
 
-  /** The keys in order, if all entries are in one node; otherwise null. */
-  get leafKeys(): readonly string[] | null {
+  /** True if all entries are in one node. */
+  get isFlat(): boolean {
+    return this.#root.isLeaf;
+  }
+
+  /** The index of a key in a flat tree that is not sorted, or -1. */
+  indexOf(key: string): number {
     const root = this.#root;
-    return root.isLeaf ? root.keys : null;
+    if (!root.isLeaf) throw new Malformed();
+    return root.indexOf(key);
   }
 
   get(key: string): string | undefined {
-    const { node, at } = last(this.#seekKey(key));
-    return node.keys[at] === key ? this.#unshared(node.values[at] as string) : undefined;
+    return valueOf(this.#seekKey(key), key);
   }
 
   /** Returns the previous value. */
   set(key: string, value: string): string | undefined {
     const path = this.#seekKey(key);
-    const { node, at } = last(path);
-    const old = node.keys[at] === key ? (node.values[at] as string) : undefined;
-    if (old !== value) this.#splice(path, old === undefined ? 0 : 1, key, value);
+    const old = valueOf(path, key);
+    if (old !== value) this.#put(path, old === undefined, key, value);
     return old;
   }
 
   /** Returns the previous value. */
   delete(key: string): string | undefined {
     const path = this.#seekKey(key);
-    const { node, at } = last(path);
-    const old = node.keys[at] === key ? (node.values[at] as string) : undefined;
-    if (old !== undefined) this.#splice(path, 1);
+    const old = valueOf(path, key);
+    if (old !== undefined) this.#removeAt(path, 1);
     return old;
   }
 
   /** The number of entries whose keys are below this one. */
   rank(key: string): number {
-    return rankOf(this.#seekKey(key));
+    const { at, above } = this.#seekKey(key);
+    let rank = at;
+    for (let step = above; step !== null; step = step.above) rank += countOf(step.node, step.at);
+    return rank;
   }
 
   keyAt(index: number): string {
-    const { node, at } = last(this.#seekIndex(index));
-    return node.keys[at] as string;
+    const { leaf, at } = this.#seekIndex(index);
+    return leaf.keyAt(at);
   }
 
   valueAt(index: number): string {
-    const { node, at } = last(this.#seekIndex(index));
-    return this.#unshared(node.values[at] as string);
+    const { leaf, at } = this.#seekIndex(index);
+    return leaf.valueAt(at);
   }
 
   /** Only for trees that are not searched by key, because the keys of branches are not updated. */
   insertAt(index: number, key: string, value: string): void {
-    this.#splice(this.#seekIndex(index), 0, key, value);
+    this.#put(this.#seekIndex(index), true, key, value);
   }
 
   /** Adds entries at the end, with one descent for each leaf that they fill. In a tree that is searched by key, they must be the highest. */
   append(keys: readonly string[], values: readonly string[]): void {
     for (let next = 0; next < keys.length;) {
       const path = this.#seekIndex(this.count);
-      const { node: leaf } = last(path);
-      const edge = this.#edgeOf(path);
-      const entriesMax = path.length === 1 ? ROOT_ENTRIES_MAX : ENTRIES_MAX;
-      const [first, bytesBefore] = [next, ownBytesOf(leaf)];
-      let bytes = bytesBefore;
+      const { leaf } = path;
+      const edge = edgeOf(path);
+      const entriesMax = path.above === null ? ROOT_ENTRIES_MAX : ENTRIES_MAX;
+      const [first, bytesBefore] = [next, leaf.ownBytes];
       // The last entry makes the leaf overfull, so the split moves it to a new leaf.
-      do {
-        const [key, value] = [keys[next] as string, values[next++] as string];
-        leaf.keys.push(key);
-        leaf.values.push(value);
-        bytes += key.length + value.length;
-      } while (next < keys.length && leaf.keys.length <= entriesMax && bytes <= NODE_BYTES_MAX);
+      do leaf.insert(leaf.length, keys[next] as string, values[next++] as string);
+      while (next < keys.length && leaf.length <= entriesMax && leaf.ownBytes <= NODE_BYTES_MAX);
       this.#pages.work.charge(COST.element * (next - first));
-      this.#countAdded(next - first, bytes - bytesBefore);
-      this.#propagate(path, next - first, bytes - bytesBefore, edge === null ? null : 'last');
+      this.#countAdded(next - first, leaf.ownBytes - bytesBefore);
+      this.#propagate(path, next - first, leaf.ownBytes - bytesBefore, edge === null ? null : 'last');
     }
   }
 
   replaceAt(index: number, value: string): void {
     const path = this.#seekIndex(index);
-    const { node, at } = last(path);
-    this.#splice(path, 1, node.keys[at], value);
+    this.#put(path, false, path.leaf.keyAt(path.at), value);
   }
 
   /** Removes the entries from index `from` up to, but not including, `to`. It loads only the pages at both ends of the range. */
   remove(from: number, to: number): void {
     for (let left = to - from; left > 0;) {
       const path = this.#seekIndex(from);
-      const removed = Math.min(left, available(last(path), false));
-      if (removed < left && this.#pages.hasSizes) return this.#removeSubtrees(from, to, path.length - 1);
-      this.#splice(path, removed);
+      const removed = Math.min(left, available(path, false));
+      if (removed < left && this.#pages.hasSizes) return this.#removeSubtrees(from, to, depthOf(path));
+      this.#removeAt(path, removed);
       left -= removed;
     }
   }
@@ -209,39 +213,31 @@ export class Tree {
     const countBefore = this.count;
     for (let left = to - from; left > 0;) {
       const path = this.#seekIndex(to - left - (countBefore - this.count));
-      const step = last(path);
-      const { keys, values } = step.node;
-      const end = step.at + Math.min(left, available(step, false));
-      let [keptEnd, removedBytes] = [step.at, 0];
-      for (let at = step.at; at < end; at++) {
-        const [key, value] = [keys[at] as string, values[at] as string];
-        this.#pages.work.charge(COST.element + costOfComparing(key.length + value.length));
-        if (isRemoved(key, value)) removedBytes += key.length + value.length;
-        else [keys[keptEnd], values[keptEnd++]] = [key, value];
-      }
-      left -= end - step.at;
-      if (keptEnd === end) continue;
-      removeEntries(step.node, keptEnd, end - keptEnd);
-      this.#propagate(path, keptEnd - end, -removedBytes, null);
+      const { leaf, at } = path;
+      const taken = Math.min(left, available(path, false));
+      const [lengthBefore, bytesBefore] = [leaf.length, leaf.ownBytes];
+      leaf.removeWhere(at, at + taken, (key, value) => {
+        this.#chargeVisit(key, value);
+        return isRemoved(key, value);
+      });
+      left -= taken;
+      if (leaf.length < lengthBefore)
+        this.#propagate(path, leaf.length - lengthBefore, leaf.ownBytes - bytesBefore, null);
     }
     return countBefore - this.count;
   }
 
   /** Visits the entries from index `from` up to `to`, until `visit` returns false. It must not change the tree. */
   scan(from: number, to: number, isReverse: boolean, visit: (key: string, value: string) => unknown): void {
-    const isShort = to - from < ENTRIES_MIN;
+    const charged = (key: string, value: string): unknown => {
+      this.#chargeVisit(key, value);
+      return visit(key, value);
+    };
     for (let left = to - from; left > 0;) {
-      const step = last(this.#seekIndex(isReverse ? from + left - 1 : to - left));
-      const { keys, values } = step.node;
-      const taken = Math.min(left, available(step, isReverse));
-      for (let i = 0; i < taken; i++) {
-        const at = isReverse ? step.at - i : step.at + i;
-        const key = keys[at] as string;
-        const value = values[at] as string;
-        this.#pages.work.charge(COST.element + costOfComparing(key.length + value.length));
-        if ((isShort ? visit(this.#unshared(key), this.#unshared(value)) : visit(key, value)) === false)
-          return;
-      }
+      const path = this.#seekIndex(isReverse ? from + left - 1 : to - left);
+      const taken = Math.min(left, available(path, isReverse));
+      const first = isReverse ? path.at + 1 - taken : path.at;
+      if (!path.leaf.scan(first, first + taken, isReverse, charged)) return;
       left -= taken;
     }
   }
@@ -251,74 +247,61 @@ export class Tree {
     return this.#storedRoot;
   }
 
-  /** Many single entries would keep all their pages in memory, however many of those the working set has dropped. */
-  #unshared(text: string): string {
-    return this.#pages.hasDropped && text.length > 0 && text.length < NODE_BYTES_MAX ? copyText(text) : text;
+  #chargeVisit(key: string, value: string): void {
+    this.#pages.work.charge(COST.element + costOfComparing(key.length + value.length));
   }
 
   #save(node: Node): void {
     if (this.#pages.save(node)) this.#pages.work.charge(2 * COST.page);
   }
 
-  #child({ values }: Node, at: number): Node {
-    return this.#pages.load((values[at] as Child).page);
+  #child(branch: Branch, at: number): Node {
+    return this.#pages.load(branch.childAt(at).page);
   }
 
   /** Descends to the first entry whose key is at least this one, or to the end of the leaf where it belongs. */
-  #seekKey(key: string): Step[] {
+  #seekKey(key: string): Path {
     this.#pages.work.charge(costOfComparing(key.length));
-    return this.#descend(({ isLeaf, keys }) => {
-      let low = isLeaf ? 0 : 1;
-      for (let high = keys.length; low < high;) {
-        const middle = (low + high) >>> 1;
-        const other = keys[middle] as string;
-        if (isLeaf ? other < key : other <= key) low = middle + 1;
-        else high = middle;
-      }
-      return isLeaf ? low : low - 1;
-    });
+    return this.#descend(key, 0);
   }
 
-  #seekIndex(index: number): Step[] {
-    let left = index;
-    return this.#descend(({ isLeaf, values }) => {
-      if (isLeaf) return left;
-      let at = 0;
-      while (at < values.length - 1 && left >= (values[at] as Child).count)
-        left -= (values[at++] as Child).count;
-      return at;
-    });
+  #seekIndex(index: number): Path {
+    return this.#descend(null, index);
   }
 
-  #descend(choose: (node: Node) => number): Step[] {
+  /** Descends to a key or, if that is null, to an index. */
+  #descend(key: string | null, index: number): Path {
     this.#pages.shrink();
-    const path: Step[] = [];
-    for (let node = this.#root; path.length < DEPTH_MAX;) {
-      const at = choose(node);
-      path.push({ node, at });
+    let above: Step | null = null;
+    let left = index;
+    for (let node = this.#root, depth = 0; depth < DEPTH_MAX; depth++) {
       this.#pages.work.charge(COST.lookup);
-      if (node.isLeaf) return path;
+      if (node.isLeaf) return { leaf: node, at: key === null ? left : node.search(key), above };
+      let at = 0;
+      if (key !== null) at = node.search(key);
+      else while (at < node.length - 1 && left >= node.childAt(at).count) left -= node.childAt(at++).count;
+      above = { node, at, above };
       node = this.#child(node, at);
     }
     throw new Malformed();
   }
 
-  /** Replaces entries at the end of the path with at most one new entry, and rebalances the nodes on the path. */
-  #splice(path: readonly Step[], removed: number, key?: string, value = ''): void {
-    const { node: leaf, at } = last(path);
-    const growth = (key === undefined ? 0 : 1) - removed;
-    const edge = growth <= 0 ? null : this.#edgeOf(path);
-    let bytes = 0;
-    for (let i = at; i < at + removed; i++)
-      bytes -= (leaf.keys[i] as string).length + (leaf.values[i] as string).length;
-    if (key === undefined) removeEntries(leaf, at, removed);
-    else {
-      leaf.keys.splice(at, removed, key);
-      leaf.values.splice(at, removed, value);
-      bytes += key.length + value.length;
-      this.#countAdded(1, key.length + value.length);
-    }
-    this.#propagate(path, growth, bytes, edge);
+  /** Inserts or replaces the entry at the end of the path. */
+  #put(path: Path, isNew: boolean, key: string, value: string): void {
+    const { leaf, at } = path;
+    const edge = isNew ? edgeOf(path) : null;
+    const bytesBefore = leaf.ownBytes;
+    if (isNew) leaf.insert(at, key, value);
+    else leaf.replace(at, key, value);
+    this.#countAdded(1, key.length + value.length);
+    this.#propagate(path, isNew ? 1 : 0, leaf.ownBytes - bytesBefore, edge);
+  }
+
+  #removeAt(path: Path, count: number): void {
+    const { leaf, at } = path;
+    const bytesBefore = leaf.ownBytes;
+    leaf.remove(at, count);
+    this.#propagate(path, -count, leaf.ownBytes - bytesBefore, null);
   }
 
   #countAdded(count: number, bytes: number): void {
@@ -330,24 +313,25 @@ export class Tree {
   }
 
   /** Updates and rebalances the nodes on a path, after its leaf has grown by this many entries and bytes. */
-  #propagate(path: readonly Step[], growth: number, bytes: number, edge: Edge): void {
+  #propagate(path: Path, growth: number, bytes: number, edge: Edge): void {
     this.count += growth;
     this.bytes += bytes;
-    let lengthBefore = last(path).node.keys.length - growth;
-    for (let depth = path.length - 1; depth > 0; depth--) {
-      const { node } = path[depth] as Step;
-      const parent = path[depth - 1] as Step;
-      const parentLength = parent.node.keys.length;
-      const old = parent.node.values[parent.at] as Child;
+    let node: Node = path.leaf;
+    let lengthBefore = node.length - growth;
+    for (let step = path.above; step !== null; step = step.above) {
+      const { node: parent, at } = step;
+      const parentLength = parent.length;
+      const old = parent.childAt(at);
       this.#save(node);
       // An entry of release 3 gets its size as soon as the sizes below it are known.
-      const size = Number.isNaN(old.bytes) ? childFor(node).bytes : old.bytes + bytes;
-      parent.node.values[parent.at] = { page: node.page, count: old.count + growth, bytes: size };
-      if (node.keys.length === 0) {
+      const size = Number.isNaN(old.bytes) ? bytesBelow(node) : old.bytes + bytes;
+      parent.setChild(at, childOf(node.page, old.count + growth, size));
+      if (node.length === 0) {
         this.#pages.free(node);
-        removeEntries(parent.node, parent.at, 1);
-      } else if (isOverfull(node, ENTRIES_MAX)) this.#split(parent, edge);
-      else if (node.keys.length < ENTRIES_MIN && lengthBefore >= ENTRIES_MIN) this.#merge(parent);
+        parent.remove(at);
+      } else if (isOverfull(node, ENTRIES_MAX)) this.#split(parent, at, edge);
+      else if (node.length < ENTRIES_MIN && lengthBefore >= ENTRIES_MIN) this.#merge(parent, at);
+      node = parent;
       lengthBefore = parentLength;
     }
     this.#rebalanceRoot(edge);
@@ -370,31 +354,31 @@ export class Tree {
   #cut(node: Node, height: number, from: number, to: number, cut: Cut): void {
     if (node.isLeaf !== (height === 0)) throw new Malformed();
     if (node.isLeaf) {
-      cut.bytes += ownBytesOf(node);
-      removeEntries(node, from, to - from);
-      cut.bytes -= ownBytesOf(node);
+      cut.bytes += node.ownBytes;
+      node.remove(from, to - from);
+      cut.bytes -= node.ownBytes;
       return;
     }
     const shortened: number[] = [];
-    for (let at = 0, start = 0; at < node.keys.length && start < to;) {
-      const entry = node.values[at] as Child;
+    for (let at = 0, start = 0; at < node.length && start < to;) {
+      const entry = node.childAt(at);
       const [first, end] = [Math.max(0, from - start), Math.min(entry.count, to - start)];
       start += entry.count;
       this.#pages.work.charge(COST.lookup);
       if (first >= end) at++;
       else if (end - first === entry.count) {
         cut.subtrees.push([entry, height - 1]);
-        removeEntries(node, at, 1);
+        node.remove(at);
       } else {
         const child = this.#child(node, at);
         this.#cut(child, height - 1, first, end, cut);
         this.#save(child);
-        node.values[at] = childFor(child);
-        if (child.keys.length < ENTRIES_MIN) shortened.unshift(at);
+        node.setChild(at, childFor(child));
+        if (child.length < ENTRIES_MIN) shortened.unshift(at);
         at++;
       }
     }
-    for (const at of shortened) this.#merge({ node, at });
+    for (const at of shortened) this.#merge(node, at);
   }
 
   #sizeOf({ page, bytes }: Child, height: number): number {
@@ -404,13 +388,8 @@ export class Tree {
   /** The size of the entries below a node. This is not charged, so that a collection of release 3 can be trimmed at any size. */
   #measure(node: Node, height: number): number {
     if (node.isLeaf !== (height === 0)) throw new Malformed();
-    if (node.isLeaf) return ownBytesOf(node);
-    return node.values.reduce((sum: number, child) => sum + this.#sizeOf(child as Child, height - 1), 0);
-  }
-
-  #edgeOf(path: readonly Step[]): Edge {
-    if (path.every(({ at }) => at === 0)) return 'first';
-    return path.every(({ node, at }) => at === node.keys.length - (node.isLeaf ? 0 : 1)) ? 'last' : null;
+    if (node.isLeaf) return node.ownBytes;
+    return node.children.reduce((sum, child) => sum + this.#sizeOf(child, height - 1), 0);
   }
 
   #rebalanceRoot(edge: Edge): void {
@@ -420,48 +399,45 @@ export class Tree {
     if (isSmall) return;
     while (isOverfull(root, root.isLeaf ? ROOT_ENTRIES_MAX : ENTRIES_MAX)) {
       this.#save(root);
-      const child = { page: root.page, count: this.count, bytes: this.bytes };
-      root = { page: 0, isLeaf: false, keys: [''], values: [child] };
-      this.#split({ node: root, at: 0 }, edge);
+      root = new Branch([''], [childOf(root.page, this.count, this.bytes)]);
+      this.#split(root, 0, edge);
     }
-    while (!root.isLeaf && root.keys.length <= 1) {
+    while (!root.isLeaf && root.length <= 1) {
       this.#pages.free(root);
-      root = root.keys.length === 0 ? emptyLeaf() : this.#child(root, 0);
+      root = root.length === 0 ? new Leaf() : this.#child(root, 0);
     }
     this.#storedRoot = root;
   }
 
   /** Splits a child until all parts fit. At either end of the tree it leaves the old entries together, so that queues fill their pages. */
-  #split({ node: parent, at }: Step, edge: Edge): void {
+  #split(parent: Branch, at: number, edge: Edge): void {
     const left = this.#child(parent, at);
-    const { isLeaf, keys } = left;
-    const cut = edge === 'first' ? 1 : edge === 'last' ? keys.length - 1 : keys.length >>> 1;
-    const bound = isLeaf ? separator(keys[cut - 1] as string, keys[cut] as string) : (keys[cut] as string);
-    const right: Node = { page: 0, isLeaf, keys: keys.splice(cut), values: left.values.splice(cut) };
+    const cut = edge === 'first' ? 1 : edge === 'last' ? left.length - 1 : left.length >>> 1;
+    const bound = left.isLeaf ? separator(left.keyAt(cut - 1), left.keyAt(cut)) : left.keyAt(cut);
+    const right = left.splitOff(cut);
     this.#save(right);
-    const [whole, moved] = [parent.values[at] as Child, childFor(right)];
-    const rest = { page: whole.page, count: whole.count - moved.count, bytes: childFor(left).bytes };
-    parent.keys.splice(at + 1, 0, bound);
-    parent.values.splice(at, 1, rest, moved);
-    if (isOverfull(right, ENTRIES_MAX)) this.#split({ node: parent, at: at + 1 }, null);
-    if (isOverfull(left, ENTRIES_MAX)) this.#split({ node: parent, at }, null);
+    const [whole, moved] = [parent.childAt(at), childFor(right)];
+    parent.setChild(at, childOf(whole.page, whole.count - moved.count, bytesBelow(left)));
+    parent.insert(at + 1, bound, moved);
+    if (isOverfull(right, ENTRIES_MAX)) this.#split(parent, at + 1, null);
+    if (isOverfull(left, ENTRIES_MAX)) this.#split(parent, at, null);
   }
 
   /** Merges a child with the first of its neighbours that has space for it. */
-  #merge({ node: parent, at: own }: Step): void {
+  #merge(parent: Branch, own: number): void {
     for (const at of [own - 1, own]) {
-      if (at < 0 || at + 1 >= parent.keys.length) continue;
+      if (at < 0 || at + 1 >= parent.length) continue;
       const left = this.#child(parent, at);
       const right = this.#child(parent, at + 1);
-      const keys = left.keys.concat(right.keys);
-      if (!left.isLeaf) keys[left.keys.length] = parent.keys[at + 1] as string;
-      const merged = { ...left, keys, values: left.values.concat(right.values) };
-      if (isOverfull(merged, ENTRIES_MAX)) continue;
+      const merged = join(left, right, parent.keyAt(at + 1));
+      if (merged === null) continue;
       this.#save(merged);
       this.#pages.free(right);
-      const count = (parent.values[at] as Child).count + countOf(right);
-      parent.values[at] = { ...childFor(merged), count };
-      return removeEntries(parent, at + 1, 1);
+      parent.setChild(
+        at,
+        childOf(merged.page, parent.childAt(at).count + countOf(right), bytesBelow(merged)),
+      );
+      return parent.remove(at + 1);
     }
   }
 }
@@ -476,24 +452,49 @@ interface Cut {
   readonly subtrees: (readonly [child: Child, height: number])[];
 }
 
-const last = (path: readonly Step[]): Step => path[path.length - 1] as Step;
+const valueOf = ({ leaf, at }: Path, key: string): string | undefined =>
+  leaf.hasKeyAt(at, key) ? leaf.valueAt(at) : undefined;
 
-/** The number of entries from the step to the end or start of its leaf. There is one, unless the counts in the branches are wrong. */
-function available({ node, at }: Step, isReverse: boolean): number {
-  if (at >= node.keys.length) throw new Malformed();
-  return isReverse ? at + 1 : node.keys.length - at;
+/** The number of entries from the path's end to the end or start of its leaf. There is one, unless the counts in the branches are wrong. */
+function available({ leaf, at }: Path, isReverse: boolean): number {
+  if (at >= leaf.length) throw new Malformed();
+  return isReverse ? at + 1 : leaf.length - at;
 }
 
-function rankOf(path: readonly Step[]): number {
-  let rank = 0;
-  for (const { node, at } of path) rank += countOf(node, at);
-  return rank;
+/** The number of branches on a path. */
+const depthOf = ({ above }: Path | Step): number => (above === null ? 0 : 1 + depthOf(above));
+
+function edgeOf({ leaf, at, above }: Path): Edge {
+  let isFirst = at === 0;
+  let isLast = at === leaf.length;
+  for (let step = above; step !== null; step = step.above) {
+    isFirst &&= step.at === 0;
+    isLast &&= step.at === step.node.length - 1;
+  }
+  return isFirst ? 'first' : isLast ? 'last' : null;
 }
 
 /** However large its keys, a branch may have three children, which keeps the depth logarithmic. */
-function isOverfull(node: Node, entriesMax: number): boolean {
-  const { length } = node.keys;
-  return length > entriesMax || (length > (node.isLeaf ? 1 : 3) && ownBytesOf(node) > NODE_BYTES_MAX);
+function isOverfull(
+  { isLeaf, length, ownBytes }: Pick<Node, 'isLeaf' | 'length' | 'ownBytes'>,
+  entriesMax: number,
+): boolean {
+  return length > entriesMax || (length > (isLeaf ? 1 : 3) && ownBytes > NODE_BYTES_MAX);
+}
+
+/** Returns one node with the entries of two neighbours, or null if they do not fit. `bound` is the key between them. */
+function join(left: Node, right: Node, bound: string): Node | null {
+  if (left.isLeaf && right.isLeaf) {
+    const size = {
+      isLeaf: true,
+      length: left.length + right.length,
+      ownBytes: left.ownBytes + right.ownBytes,
+    };
+    return isOverfull(size, ENTRIES_MAX) ? null : left.joined(right);
+  }
+  if (left.isLeaf || right.isLeaf) throw new Malformed();
+  const joined = left.joined(right, bound);
+  return isOverfull(joined, ENTRIES_MAX) ? null : joined;
 }
 
 /** The shortest prefix of `above` that is greater than `below`. */

@@ -62,12 +62,19 @@ export class Redis {
 
   /** All stored records and pages. */
   get stored(): unknown[] {
+    this.flushPages();
     return [namespaces.record, namespaces.page].flatMap((each) => [
       ...this.opened.storage.range(prefixRange(each)),
     ]);
   }
 
+  /** Makes the storage contain all committed pages. */
+  flushPages(): void {
+    this.opened.machine.internals.redis.pages.flush();
+  }
+
   get pageCount(): number {
+    this.flushPages();
     return [...this.opened.storage.range(prefixRange(namespaces.page))].length;
   }
 }

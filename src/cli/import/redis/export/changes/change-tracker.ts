@@ -66,6 +66,9 @@ export class ChangeTracker {
     this.#isExported = isExported;
     this.#version = machine.version;
     this.#offsets = machine.internals.keys.clock.offsets;
+    // Each page must reach the storage with the batch that changes it.
+    machine.internals.redis.pages.unwrittenBytesMax = 0;
+    machine.internals.redis.pages.flush();
     machine.internals.storage.beforeWrite = (key, value) => this.#beforeWrite(key, value);
   }
 

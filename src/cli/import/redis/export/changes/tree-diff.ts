@@ -2,7 +2,7 @@
  * Compares two versions of a collection's tree without reading the subtrees that they share. A change rewrites every page on its path,
  * and page numbers are never reused, so nothing has changed below a page that was not written.
  */
-import type { Child } from '../../../../../state/pages/node.ts';
+import type { Child } from '../../../../../state/pages/branch.ts';
 import type { Collection } from '../../../../../state/redis/collection.ts';
 
 export type Entry = readonly [key: string, value: string];
@@ -38,11 +38,9 @@ function runsOf(collection: Collection, treeIndex: number, isShared: Versions['i
       runs.push((run = { entries: [] }));
       return;
     }
-    const { keys, values } = collection.peek(subtree.page);
-    for (const [at, value] of values.entries()) {
-      if (typeof value === 'string') run.entries.push([keys[at] as string, value]);
-      else visit(value);
-    }
+    const node = collection.peek(subtree.page);
+    if (node.isLeaf) node.scan(0, node.length, false, (...entry) => run.entries.push(entry));
+    else node.children.forEach(visit);
   };
   const tree = collection.trees[treeIndex] as Collection['trees'][0];
   if (tree.rootPage === 0) tree.scan(0, tree.count, false, (...entry) => run.entries.push(entry));

@@ -1,0 +1,148 @@
+import { Malformed, type Writer } from '../../api/redis/encoding.ts';
+import type { ByteReader } from './byte-reader.ts';
+
+/** A branch's entry for a subtree. It is never modified, because copies of the branch share it. */
+export interface Child {
+  readonly page: number;
+  readonly count: number;
+  /** The total size of the keys and values in the leaves. NaN if release 3 wrote the entry, so every sum that includes it is NaN too. */
+  readonly bytes: number;
+}
+
+const isEncodable = (value: number): boolean => value >= 0 && value <= Number.MAX_SAFE_INTEGER;
+
+/** Damaged counts can lead to numbers that have no encoding. A cached branch must not differ from the stored one even then. */
+export function childOf(page: number, count: number, bytes: number): Child {
+  if (!isEncodable(page) || !isEncodable(count)) throw new Malformed();
+  return { page, count, bytes: bytes >= 0 && isEncodable(bytes + 1) ? bytes : NaN };
+}
+
+/** The approximate memory of a branch's objects, and of one entry besides its key. */
+const OVERHEAD_BYTES = { branch: 256, entry: 128 } as const;
+
+/** A decoded branch of a tree. It shares its arrays with its copies until it changes them. */
+export class Branch {
+  readonly isLeaf = false;
+  /** 0 for an inline root. */
+  page = 0;
+  /** The size of the keys. */
+  ownBytes: number;
+  #keys: readonly string[];
+  #children: Child[];
+  #isShared = false;
+
+  constructor(keys: readonly string[], children: Child[], ownBytes = sizeOf(keys)) {
+    this.#keys = keys;
+    this.#children = children;
+    this.ownBytes = ownBytes;
+  }
+
+  /** Reads the number of entries and the entries. */
+  static decode(reader: ByteReader, page: number, hasSizes: boolean): Branch {
+    const text = reader.bytes.toString('latin1');
+    const keys: string[] = [];
+    const children: Child[] = [];
+    for (let left = reader.number(); left > 0; left--) {
+      const keyBytes = reader.skipText();
+      keys.push(text.slice(reader.at - keyBytes, reader.at));
+      children.push(childOf(reader.number(), reader.number(), hasSizes ? reader.number() - 1 : NaN));
+    }
+    const branch = new Branch(keys, children);
+    branch.page = page;
+    return branch;
+  }
+
+  get length(): number {
+    return this.#children.length;
+  }
+
+  /** Valid until the branch changes. */
+  get children(): readonly Child[] {
+    return this.#children;
+  }
+
+  /** The approximate memory that the branch takes. */
+  get memoryBytes(): number {
+    return OVERHEAD_BYTES.branch + OVERHEAD_BYTES.entry * this.length + 2 * this.ownBytes;
+  }
+
+  encode(writer: Writer, hasSizes: boolean): void {
+    writer.number(this.length);
+    for (let at = 0; at < this.length; at++) {
+      const { page, count, bytes } = this.childAt(at);
+      writer.text(this.keyAt(at));
+      writer.number(page);
+      writer.number(count);
+      if (hasSizes) writer.number(bytes >= 0 ? bytes + 1 : 0);
+    }
+  }
+
+  keyAt(at: number): string {
+    return this.#keys[at] as string;
+  }
+
+  childAt(at: number): Child {
+    return this.#children[at] as Child;
+  }
+
+  /** The position of the child to which a key belongs. */
+  search(key: string): number {
+    const keys = this.#keys;
+    let low = 1;
+    for (let high = keys.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if ((keys[middle] as string) <= key) low = middle + 1;
+      else high = middle;
+    }
+    return low - 1;
+  }
+
+  setChild(at: number, child: Child): void {
+    this.#ownChildren()[at] = child;
+  }
+
+  insert(at: number, key: string, child: Child): void {
+    this.#keys = this.#keys.toSpliced(at, 0, key);
+    this.#ownChildren().splice(at, 0, child);
+    this.ownBytes += key.length;
+  }
+
+  remove(at: number): void {
+    this.ownBytes -= this.keyAt(at).length;
+    this.#keys = this.#keys.toSpliced(at, 1);
+    this.#ownChildren().splice(at, 1);
+  }
+
+  /** Moves the entries from this position on to a new branch. */
+  splitOff(at: number): Branch {
+    const right = new Branch(this.#keys.slice(at), this.#ownChildren().splice(at));
+    this.#keys = this.#keys.slice(0, at);
+    this.ownBytes -= right.ownBytes;
+    return right;
+  }
+
+  /** Returns a branch with this one's page number, and the entries of both. `bound` is the key of `right` in their parent. */
+  joined(right: Branch, bound: string): Branch {
+    if (right.length === 0) throw new Malformed();
+    const keys = this.#keys.concat(bound, right.#keys.slice(1));
+    const joined = new Branch(keys, this.#children.concat(right.#children));
+    joined.page = this.page;
+    return joined;
+  }
+
+  /** Returns a branch with the same entries. Changes of either do not affect the other. */
+  copy(): Branch {
+    const copy = new Branch(this.#keys, this.#children, this.ownBytes);
+    copy.page = this.page;
+    copy.#isShared = this.#isShared = true;
+    return copy;
+  }
+
+  #ownChildren(): Child[] {
+    if (this.#isShared) this.#children = this.#children.slice();
+    this.#isShared = false;
+    return this.#children;
+  }
+}
+
+const sizeOf = (keys: readonly string[]): number => keys.reduce((sum, { length }) => sum + length, 0);

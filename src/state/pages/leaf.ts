@@ -1,0 +1,315 @@
+import { Malformed, writeChars, type Writer } from '../../api/redis/encoding.ts';
+import type { ByteReader } from './byte-reader.ts';
+import { allocate, recycle, REUSED_BYTES_MAX, type LeafMemory } from './leaf-memory.ts';
+
+const NO_MEMORY: LeafMemory = { bytes: /* @__PURE__ */ Buffer.alloc(0), starts: [0], isReusable: false };
+
+/** The approximate memory of a leaf's objects, and of one offset. */
+const OVERHEAD_BYTES = { leaf: 512, entry: 12 } as const;
+
+/**
+ * A leaf of a tree, which is searched and edited in its encoded form (`node.ts`). It can share its memory with the storage or with
+ * other leaves, and then copies it before its first change.
+ */
+export class Leaf {
+  readonly isLeaf = true;
+  /** 0 for an inline root. */
+  page = 0;
+  length = 0;
+  /** The size of the keys and values. */
+  ownBytes = 0;
+  #memory = NO_MEMORY;
+  #isShared = true;
+
+  /** Reads the number of entries and the entries. The leaf refers to the reader's bytes until it changes, or until `unshare`. */
+  static decode(reader: ByteReader, page: number): Leaf {
+    const leaf = new Leaf();
+    const length = reader.number();
+    const first = reader.at;
+    if (2 * length > reader.bytes.length - first) throw new Malformed();
+    const starts = new Array<number>(length + 1);
+    let ownBytes = 0;
+    let shortestBytes = 0;
+    for (let at = 0; at < length; at++) {
+      starts[at] = reader.at;
+      const keyBytes = reader.skipText();
+      const valueBytes = reader.skipText();
+      ownBytes += keyBytes + valueBytes;
+      shortestBytes += sizeOfText(keyBytes) + sizeOfText(valueBytes);
+    }
+    starts[length] = reader.at;
+    leaf.page = page;
+    if (reader.at - first === shortestBytes) {
+      leaf.#memory = { bytes: reader.bytes, starts, isReusable: false };
+      leaf.length = length;
+      leaf.ownBytes = ownBytes;
+    } else {
+      // A backup can contain lengths with needless bytes. All other methods rely on the shortest form.
+      reader.at = first;
+      while (leaf.length < length) leaf.insert(leaf.length, reader.text(), reader.text());
+    }
+    return leaf;
+  }
+
+  /** The approximate memory that the leaf takes. */
+  get memoryBytes(): number {
+    return OVERHEAD_BYTES.leaf + OVERHEAD_BYTES.entry * this.length + this.#memory.bytes.length;
+  }
+
+  encode(writer: Writer): void {
+    writer.number(this.length);
+    writer.bytes(this.#memory.bytes, this.#startOf(0), this.#startOf(this.length));
+  }
+
+  keyAt(at: number): string {
+    return textAt(this.#memory.bytes, this.#entryAt(at));
+  }
+
+  valueAt(at: number): string {
+    const { bytes } = this.#memory;
+    const start = this.#entryAt(at);
+    return textAt(bytes, start + sizeOfText(lengthAt(bytes, start)));
+  }
+
+  hasKeyAt(at: number, key: string): boolean {
+    const { bytes } = this.#memory;
+    if (at >= this.length) return false;
+    const start = this.#startOf(at);
+    return lengthAt(bytes, start) === key.length && compare(bytes, start, key) === 0;
+  }
+
+  /** The position of a key in a leaf that is not sorted, or -1. */
+  indexOf(key: string): number {
+    for (let at = 0; at < this.length; at++) if (this.hasKeyAt(at, key)) return at;
+    return -1;
+  }
+
+  /** The position of the first entry whose key is at least this one. */
+  search(key: string): number {
+    const { bytes, starts } = this.#memory;
+    let low = 0;
+    for (let high = this.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if (compare(bytes, starts[middle] as number, key) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Visits the entries from `from` up to `to`. Stops and returns false if `visit` does. Its arguments are slices of one string. */
+  scan(
+    from: number,
+    to: number,
+    isReverse: boolean,
+    visit: (key: string, value: string) => unknown,
+  ): boolean {
+    const { bytes, starts } = this.#memory;
+    const first = starts[from] as number;
+    const text = bytes.toString('latin1', first, starts[to]);
+    for (let done = 0; done < to - from; done++) {
+      const start = starts[isReverse ? to - 1 - done : from + done] as number;
+      const keyBytes = lengthAt(bytes, start);
+      const keyEnd = start + sizeOfText(keyBytes);
+      const valueBytes = lengthAt(bytes, keyEnd);
+      const end = keyEnd + sizeOfText(valueBytes);
+      const key = text.slice(keyEnd - keyBytes - first, keyEnd - first);
+      if (visit(key, text.slice(end - valueBytes - first, end - first)) === false) return false;
+    }
+    return true;
+  }
+
+  insert(at: number, key: string, value: string): void {
+    this.#put(Math.min(at, this.length), 0, key, value);
+  }
+
+  replace(at: number, key: string, value: string): void {
+    this.#put(at, 1, key, value);
+  }
+
+  remove(at: number, count: number): void {
+    this.#resize(at, count, 0, 0);
+  }
+
+  /** Removes the entries from `from` up to `to` that `isRemoved` selects. */
+  removeWhere(from: number, to: number, isRemoved: (key: string, value: string) => boolean): void {
+    const verdicts: boolean[] = [];
+    this.scan(from, to, false, (key, value) => verdicts.push(isRemoved(key, value)));
+    for (let end = to; end > from; end--) {
+      let start = end;
+      while (start > from && verdicts[start - 1 - from] === true) start--;
+      if (start < end) this.remove(start, end - start);
+      end = start;
+    }
+  }
+
+  /** Moves the entries from this position on to a new leaf. */
+  splitOff(at: number): Leaf {
+    const right = new Leaf();
+    right.#moveTo(allocate(this.#startOf(this.length) - this.#startOf(at), true));
+    right.#append(this, at);
+    this.length = at;
+    this.ownBytes -= right.ownBytes;
+    if (this.#memory.bytes.length > REUSED_BYTES_MAX) this.#moveTo(allocate(this.#encodedBytes, true));
+    return right;
+  }
+
+  /** Returns a leaf with this one's page number, and the entries of both. */
+  joined(right: Leaf): Leaf {
+    const joined = new Leaf();
+    joined.page = this.page;
+    joined.#moveTo(allocate(this.#encodedBytes + right.#encodedBytes, true));
+    joined.#append(this, 0);
+    joined.#append(right, 0);
+    return joined;
+  }
+
+  /** Returns a leaf with the same entries. Changes of either do not affect the other. */
+  copy(): Leaf {
+    const copy = new Leaf();
+    copy.page = this.page;
+    copy.length = this.length;
+    copy.ownBytes = this.ownBytes;
+    copy.#memory = this.#memory;
+    this.#isShared = true;
+    return copy;
+  }
+
+  /** Like `copy`, but the result can be held for long, and `recycle` can be called on it. */
+  lastingCopy(): Leaf {
+    const { bytes, isReusable } = this.#memory;
+    if (this.#isShared || (!isReusable && bytes.length <= REUSED_BYTES_MAX))
+      this.#moveTo(allocate(this.#encodedBytes, true));
+    return this.copy();
+  }
+
+  /** Makes the leaf independent of the bytes that it was decoded from, and of its copies. */
+  unshare(): void {
+    if (this.#isShared && this.length > 0) this.#moveTo(allocate(this.#encodedBytes, false));
+  }
+
+  /** Lets other leaves use the memory. Neither this leaf nor a copy that is still unchanged may be used afterwards. */
+  recycle(): void {
+    recycle(this.#memory);
+  }
+
+  get #encodedBytes(): number {
+    return this.#startOf(this.length) - this.#startOf(0);
+  }
+
+  #startOf(at: number): number {
+    return this.#memory.starts[at] as number;
+  }
+
+  /** Like `#startOf`, for an entry that exists unless the counts in the branches are wrong. */
+  #entryAt(at: number): number {
+    if (!(at >= 0 && at < this.length)) throw new Malformed();
+    return this.#startOf(at);
+  }
+
+  #ownBytesAt(at: number): number {
+    const { bytes } = this.#memory;
+    const start = this.#entryAt(at);
+    const keyBytes = lengthAt(bytes, start);
+    return keyBytes + lengthAt(bytes, start + sizeOfText(keyBytes));
+  }
+
+  #put(at: number, removed: number, key: string, value: string): void {
+    this.#resize(at, removed, 1, sizeOfText(key.length) + sizeOfText(value.length));
+    const { bytes } = this.#memory;
+    writeText(bytes, writeText(bytes, this.#startOf(at), key), value);
+    this.ownBytes += key.length + value.length;
+  }
+
+  /** Replaces entries with the space for no or one new entry. */
+  #resize(at: number, removed: number, added: 0 | 1, addedBytes: number): void {
+    for (let each = at; each < at + removed; each++) this.ownBytes -= this.#ownBytesAt(each);
+    const growth = addedBytes - (this.#startOf(at + removed) - this.#startOf(at));
+    const neededBytes = this.#encodedBytes + Math.max(0, growth);
+    if (this.#isShared || neededBytes > this.#memory.bytes.length)
+      this.#moveTo(allocate(neededBytes, this.page !== 0));
+    const { bytes, starts } = this.#memory;
+    const { length } = this;
+    const rest = starts[at + removed] as number;
+    if (growth !== 0 && at + removed < length) bytes.copyWithin(rest + growth, rest, starts[length]);
+    const shift = added - removed;
+    if (shift > 0)
+      for (let each = length; each >= at; each--) starts[each + 1] = (starts[each] as number) + growth;
+    else
+      for (let each = at + removed; each <= length; each++)
+        starts[each + shift] = (starts[each] as number) + growth;
+    this.length += shift;
+  }
+
+  /** Copies the entries to the start of other memory, which only this leaf uses. */
+  #moveTo(target: LeafMemory): void {
+    const source = this.#memory;
+    const first = this.#startOf(0);
+    // Copying a whole buffer needs no temporary view.
+    if (first === 0 && source.bytes.length <= target.bytes.length) target.bytes.set(source.bytes);
+    else source.bytes.copy(target.bytes, 0, first, this.#startOf(this.length));
+    const [from, to] = [source.starts, target.starts];
+    for (let at = 0; at <= this.length; at++) to[at] = (from[at] as number) - first;
+    if (!this.#isShared) recycle(source);
+    this.#memory = target;
+    this.#isShared = false;
+  }
+
+  /** Adds the entries of another leaf from a position on. The memory must have space for them. */
+  #append(source: Leaf, from: number): void {
+    const { bytes, starts } = this.#memory;
+    const end = this.#startOf(this.length);
+    const first = source.#startOf(from);
+    source.#memory.bytes.copy(bytes, end, first, source.#startOf(source.length));
+    for (let at = from; at < source.length; at++) {
+      starts[++this.length] = end + source.#startOf(at + 1) - first;
+      this.ownBytes += source.#ownBytesAt(at);
+    }
+  }
+}
+
+/** The size of a text together with its length. */
+const sizeOfText = (length: number): number =>
+  length + (length < 128 ? 1 : Math.ceil((32 - Math.clz32(length)) / 7));
+
+/** The length of the text at an offset. */
+function lengthAt(bytes: Buffer, start: number): number {
+  let length = 0;
+  for (let at = start, shift = 0; ; shift += 7) {
+    const byte = bytes[at++] as number;
+    length |= (byte & 127) << shift;
+    if (byte < 128) return length;
+  }
+}
+
+function textAt(bytes: Buffer, start: number): string {
+  const length = lengthAt(bytes, start);
+  const end = start + sizeOfText(length);
+  return length === 0 ? '' : bytes.toString('latin1', end - length, end);
+}
+
+/** Negative if the text at an offset sorts before the key, and 0 if they are equal. */
+function compare(bytes: Buffer, start: number, key: string): number {
+  const length = lengthAt(bytes, start);
+  if (Math.min(length, key.length) > LOOP_CHARS_MAX) return compareLong(textAt(bytes, start), key);
+  const first = start + sizeOfText(length) - length;
+  for (let at = 0, common = Math.min(length, key.length); at < common; at++) {
+    const difference = (bytes[first + at] as number) - key.charCodeAt(at);
+    if (difference !== 0) return difference;
+  }
+  return length - key.length;
+}
+
+/** Beyond this length, V8 compares keys with a common prefix faster than a loop does. */
+const LOOP_CHARS_MAX = 256;
+
+const compareLong = (text: string, key: string): number => (text < key ? -1 : Number(text !== key));
+
+/** Returns the offset after the text. */
+function writeText(bytes: Buffer, start: number, text: string): number {
+  let at = start;
+  let rest = text.length;
+  for (; rest >= 128; rest >>>= 7) bytes[at++] = 128 | (rest & 127);
+  bytes[at++] = rest;
+  writeChars(bytes, at, text);
+  return at + text.length;
+}
