@@ -126,8 +126,9 @@ export type Feature = keyof typeof FEATURES;
 /** The release that introduced a feature, for messages and tables. */
 export const releaseOf = (feature: Feature): number => FEATURES[feature];
 
-/** Whether a cluster version, or data written at a release, has a feature. */
-export const supports = (release: number, feature: Feature): boolean => release >= FEATURES[feature];
+/** Whether a cluster version, or data written at a release, has a feature. The first test spares hot paths a lookup by name. */
+export const supports = (release: number, feature: Feature): boolean =>
+  release >= RELEASE || release >= FEATURES[feature];
 
 /** A release, or one draft of it. */
 export interface ReleaseDraft {

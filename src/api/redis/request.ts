@@ -14,13 +14,25 @@ export const REDIS_PREFIX = 'redis/';
 
 export const DATABASE_PREFIXES = Array.from({ length: DATABASES }, (_, index) => `${REDIS_PREFIX}${index}/`);
 
+const SLASH = 0x2f;
+const ZERO = 0x30;
+
 export const databasePrefix = (database: number): string => DATABASE_PREFIXES[database] as string;
 
-/** The database that a key of the store belongs to, or null. */
-export function databaseOf(key: string): number | null {
-  if (!key.startsWith(REDIS_PREFIX)) return null;
-  const database = DATABASE_PREFIXES.findIndex((prefix) => key.startsWith(prefix));
-  return database < 0 ? null : database;
+/** The database that a key of the store belongs to, or null. The key starts at index `start` of the text. */
+export function databaseOf(text: string, start = 0): number | null {
+  // Every write calls this several times, and these loops are much faster than `startsWith`.
+  let at = start;
+  for (let i = 0; i < REDIS_PREFIX.length; i++)
+    if (at >= text.length || text.charCodeAt(at++) !== REDIS_PREFIX.charCodeAt(i)) return null;
+  const first = at;
+  for (let database = 0; at < text.length && database < DATABASES; at++) {
+    const code = text.charCodeAt(at);
+    if (code === SLASH) return at > first ? database : null;
+    if (code < ZERO || code > ZERO + 9 || (database === 0 && at > first)) return null;
+    database = 10 * database + code - ZERO;
+  }
+  return null;
 }
 
 /** The state of a key when WATCH was called. */

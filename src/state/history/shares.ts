@@ -9,16 +9,12 @@ export type Share = 'main' | 'redis';
 /** The keys that a reader of the history needs: all of them, or only those outside the Redis databases, which may reach back further. */
 export type HistoryScope = 'all' | 'main';
 
-const REDIS_RECORDS = namespaces.record + REDIS_PREFIX;
 const REDIS_KEYS = prefixRange(REDIS_PREFIX);
 const DATABASE_RANGES = DATABASE_PREFIXES.map(prefixRange);
 
-const isRedisRecord = (key: StateKey): boolean =>
-  key.startsWith(REDIS_RECORDS) && databaseOf(key.slice(1)) !== null;
-
 /** True for the keys of the `redis` log. */
 export const isInRedisShare = (key: StateKey): boolean =>
-  isRedisRecord(key) || key.startsWith(namespaces.page);
+  key[0] === namespaces.record ? databaseOf(key, 1) !== null : key[0] === namespaces.page;
 
 export const scopeOfKey = (key: string): HistoryScope => (databaseOf(key) === null ? 'main' : 'all');
 
