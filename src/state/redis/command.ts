@@ -1,6 +1,7 @@
 /** A row of the table of Redis commands. */
 import { limits } from '../../base/limits.ts';
 import type { Feature } from '../../base/releases.ts';
+import type { QuotaRule } from '../keys/quotas.ts';
 import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
@@ -43,6 +44,13 @@ export interface Command {
   readonly mayWrite: ((args: readonly string[]) => boolean) | undefined;
   /** The state machine does not know the command until the cluster version has this feature. */
   readonly feature: Feature;
+  // These follow from the name. They are stored, because a script runs many short commands.
+  /** Only for a `write`. */
+  readonly quotaRule: QuotaRule;
+  /** Whether INFO counts its keys as hits or misses. */
+  readonly countsLookups: boolean;
+  /** True for EVAL, its variants and SCRIPT. */
+  readonly isScripting: boolean;
 }
 
 const rowWith =
@@ -56,6 +64,9 @@ const rowWith =
     isBlocking,
     mayWrite: undefined,
     feature: 'redis',
+    quotaRule: quotaRuleOf(name),
+    countsLookups: access === 'read' || name.startsWith('get'),
+    isScripting: name.startsWith('eval') || name.startsWith('script|'),
   });
 
 export const read = rowWith('read');
@@ -142,14 +153,13 @@ export function runCommand(db: Database, command: Command, args: readonly string
   if (command.access === 'write') checkSizes(db, args);
   // A script drops each reply before its next command, while a block keeps them all.
   if (db.isInScript) db.work.collected = 0;
-  if (command.access === 'write') db.quota.write(command.name);
-  const isRemoval = command.access === 'write' && quotaRuleOf(command.name) === 'waived';
+  if (command.access === 'write') db.quota.write(command.quotaRule);
+  const isRemoval = command.access === 'write' && command.quotaRule === 'waived';
   const { collected } = db.work;
   const reply = isRemoval
     ? db.work.removing(() => command.run(db, args as Args))
     : command.run(db, args as Args);
-  if (command.access === 'read' || command.name.startsWith('get'))
-    for (const key of keys) db.countLookup(key, command.access === 'write');
+  if (command.countsLookups) for (const key of keys) db.countLookup(key, command.access === 'write');
   if (typeof reply !== 'string') return reply;
   // A block or a script can read one large value many times.
   db.work.charge(costOfBytes(reply.length) >>> 3);

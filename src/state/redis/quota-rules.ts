@@ -26,11 +26,11 @@ export class RequestQuotaRule {
   /** `undecided` until the first write of a script without flags, which decides for the whole script. */
   #script: 'none' | 'undecided' | 'decided' = 'none';
 
-  /** Call this before each write command. */
-  write(name: string): void {
+  /** Call this before each write command, with its rule. */
+  write(rule: QuotaRule): void {
     if (this.#script === 'decided') return;
     if (this.#script === 'undecided') this.#script = 'decided';
-    if (this.rule !== 'enforced') this.#raise(quotaRuleOf(name));
+    if (this.rule !== 'enforced') this.#raise(rule);
   }
 
   /** `declared` is the rule that the script's flags give, or null if it has no shebang line. */

@@ -37,6 +37,15 @@ export interface KeyStatistics {
   expired: number;
 }
 
+/** The row of a script; see `lua/script-store.ts`. */
+export interface StoredScript {
+  readonly mode: string;
+  readonly pool: string;
+  readonly isUsed: boolean;
+  /** Identifies the source. The SHA-1 cannot, because two texts can be made to share one. */
+  readonly digest: string;
+}
+
 export class RedisState {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
@@ -53,6 +62,8 @@ export class RedisState {
   #createdSum = 0;
   /** The collections that the request being committed has moved to other keys. */
   readonly movedIds = new Set<number>();
+  /** Caches the decoded rows of stored scripts by their SHA-1. The pools of `lua/script-store.ts` limit their number. */
+  readonly scripts = new Map<string, StoredScript>();
   readonly pubsub: PubSub;
   /** True if this server has an audit log, and needs to know the keys that each request used. */
   isAudited = false;
@@ -127,6 +138,7 @@ export class RedisState {
   }
 
   setRow(name: string, text: string | undefined): void {
+    this.scripts.clear();
     this.#hash.replaceEntry(
       this.#storage,
       namespaces.redis + name,
@@ -195,6 +207,7 @@ export class RedisState {
   }
 
   load(): void {
+    this.scripts.clear();
     this.pubsub.load();
     this.pages.dropCache();
     const bytes = this.#storage.get(HEADER_KEY);

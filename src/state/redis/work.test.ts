@@ -20,6 +20,15 @@ function filled(): Redis {
   return redis;
 }
 
+test('saved work counts against the budget, but sends no pulse', (t) => {
+  const pulse = t.mock.fn();
+  const work = new Work(pulse);
+  work.begin(DEFAULT_SETTINGS, []);
+  work.chargeSaved(BASE);
+  assert.equal(pulse.mock.callCount(), 0);
+  assert.throws(() => work.chargeSaved(1), LimitExceeded);
+});
+
 test('stored data earns work when a request first uses it, and repetitions and new data earn nothing', (t) => {
   const redis = filled();
   const end = t.mock.method(Work.prototype, 'end');

@@ -169,6 +169,13 @@ export class Work {
     longWork.onStep();
   }
 
+  /** Charges for work that a cache has saved this server. It takes no time, so it brings no pulse closer. */
+  chargeSaved(units: number): void {
+    this.#checkAt = Math.min(this.#checkAt + units, this.budget + 1);
+    this.charge(units);
+    this.saved += units;
+  }
+
   /** Wraps a function that runs for each of many items without a charge, such as the comparison of a sort, so that it sends pulses. */
   pulsing<A, B, T>(run: (a: A, b: B) => T): (a: A, b: B) => T {
     let calls = 0;
@@ -298,13 +305,14 @@ export const costOfPage = (entries: number, bytes: number): number =>
  * (`lua/engine.ts`), so further runs compile nothing.
  */
 export class ChargedScripts {
-  readonly digests = new Set<string>();
+  digests = new Set<string>();
   /** The size of their compiled images. */
   bytes = 0;
 
   clear(): void {
     if (this.bytes === 0) return;
-    this.digests.clear();
+    // A new set is cheaper than `clear`, which calls into V8's runtime.
+    this.digests = new Set();
     this.bytes = 0;
   }
 }

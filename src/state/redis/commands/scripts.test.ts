@@ -105,6 +105,24 @@ test('the size of scripts is limited, and SCRIPT FLUSH leaves no row', () => {
   assert.equal(rowCount(), 0);
 });
 
+test('a script that has run is unknown after a flush, also within a block, and after loading a state without it', () => {
+  const redis = new Redis();
+  const sha = sha1Of('return 1');
+  const runTwice = (): void => {
+    redis.call('script', 'load', 'return 1');
+    for (let i = 0; i < 2; i++) assert.equal(redis.call('evalsha', sha, 0), 1);
+  };
+  runTwice();
+  assert.deepEqual(redis.block(['script flush', `script exists ${sha}`]), ['OK', [0]]);
+  assertError(redis.call('evalsha', sha, 0), /^NOSCRIPT/);
+  runTwice();
+  const { machine, storage } = redis.opened;
+  machine.save();
+  storage.delete(`${namespaces.redis}script/${sha}`);
+  machine.load();
+  assertError(redis.call('evalsha', sha, 0), /^NOSCRIPT/);
+});
+
 test('a script has the permissions of its caller', () => {
   const redis = new Redis();
   const grants = { read: ['redis/0/shared'], write: ['redis/0/own:'], manage: [] };

@@ -9,6 +9,7 @@ import { luaEngine } from '../lua/load.ts';
 import type { ScriptHost } from '../lua/redis-library.ts';
 import * as store from '../lua/script-store.ts';
 import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
+import type { StoredScript } from '../state.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 /** The lookups of the command table, which cannot be imported because it contains these commands. */
@@ -64,7 +65,7 @@ function shaOf(db: Database, text: string): string {
 const engineOf = ({ work }: Database): LuaEngine => luaEngine(work.pulse, work.settings.redisScriptBytesMax);
 
 /** Compiles a script that is not stored yet, and stores it. */
-function add(db: Database, sha: string, text: string, pool: store.Pool): store.StoredScript {
+function add(db: Database, sha: string, text: string, pool: store.Pool): StoredScript {
   db.work.charge(COST.hash + text.length);
   const { mode, source } = parseShebang(db, text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
@@ -76,8 +77,6 @@ function add(db: Database, sha: string, text: string, pool: store.Pool): store.S
   store.addScript(db, sha, source, script);
   return script;
 }
-
-const isScripting = ({ name }: Command): boolean => name.startsWith('eval') || name.startsWith('script|');
 
 function refuse(args: readonly string[], found: ReturnType<Table['find']>): never {
   if (found instanceof RedisError && found.message.startsWith('ERR wrong number'))
@@ -102,7 +101,7 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
     call(args, resp) {
       try {
         const command = find(db.context.release, args);
-        if (command === null || command instanceof RedisError || isScripting(command)) refuse(args, command);
+        if (command === null || command instanceof RedisError || command.isScripting) refuse(args, command);
         if (db.isInReadOnlyScript && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');
         db.resp = resp;
@@ -126,10 +125,7 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
       );
     },
     charge: (work) => db.work.charge(work),
-    chargeSaved(work) {
-      db.work.charge(work);
-      db.work.saved += work;
-    },
+    chargeSaved: (work) => db.work.chargeSaved(work),
     compiled: (digest, work) => db.work.compiled(digest, work),
     charged: db.work.scripts,
     usesCache: db.context.usesScriptCache !== false,

@@ -54,6 +54,7 @@ export class LuaEngine {
   readonly #cache = new Map<string, Compiled>();
   readonly #cacheBytesMax: number;
   #cacheBytes = 0;
+  #newest: Compiled | null = null;
   #run: Run | null = null;
 
   /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. */
@@ -64,7 +65,7 @@ export class LuaEngine {
   }
 
   /** All instances behave the same, and can run each other's images. */
-  get #lua(): Lua {
+  #lua(): Lua {
     return (this.#instance ??= this.#instantiate());
   }
 
@@ -84,7 +85,7 @@ export class LuaEngine {
    */
   run(script: Script, keys: readonly string[], args: readonly string[], host: ScriptHost): Reply {
     const compiled = this.#load(script, host);
-    const lua = this.#lua;
+    const lua = this.#lua();
     const run: Run = { host, resp: 2, random: null, seed: () => host.seed(), json: null, failure: null };
     this.#run = run;
     try {
@@ -120,7 +121,7 @@ export class LuaEngine {
   }
 
   #compile(script: Script, charge: (work: number) => void): Compiled {
-    const lua = this.#lua;
+    const lua = this.#lua();
     const source = script.source();
     let work = 0;
     const count = (spent: number): void => {
@@ -142,6 +143,8 @@ export class LuaEngine {
     if (charged.bytes + bytes > this.#cacheBytesMax) charged.clear();
     charged.digests.add(digest);
     charged.bytes += bytes;
+    if (compiled === this.#newest) return;
+    this.#newest = compiled;
     this.#evict(digest);
     for (const oldest of this.#cache.keys()) {
       if (this.#cacheBytes + bytes <= this.#cacheBytesMax) break;
@@ -158,7 +161,7 @@ export class LuaEngine {
   }
 
   #setArguments(keys: readonly string[], args: readonly string[]): void {
-    const lua = this.#lua;
+    const lua = this.#lua();
     lua.pushCopy(GLOBALS);
     lua.pushStrings(keys);
     lua.setField('KEYS');
@@ -224,7 +227,7 @@ export class LuaEngine {
 
   /** The handler of uncaught errors. It runs before the stack unwinds, and so can find the position. */
   #recordFailure(): number {
-    const lua = this.#lua;
+    const lua = this.#lua();
     const caller = lua.frame(1);
     const frame = caller?.isNative === true ? lua.frame(2) : caller;
     let message: string;

@@ -9,9 +9,10 @@
  * again causes no writes.
  */
 import { createHash } from 'node:crypto';
+import { copyText } from '../../../api/redis/encoding.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import type { Database } from '../database.ts';
-import type { RedisState } from '../state.ts';
+import type { RedisState, StoredScript } from '../state.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 const MIB = 1024 * 1024;
@@ -30,14 +31,6 @@ export const SCRIPT_BYTES_MAX = 2 * MIB;
 /** Whether a script has no shebang line, or one that allows writes, or one with the flag `no-writes` or `allow-oom`. */
 export const MODE = { plain: 'p', writes: 'w', noWrites: 'r', allowOom: 'o' } as const;
 
-export interface StoredScript {
-  readonly mode: string;
-  readonly pool: string;
-  readonly isUsed: boolean;
-  /** Identifies the source. The SHA-1 cannot, because two texts can be made to share one. */
-  readonly digest: string;
-}
-
 export const sha1Of = (text: string): string => createHash('sha1').update(bytesOf(text)).digest('hex');
 
 export const digestOf = (source: string): string =>
@@ -50,9 +43,14 @@ function setRow(db: Database, name: string, text: string | undefined): void {
 
 export function findScript(db: Database, sha: string): StoredScript | null {
   db.work.charge(COST.key);
+  const cache = db.changedRows === null ? db.context.state.scripts : null;
+  const cached = cache?.get(sha);
+  if (cached !== undefined) return cached;
   const row = sha.length === 40 ? db.row(`script/${sha}`) : undefined;
   if (row === undefined) return null;
-  return { mode: row.charAt(0), pool: row.charAt(1), isUsed: row[2] === '+', digest: row.slice(3) };
+  const script = { mode: row.charAt(0), pool: row.charAt(1), isUsed: row[2] === '+', digest: row.slice(3) };
+  cache?.set(copyText(sha), script);
+  return script;
 }
 
 /** Charges nothing, because a server reads the source only if it has not cached the compiled script. */
