@@ -9,6 +9,7 @@ import { defaultJsonSettings, pushCjson } from './cjson.ts';
 import { cmsgpackLibrary } from './cmsgpack.ts';
 import { popReply } from './conversions.ts';
 import { LuaEngine } from './engine.ts';
+import { layout } from './instrument.ts';
 import { readLuaModule } from './load.ts';
 import { GLOBALS, Lua } from './lua.ts';
 import { api } from './sandbox.ts';
@@ -45,6 +46,25 @@ test('replies and work do not depend on what an engine has run or cached', () =>
       assert.deepEqual(outcomeOf(engine, script), expected[at], `${round}: ${script.source}`);
     }
   }
+});
+
+test('a run finds the C stack cleared, wherever the last one has written', () => {
+  const lua = new Lua(wasm, () => undefined);
+  const stack = lua.bytes.subarray(layout.stack, layout.heap);
+  const zeros = Buffer.alloc(stack.length);
+  const isCleared = (): boolean =>
+    lua.run(
+      lua.baseImage,
+      () => undefined,
+      () => stack.equals(zeros),
+    );
+  for (let page = 0; page < stack.length; page += 4_096)
+    for (const at of [page, page + 1, page + 4_095]) {
+      stack[at] = 1;
+      assert.ok(isCleared(), `byte ${at}`);
+    }
+  stack.fill(1);
+  assert.ok(isCleared());
 });
 
 test('every compilation is charged, and the charge does not depend on the cache', (t) => {

@@ -13,6 +13,7 @@ import {
   outputStartOf,
   STORE_REACH_BYTES,
 } from './instrument.ts';
+import { RecentStrings } from './recent-strings.ts';
 
 type WasmFunction = (a?: number, b?: number, c?: number, d?: number) => number;
 
@@ -64,9 +65,8 @@ const NESTING_DEPTH = 2;
 /** The first levels are not added, because that is slow. */
 const FREE_NESTING = 16;
 const HEAP_STEP_BYTES = 16 * 1024;
-/** Below this length, a loop copies or compares a string faster than a call into Node.js does. */
+/** Below this length, a loop copies a string faster than a call into Node.js does. */
 const SHORT_STRING_BYTES = 48;
-const RECENT_STRING_COUNT = 1024;
 /** Thrown for a C `longjmp`. It is created once, because a stack trace is expensive. */
 const LONG_JUMP = /* @__PURE__ */ new Error('longjmp');
 
@@ -92,8 +92,7 @@ export abstract class Sandbox {
   protected readonly outputStart: number;
   readonly #exports: Exports;
   readonly #functions: (WasmFunction | undefined)[];
-  /** Scripts pass the same command names, keys and fields again and again. */
-  readonly #recentStrings = new Array<string>(RECENT_STRING_COUNT).fill('');
+  readonly #recentStrings: RecentStrings;
   #limit = 0;
   #outputAt: number;
   /** The output area is zero from here on. */
@@ -144,6 +143,7 @@ export abstract class Sandbox {
     this.#exports = exports;
     this.#functions = EXPORTED.map((name) => exports[name]);
     this.bytes = Buffer.from(exports.memory.buffer);
+    this.#recentStrings = new RecentStrings(this.bytes);
     this.outputStart = this.#outputAt = this.#outputDirtyEnd = outputStartOf(this.bytes.length);
     this.hostFunction = exports['__indirect_function_table'].grow(1, exports.hostFunction);
     this.bytes.write('Attempt to modify a readonly table', layout.readOnlyMessage);
@@ -278,23 +278,11 @@ export abstract class Sandbox {
     this.bytes[at] = (this.bytes[at] ?? 0) | bits;
   }
 
-  /**
-   * Returns bytes of the memory as a string with one character per byte. `hash` only selects the entry of
-   * `#recentStrings` that may hold the same bytes.
-   */
+  /** Returns bytes of the memory as a string with one character per byte. See `RecentStrings.read` for `hash`. */
   read(at: number, length: number, hash = 0): string {
     this.#checkRange(at, length);
     this.spend(CROSSING_WORK + length);
-    const { bytes } = this;
-    if (length >= SHORT_STRING_BYTES) return bytes.toString('latin1', at, at + length);
-    const entry = hash & (RECENT_STRING_COUNT - 1);
-    const recent = this.#recentStrings[entry] ?? '';
-    if (recent.length === length) {
-      let same = 0;
-      while (same < length && recent.charCodeAt(same) === bytes[at + same]) same++;
-      if (same === length) return recent;
-    }
-    return (this.#recentStrings[entry] = bytes.toString('latin1', at, at + length));
+    return this.#recentStrings.read(at, length, hash);
   }
 
   /** Returns bytes of the memory without copying them. */
