@@ -67,7 +67,7 @@ export async function prepare(
 async function fillHistory(system: Kvraft): Promise<void> {
   const key = 'key-history';
   const value = randomBytes(HISTORY_VALUE_BYTES);
-  await using client = await connect(system.clientOptions);
+  await using client = await connect({ ...system.clientOptions, timeout: HISTORY_TIMEOUT_MS });
   const { version } = await client.put(key, '');
   for (const endMs = performance.now() + HISTORY_TIMEOUT_MS; performance.now() < endMs;) {
     await Promise.all(Array.from({ length: HISTORY_WRITES }, () => client.put(key, value)));
