@@ -1,7 +1,31 @@
 /** Keys are byte strings: strings with one character per byte. They compare like the bytes, and need not be UTF-8. */
 import { bufferOf } from './buffer-of.ts';
 
-export const textOf = (bytes: Uint8Array): string => bufferOf(bytes).toString('latin1');
+type Latin1Slice = (this: Uint8Array, start: number, end: number) => string;
+
+/**
+ * Returns the undocumented method behind `Buffer.toString`, if this runtime has one that accepts any `Uint8Array`. Creating a `Buffer`
+ * view instead costs more than converting a few hundred bytes.
+ */
+function findLatin1Slice(): Latin1Slice {
+  try {
+    const method = Reflect.get(Buffer.prototype as Buffer, 'latin1Slice') as Latin1Slice;
+    if (method.call(Uint8Array.of(0, 1, 255, 2).subarray(1), 1, 2) === '\xff') return method;
+  } catch {
+    // The documented way follows.
+  }
+  return function (start, end) {
+    return bufferOf(this).toString('latin1', start, end);
+  };
+}
+
+const latin1Slice = /* @__PURE__ */ findLatin1Slice();
+
+export const textOf = (bytes: Uint8Array): string => latin1Slice.call(bytes, 0, bytes.byteLength);
+
+/** `start` and `end` must be within the bytes. */
+export const textOfPart = (bytes: Uint8Array, start: number, end: number): string =>
+  latin1Slice.call(bytes, start, end);
 
 export const bytesOf = (byteString: string): Buffer => Buffer.from(byteString, 'latin1');
 

@@ -27,6 +27,7 @@
  * A record from the storage can be a `StandIn`, which holds little more than the header. Only the functions here read beyond that.
  */
 import { crc32 } from 'node:zlib';
+import { textOfPart } from '../../base/byte-strings.ts';
 import type { CollectionType } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
@@ -327,6 +328,10 @@ export const recordFlags = (record: Uint8Array): number => readUint32(record, FL
 
 /** Returns a view of the stored value. */
 export const rawValue = (record: Uint8Array): Uint8Array => wholeOf(record).subarray(headerBytes(record));
+
+/** The stored value as a byte string. */
+export const rawText = (record: Uint8Array): string =>
+  textOfPart(wholeOf(record), headerBytes(record), record.length);
 
 /** The bits of the marks that give the type; 0 for a string. */
 export const typeMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) & TYPE_BITS;

@@ -2,7 +2,7 @@
  * The keys as the commands of one Redis request see them: decoded once, checked against the user's permissions, and written back
  * through the transaction when the request ends. Commands name keys without their database's prefix.
  */
-import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../base/releases.ts';
 import { commandDenial, rangeOf, type Permissions } from '../access/permissions.ts';
@@ -10,7 +10,7 @@ import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import {
   collectionType,
   isPagedString,
-  rawValue,
+  rawText,
   recordExpiresAtMs,
   recordFlags,
   recordLease,
@@ -558,10 +558,7 @@ export class Database {
     if (type !== 'string')
       slot.value =
         slot.cached?.reopen() ?? new Collection(type, pages, this.work, record, this.context.removedPage);
-    else
-      slot.value = isPagedString(record)
-        ? new PagedString(pages, this.work, record)
-        : textOf(rawValue(record));
+    else slot.value = isPagedString(record) ? new PagedString(pages, this.work, record) : rawText(record);
     return slot.value;
   }
 

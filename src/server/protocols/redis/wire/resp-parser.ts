@@ -1,5 +1,6 @@
 /** Parses the commands of a Redis client: RESP arrays of bulk strings, and inline commands. */
 import { isPayload } from '../../../../api/redis/request.ts';
+import { textOfPart } from '../../../../base/byte-strings.ts';
 import { RingQueue } from '../../../../base/ring-queue.ts';
 import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
 import { isForeignLine } from '../../../../api/wire/foreign-line.ts';
@@ -20,6 +21,12 @@ const ANONYMOUS_BULK_BYTES_MAX = 16 * 1_024;
 /** The approximate memory of an argument and of a buffered chunk, in addition to their bytes. */
 const ARGUMENT_OVERHEAD_BYTES = 32;
 const CHUNK_OVERHEAD_BYTES = 256;
+
+/**
+ * Short arguments are sliced from a string of up to this many input bytes, because converting bytes to a string has a high fixed cost.
+ * An argument can keep that whole string in memory.
+ */
+const TEXT_BYTES_MAX = 1_024;
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
@@ -60,6 +67,9 @@ export class RespParser {
   readonly #limits: RespLimits;
   #chunk = NO_BYTES;
   #at = 0;
+  /** The part of the chunk from `#textAt` as a string. */
+  #text = '';
+  #textAt = 0;
   /** The chunks after the current one. Most connections never have any. */
   #later: RingQueue<Buffer> | null = null;
   #laterBytes = 0;
@@ -97,8 +107,7 @@ export class RespParser {
   push(chunk: Buffer): void {
     if (this.#isClosed) return;
     if (this.bufferedBytes === 0) {
-      this.#chunk = chunk;
-      this.#at = 0;
+      this.#setChunk(chunk);
     } else {
       (this.#later ??= new RingQueue()).push(chunk);
       this.#laterBytes += chunk.length + CHUNK_OVERHEAD_BYTES;
@@ -108,10 +117,10 @@ export class RespParser {
   /** Discards all input, now and later. */
   close(): void {
     this.#isClosed = true;
-    this.#chunk = NO_BYTES;
+    this.#setChunk(NO_BYTES);
     this.#later = this.#bulk = null;
     this.#args = [];
-    this.#at = this.#laterBytes = this.#argsBytes = 0;
+    this.#laterBytes = this.#argsBytes = 0;
   }
 
   /** Returns the next command, which has at least one argument, or null if more input is needed. */
@@ -132,15 +141,30 @@ export class RespParser {
   #advance(): boolean {
     const next = this.#later?.shift();
     const rest = this.#at < this.#chunk.length ? this.#chunk.subarray(this.#at) : NO_BYTES;
-    this.#at = 0;
     if (next === undefined) {
       // Copy the rest, so that an idle connection does not keep a whole chunk.
-      this.#chunk = rest.length === 0 ? rest : Buffer.from(rest);
+      this.#setChunk(rest.length === 0 ? rest : Buffer.from(rest));
       return false;
     }
     this.#laterBytes -= next.length + CHUNK_OVERHEAD_BYTES;
-    this.#chunk = rest.length === 0 ? next : Buffer.concat([rest, next]);
+    this.#setChunk(rest.length === 0 ? next : Buffer.concat([rest, next]));
     return true;
+  }
+
+  #setChunk(chunk: Buffer): void {
+    this.#chunk = chunk;
+    this.#text = '';
+    this.#at = this.#textAt = 0;
+  }
+
+  /** Returns bytes of the chunk as a string. `start` must not decrease between calls. */
+  #slice(start: number, end: number): string {
+    if (end > this.#textAt + this.#text.length) {
+      if (end - start >= TEXT_BYTES_MAX) return textOfPart(this.#chunk, start, end);
+      this.#text = textOfPart(this.#chunk, start, Math.min(start + TEXT_BYTES_MAX, this.#chunk.length));
+      this.#textAt = start;
+    }
+    return this.#text.slice(start - this.#textAt, end - this.#textAt);
   }
 
   #beginArray(isAuthenticated: boolean): Step {
@@ -168,7 +192,7 @@ export class RespParser {
     if (this.#excess === null) this.#reserve(length);
     const start = end + 2;
     if (start + length + 2 <= chunk.length) {
-      if (this.#excess === null) this.#args.push(chunk.toString('latin1', start, start + length));
+      if (this.#excess === null) this.#args.push(this.#slice(start, start + length));
       this.#at = start + length + 2;
       return this.#endBulk();
     }
