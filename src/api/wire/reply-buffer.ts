@@ -30,7 +30,7 @@ export class ReplyBuffer {
 
   /** Returns the bytes encoded since the last call, which the caller then owns. */
   take(): Uint8Array {
-    const taken = this.#bytes.subarray(0, this.#length);
+    const taken = this.#length === this.#bytes.length ? this.#bytes : this.#bytes.subarray(0, this.#length);
     this.#bytes = noBytes;
     this.#length = 0;
     return taken;

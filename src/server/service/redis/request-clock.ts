@@ -33,11 +33,13 @@ export class RequestClock {
 
   /** The epoch for a request of this server, or 0 to use the replicated one. Only a cluster's first request needs a follower's. */
   get epochMs(): number {
-    const { isLeader, hasCurrentLogTime, logTimeMs } = this.#replica;
+    const replica = this.#replica;
     const machine = this.#machine;
     const counts =
-      machine.epochMs === null ? hasCurrentLogTime : isLeader && !supports(machine.release, 'clusterClock');
-    return counts ? Math.max(0, Math.floor(this.#clock.wallMs()) - Math.floor(logTimeMs)) : 0;
+      machine.epochMs === null
+        ? replica.hasCurrentLogTime
+        : replica.isLeader && !supports(machine.release, 'clusterClock');
+    return counts ? Math.max(0, Math.floor(this.#clock.wallMs()) - Math.floor(replica.logTimeMs)) : 0;
   }
 
   /** All clients may be connected to followers, so the leader sends a request of its own if the clock is off, as after downtime. */
