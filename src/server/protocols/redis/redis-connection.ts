@@ -44,6 +44,8 @@ const GROUP_STEPS_MAX = 1_024;
 const GROUP_BYTES_MAX = 1_024 * KIB;
 /** A connection that has executed commands for this long lets the other clients go first. */
 const TURN_MS_MAX = 2;
+/** Output up to this size can wait for the end of the turn, during which the memory limits do not count it. */
+const DEFERRED_BYTES_MAX = 4 * KIB;
 
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quota');
@@ -297,8 +299,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     for (const step of this.#steps) this.#untrack(step);
   }
 
-  /** Executes steps until one has to wait. */
-  #run(): void {
+  /** Executes steps until one has to wait. With `sharesTurn`, the replies to other clients are being built in the same loop. */
+  #run(sharesTurn = false): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
@@ -309,8 +311,21 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     }
     const isIdle = !this.#isBusy && this.#needsInput && this.#next === this.#steps.length;
     if (isIdle && this.#hasInputEnded) this.#end();
+    else if (sharesTurn) this.#flushAfterOthers();
     else this.flush();
   }
+
+  /**
+   * A write to a socket evicts the server's code from the processor's caches, so it is faster to build all replies first. A reply
+   * that the client caches cannot wait, because its invalidation could overtake it on another connection.
+   */
+  #flushAfterOthers(): void {
+    if (this.#output.length > DEFERRED_BYTES_MAX || this.#state.tracker !== null) this.flush();
+    else this.#setup.clock.defer(this.#guardedFlush);
+  }
+
+  readonly #flush = (): void => this.flush();
+  readonly #guardedFlush = (): void => this.principal.guard.run(this.#flush);
 
   #runSteps(): void {
     const { clock } = this.#setup;
@@ -553,7 +568,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       if (this.#next === this.#steps.length || this.#isBusy || !this.#hasCapacity(Infinity)) break;
       if (clock.monotonicMs() >= endMs) return this.#yield(() => this.#read(outcome));
     }
-    this.#run();
+    this.#run(true);
   }
 
   /** Sends the finished replies before the group's next data command. Returns false if there is no such command. */
