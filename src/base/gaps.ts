@@ -9,6 +9,9 @@ type Entry = [key: string, value: Uint8Array | null];
 
 type IsLive = (value: Uint8Array, key: string) => boolean;
 
+/** The bound at which a scan continues after a key. */
+const boundAfter = (key: string, reverse: boolean): string => (reverse ? key : `${key}\0`);
+
 /**
  * Tracks gaps: key ranges that contain no live key. Tombstones stay in the store's layers until they reach
  * the disk. Without gaps, a client that repeatedly takes the first key of a queue, or scans a range after a
@@ -51,39 +54,31 @@ export class Gaps {
   ): Generator<Entry, undefined> {
     let at: string | null = reverse ? end : start;
     while (at !== null) {
-      at = this.#skipGap(at, reverse);
-      at = yield* this.#scanToGap(reverse ? layers(start, at) : layers(at, end), at, reverse, isLive);
+      const from: string = this.#skipGap(at, reverse);
+      at = null;
+      /** There is no live key between this one, or `from`, and the scan's current position. */
+      let lastLive: string | null = null;
+      let deletions = 0;
+      for (const entry of reverse ? layers(start, from) : layers(from, end)) {
+        const key = entry[0];
+        if (entry[1] !== null && isLive(entry[1], key)) {
+          lastLive = key;
+          deletions = 0;
+        } else if (++deletions % DELETIONS_MIN === 0) {
+          const passed = boundAfter(key, reverse);
+          const since = lastLive === null ? from : boundAfter(lastLive, reverse);
+          if (reverse) this.#mark(passed, since, true);
+          else this.#mark(since, passed, true);
+          // The scan has entered a known gap, and restarts behind it.
+          if (this.#skipGap(passed, reverse) !== passed) {
+            at = passed;
+            break;
+          }
+        }
+        yield entry;
+      }
     }
     return undefined;
-  }
-
-  /**
-   * Yields entries until the scan enters a known gap, and returns the key at which it did. Returns null at
-   * the end of the range.
-   */
-  *#scanToGap(
-    entries: Iterable<Entry>,
-    start: string,
-    reverse: boolean,
-    isLive: IsLive,
-  ): Generator<Entry, string | null> {
-    /** There is no live key between this key and the scan's current position. */
-    let since = start;
-    let deletions = 0;
-    for (const entry of entries) {
-      const [key, value] = entry;
-      const at = reverse ? key : `${key}\0`;
-      if (value !== null && isLive(value, key)) {
-        since = at;
-        deletions = 0;
-      } else if (++deletions % DELETIONS_MIN === 0) {
-        if (reverse) this.#mark(at, since, true);
-        else this.#mark(since, at, true);
-        if (this.#skipGap(at, reverse) !== at) return at;
-      }
-      yield entry;
-    }
-    return null;
   }
 
   /**

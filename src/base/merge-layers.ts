@@ -9,20 +9,20 @@ export function* mergeLayers<Value>(
   layers: readonly Layer<Value>[],
   reverse: boolean,
 ): Generator<[key: string, value: Value | null], undefined> {
-  const heads = layers.map(pull);
   try {
+    const heads = layers.map(pull);
     for (;;) {
       let next: [string, Value | null] | undefined;
-      for (const head of heads) {
+      for (let i = 0; i < heads.length; i++) {
+        const head = heads[i];
         if (head === undefined) continue;
         if (next === undefined || (reverse ? head[0] > next[0] : head[0] < next[0])) next = head;
       }
       if (next === undefined) return undefined;
-      const [key, value] = next;
-      for (const [i, layer] of layers.entries()) {
-        if (heads[i]?.[0] === key) heads[i] = pull(layer);
+      for (let i = 0; i < heads.length; i++) {
+        if (heads[i]?.[0] === next[0]) heads[i] = pull(layers[i] as Layer<Value>);
       }
-      yield [key, value];
+      yield next;
     }
   } finally {
     for (const layer of layers) layer.return?.();

@@ -22,9 +22,11 @@ export function writeUint53(bytes: Uint8Array, at: number, value: number): void 
   writeUint32(bytes, at + 4, Math.floor(value / WORD));
 }
 
-export function readUint53(bytes: Uint8Array, at: number): number {
-  return readUint32(bytes, at) + readUint32(bytes, at + 4) * WORD;
-}
+export const readUint53 = (bytes: Uint8Array, at: number): number =>
+  fromWords(readUint32(bytes, at), readUint32(bytes, at + 4));
+
+/** A product with `WORD` is a float even if it is 0, and V8 would allocate it in every object that holds the number. */
+export const fromWords = (low: number, high: number): number => (high === 0 ? low : low + high * WORD);
 
 /** Writes an integer from 0 to 2^64 − 1 into 8 bytes. */
 export function writeUint64(bytes: Uint8Array, at: number, value: bigint): void {

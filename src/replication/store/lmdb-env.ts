@@ -12,7 +12,7 @@ import {
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { scanKeys, valueKeyOf } from './long-keys.ts';
 import { decodePosition, type PositionRecord } from './position-record.ts';
-import { openValue } from './sealed-value.ts';
+import { openCopy, openValue } from './sealed-value.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
 export type Env = RootDatabase<Uint8Array, StateKey>;
@@ -80,6 +80,19 @@ export function openEnv(directory: string, readOnly: boolean): Env {
   }
 }
 
+/**
+ * Returns a handle of the environment whose values are valid only until the next read. For a decoder that promises to copy, the
+ * library passes its own buffer with an adjusted `length`. Otherwise it allocates each value, which takes a third of a scan.
+ */
+const withBorrowedValues = (env: Env): Env =>
+  Object.assign(Object.create(env) as Env, {
+    decoder: { decode: (bytes: Uint8Array) => bytes },
+    decoderCopies: true,
+  });
+
+/** The library's own buffer is marked. A value that is too large for it is a copy already. */
+const isBorrowed = (value: Uint8Array): boolean => (value as { isGlobal?: boolean }).isGlobal === true;
+
 type PageCounts = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>;
 
 /** The size of the pages that hold the environment's latest state. The rest of its file is free for reuse. */
@@ -94,12 +107,14 @@ export function usedBytes(env: Env): number {
  */
 export class EnvReader {
   readonly #env: Env;
+  readonly #borrowing: Env;
   readonly #onDamage: (error: Error) => void;
   readonly #options: { readonly transaction?: ReadTransaction };
 
   /** A failed read is reported to `onDamage` before it is thrown, because a connection's error handler may catch it. */
   constructor(env: Env, onDamage: (error: Error) => void, transaction?: ReadTransaction) {
     this.#env = env;
+    this.#borrowing = withBorrowedValues(env);
     this.#onDamage = onDamage;
     this.#options = transaction === undefined ? {} : { transaction };
   }
@@ -179,8 +194,9 @@ export class EnvReader {
   #read(cursor: CursorOptions): [StateKey, Uint8Array][] {
     const entries: [StateKey, Uint8Array][] = [];
     let bytes = 0;
-    for (const { key, value } of this.#env.getRange(cursor)) {
-      entries.push([key, key === POSITION_KEY ? value : openValue(key, value)]);
+    for (const { key, value } of this.#borrowing.getRange(cursor)) {
+      const check = isBorrowed(value) ? openCopy : openValue;
+      entries.push([key, key === POSITION_KEY ? UNREAD : check(key, value)]);
       bytes += key.length + value.length;
       if (bytes >= READ_AHEAD_BYTES_MAX) break;
     }

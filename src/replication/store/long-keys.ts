@@ -70,12 +70,12 @@ export function* scanKeys(scan: (range: Range) => Entries, range: Range, before 
   for (;;) {
     let other: StateKey | null = null;
     for (const entry of scan({ start: from, end: to, reverse })) {
-      const [key, value] = entry;
+      const key = entry[0];
       if (key.length > level.length + CHUNK_BYTES || (before === '' && key[0] === namespaces.store)) {
         other = key;
         break;
       }
-      yield before === '' ? entry : [before + key.slice(level.length), value];
+      yield before === '' ? entry : [before + key.slice(level.length), entry[1]];
     }
     if (other === null) return undefined;
     const isLink = before !== '' || other[0] !== namespaces.store;

@@ -232,8 +232,10 @@ export class OverlayStore implements Store {
     let count = 0;
     const layers = (from: StateKey, to: StateKey): Iterable<[StateKey, Layered]> =>
       mergeLayers(this.#layers(from, to, reverse), reverse);
-    for (const [key, found] of this.#gaps.scan(start, end, reverse, layers)) {
+    for (const entry of this.#gaps.scan(start, end, reverse, layers)) {
       this.onAccess();
+      const key = entry[0];
+      const found = entry[1];
       if (found === null && !withDeleted) continue;
       const value = found === UNREAD && !isHidden(key) ? this.#unread(key) : found;
       yield [key, value ?? NOTHING];

@@ -32,9 +32,27 @@ export const sealedBytes = (value: Uint8Array): number => value.length + SEAL_BY
 
 /** Returns a view of the value. Throws `STORE_DAMAGED` if it is not the value that was written under this key. */
 export function openValue(key: StateKey, sealed: Uint8Array): Uint8Array {
+  return openWith(key, sealed, viewOf);
+}
+
+/** Like `openValue`, but returns a copy, for a `sealed` buffer that is about to be reused. */
+export function openCopy(key: StateKey, sealed: Uint8Array): Uint8Array {
+  return openWith(key, sealed, copyOf);
+}
+
+const viewOf = (bytes: Uint8Array, length: number): Uint8Array => bytes.subarray(0, length);
+
+/** Small copies come from Node's buffer pool, which is several times cheaper than memory of their own. */
+function copyOf(bytes: Uint8Array, length: number): Uint8Array {
+  const copy = Buffer.allocUnsafe(length);
+  bufferOf(bytes).copy(copy, 0, 0, length);
+  return copy;
+}
+
+function openWith(key: StateKey, sealed: Uint8Array, take: typeof viewOf): Uint8Array {
   const length = sealed.length - SEAL_BYTES;
   if (length >= 0) {
-    const value = sealed.subarray(0, length);
+    const value = take(sealed, length);
     if (sealOf(key, value) === bufferOf(sealed).readUInt32LE(length)) return value;
   }
   const message = `the stored value of ${JSON.stringify(key)} is damaged: rebuild this server from the others`;

@@ -1,5 +1,4 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { Layer } from '../../base/merge-layers.ts';
 import { mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/transaction.ts';
@@ -147,11 +146,14 @@ export class PinnedKeys {
       end: end === null ? RECORDS_END : recordKey(end),
       reverse,
     };
-    const pins = this.#pins.slice(at);
+    const pins = this.#pins.slice(at).filter(({ bytes }) => bytes > 0);
     const isHidden = (key: StateKey): boolean => pins.some(({ kept }) => kept.get(key) !== undefined);
-    const layers: Layer<Uint8Array>[] = pins.map(({ kept }) => unlessAbsent(kept.range(options)));
-    layers.push(unlessAbsent(this.#storage.lazyRange({ ...options, withDeleted: true, isHidden })));
-    for (const [storageKey, record] of mergeLayers(layers, reverse)) yield [storageKey.slice(1), record];
+    const stored = this.#storage.lazyRange({ ...options, withDeleted: true, isHidden });
+    const entries =
+      pins.length === 0
+        ? stored
+        : mergeLayers([...pins.map(({ kept }) => kept.range(options)), stored], reverse);
+    for (const entry of entries) yield [entry[0].slice(1), entry[1]?.byteLength === 0 ? null : entry[1]];
     return undefined;
   }
 }
@@ -174,10 +176,3 @@ interface Pin {
 }
 
 const EVERYTHING = { start: '', end: '\u0100' };
-
-function* unlessAbsent(
-  entries: Iterable<[string, Uint8Array]>,
-): Generator<[string, Uint8Array | null], undefined> {
-  for (const [key, record] of entries) yield [key, record.length === 0 ? null : record];
-  return undefined;
-}

@@ -84,7 +84,9 @@ export function takePage(
   let bytes = 0;
   let passedBytes = 0;
   let last = '';
-  for (const [key, record] of records) {
+  for (const entry of records) {
+    const key = entry[0];
+    const record = entry[1];
     const isFull = entries.length >= limit || bytes >= bytesMax;
     // Tombstones after a full page do not require another page, unless a scan limit is reached.
     const isLong = lookedAt >= LOOKED_AT_MAX || passedBytes >= PASSED_BYTES_MAX;

@@ -31,7 +31,7 @@ import { textOfPart } from '../../base/byte-strings.ts';
 import type { CollectionType } from '../../base/collections/commands.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
+import { fromWords, readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
 import { namespaces } from '../namespaces.ts';
 import { startOf, wholeOf } from '../values/stand-in.ts';
 import { marksOfType, PAGED_STRING_MARKS, TYPE_BITS, typeOfMarks } from '../../api/type-marks.ts';
@@ -418,7 +418,7 @@ const modifiedBy = (record: Uint8Array): number =>
 
 /** Reads a u56. The eighth byte belongs to another field. */
 const readSevenBytes = (record: Uint8Array, at: number): number =>
-  readUint32(record, at) + (readUint32(record, at + 4) & 0xff_ffff) * 2 ** 32;
+  fromWords(readUint32(record, at), readUint32(record, at + 4) & 0xff_ffff);
 
 /** True if the record is well-formed and its value matches the checksum. */
 export const isWhole = (record: Uint8Array): boolean =>
