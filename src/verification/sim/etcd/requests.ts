@@ -24,7 +24,8 @@ import {
 import type { SeenRecord } from '../watch-log.ts';
 
 export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
-export const textOf = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString('latin1');
+export const textOf = (bytes: Uint8Array | string = ''): string =>
+  typeof bytes === 'string' ? bytes : Buffer.from(bytes).toString('latin1');
 
 const compareOf = ({ key, version, value, when }: KeyCondition): ValueOf<typeof Compare> => {
   const about = { key: bytesOf(key) };

@@ -212,7 +212,10 @@ export class Candidacy {
       this.#range(before, asked, (last) => {
         if (isOver) return;
         if (last?.key === undefined) this.#range(own, asked, enter);
-        else stopWaiting = this.onceChanged(oneKey(textOf(last.key)), version, asked, look);
+        else {
+          const key = typeof last.key === 'string' ? last.key : textOf(last.key);
+          stopWaiting = this.onceChanged(oneKey(key), version, asked, look);
+        }
       });
     };
     const enter = (own: Kv | undefined): void => {

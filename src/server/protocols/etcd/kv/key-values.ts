@@ -10,12 +10,13 @@ export const keyValueOf = (
   { key, value, created, changes, modified, lease }: FoundKey,
   names: Pick<LeaseNames, 'leaseName'>,
 ): Draft<ValueOf<typeof KeyValue>> => ({
-  key: Buffer.from(key, 'latin1'),
+  key,
   create_revision: revisionOf(created),
   mod_revision: revisionOf(modified),
   version: changes,
   value,
-  lease: idOfLease(names, lease),
+  // An id, even 0, makes the encoder copy the message to convert it.
+  lease: lease === 0 ? undefined : idOfLease(names, lease),
 });
 
 /** Converts a record that was read with its history. */

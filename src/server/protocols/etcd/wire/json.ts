@@ -35,7 +35,9 @@ function written(field: MessageField, value: unknown): unknown {
   if (message !== null) return toJson(message, value as Fields);
   switch (field.kind) {
     case 'bytes':
-      return Buffer.from(value as Uint8Array).toString('base64');
+      return (
+        typeof value === 'string' ? Buffer.from(value, 'latin1') : Buffer.from(value as Uint8Array)
+      ).toString('base64');
     case 'int64':
     case 'uint64':
     case 'id':

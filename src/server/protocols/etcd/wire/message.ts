@@ -72,14 +72,19 @@ export type ReadFields<F extends Fields> = {
 /** The decoded type of a message. */
 export type ValueOf<M> = M extends Message<infer T> ? T : never;
 
-/** The input for encoding a message. Fields with their default value can be omitted. */
+/**
+ * The input for encoding a message. Fields with their default value can be omitted. Bytes can be given as a string with one character
+ * for each, as the store has its keys.
+ */
 export type Draft<T> = unknown extends T
   ? unknown
-  : T extends Uint8Array | string | number | bigint | boolean
-    ? T
-    : T extends readonly (infer Item)[]
-      ? readonly Draft<Item>[]
-      : { readonly [Name in keyof T]?: Draft<T[Name]> | undefined };
+  : T extends Uint8Array
+    ? T | string
+    : T extends string | number | bigint | boolean
+      ? T
+      : T extends readonly (infer Item)[]
+        ? readonly Draft<Item>[]
+        : { readonly [Name in keyof T]?: Draft<T[Name]> | undefined };
 
 const zeros: Scalars = {
   bytes: Buffer.alloc(0),

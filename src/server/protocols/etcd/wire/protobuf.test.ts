@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { limits } from '../../../../base/limits.ts';
+import { toJson } from './json.ts';
 import { isEnum, messageIn, type Message, type MessageField } from './message.ts';
 import { RangeRequest, TxnRequest } from './messages/kv.ts';
 import { LeaseGrantResponse } from './messages/lease.ts';
@@ -22,6 +23,24 @@ test('a message is encoded as other libraries encode it', () => {
   // A negative number takes ten bytes.
   assert.equal(hex(encodeMessage(LeaseGrantResponse, { TTL: -1 })), '18ffffffffffffffffff01');
   assert.equal(hex(encodeMessage(LeaseGrantResponse, { ID: 2n ** 62n + 1n })), '10818080808080808040');
+});
+
+test('a string in a field of bytes is encoded with one byte for each character', () => {
+  fc.assert(
+    fc.property(
+      fc.uint8Array({ maxLength: 400, size: 'max' }),
+      fc.constantFrom(0x7f, 0xff),
+      (drawn, mask) => {
+        const bytes = drawn.map((byte) => byte & mask);
+        const text = Buffer.from(bytes).toString('latin1');
+        const asText = { key: text, range_end: text, limit: 1 };
+        const asBytes = { key: bytes, range_end: bytes, limit: 1 };
+        assert.deepEqual(encodeMessage(RangeRequest, asText, 5), encodeMessage(RangeRequest, asBytes, 5));
+        assert.deepEqual(toJson(RangeRequest, asText), toJson(RangeRequest, asBytes));
+      },
+    ),
+    { seed: 1 },
+  );
 });
 
 test('repeated numbers are decoded both packed and unpacked', () => {

@@ -5,6 +5,7 @@
  */
 import protobuf from 'protobufjs/light.js';
 import { bufferOf } from '../../../../base/buffer-of.ts';
+import { bytesOf } from '../../../../base/byte-strings.ts';
 import { limits } from '../../../../base/limits.ts';
 import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
 
@@ -15,6 +16,8 @@ const DEPTH_ERROR = 'max depth exceeded';
 
 /** proto3 as etcd decodes it: default values are not sent, and strings are not validated. */
 const FEATURES = { field_presence: 'IMPLICIT', utf8_validation: 'NONE' };
+
+const NOT_ASCII = /[\x80-\xff]/;
 
 type Values = Record<string, unknown>;
 type Convert = (value: never) => unknown;
@@ -47,7 +50,7 @@ function countItems(count: number): void {
 /** Encodes a message, leaving `bytesInFront` bytes free before it for its frame prefix. */
 export function encodeMessage<T>(message: Message<T>, value: Draft<T>, bytesInFront = 0): Buffer {
   const codec = codecOf(message);
-  const writer = protobuf.Writer.create();
+  const writer = new Latin1Writer();
   for (let i = 0; i < bytesInFront; i++) writer.uint32(0);
   return bufferOf(codec.type.encode(toLibrary(codec, value as Values), writer).finish(true));
 }
@@ -89,6 +92,14 @@ export class MessageReader {
         this.excess = `the request is nested too deeply: the limit is ${limits.protobufDepthMax} levels`;
       return null;
     }
+  }
+}
+
+/** Takes a string in a field of bytes as Latin-1, where the library expects base64. This saves a buffer for each key. */
+class Latin1Writer extends protobuf.BufferWriter {
+  override bytes(value: Uint8Array | string): protobuf.Writer {
+    if (typeof value !== 'string') return super.bytes(value);
+    return NOT_ASCII.test(value) ? super.bytes(bytesOf(value)) : this.string(value);
   }
 }
 
