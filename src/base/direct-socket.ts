@@ -33,9 +33,10 @@ export const handleOf = (owner: Socket | Server): Handle | null =>
 /**
  * Returns the socket to use instead of one that was just accepted. It emits `data` without buffering, so the caller
  * must add its listener at once and cannot use `read` or `unshift`. While it is paused, it does not notice a close.
+ * `takenBytes` is the input that the caller has already received. Nothing may have been written yet.
  */
-export function withDirectReads(accepted: Socket): Socket {
-  if (descriptorOf(accepted) < 0 || accepted.bytesRead > 0) return accepted;
+export function withDirectReads(accepted: Socket, takenBytes = 0): Socket {
+  if (descriptorOf(accepted) < 0 || accepted.bytesRead > takenBytes || !accepted.writable) return accepted;
   const handle = handleOf(accepted);
   let slab = NO_SLAB;
   let used = 0;

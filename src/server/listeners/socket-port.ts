@@ -92,7 +92,7 @@ export class SocketPort implements ClientPort {
   }
 
   readonly #onSocket = (accepted: Socket): void => {
-    // The HTTP/1.1 parser of Node.js reads the socket itself.
+    // The HTTP/1.1 parser of Node.js reads the socket itself, so `SocketStream` waits for the first bytes.
     const socket = this.#http1 === null ? withDirectReads(accepted) : accepted;
     // A client that disconnects abruptly is not a server error. `close` follows.
     socket.on('error', () => undefined);

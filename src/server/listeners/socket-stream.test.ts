@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
+import type { StreamHandler } from './client-port.ts';
+import { Http1Server } from './http1/http1-server.ts';
 import { SocketStream } from './socket-stream.ts';
 
 const MIB = 1024 * 1024;
@@ -30,8 +33,45 @@ test('a small reply that the kernel cannot accept at once is reported when it is
   assert.equal(bytes, 0);
 });
 
-async function connected(t: TestContext): Promise<{ client: Socket; stream: SocketStream }> {
-  const server = createServer().listen(0, '127.0.0.1');
+for (const ending of ['end', 'resetAndDestroy'] as const) {
+  test(`on a port that also serves HTTP/1.1, another protocol gets all bytes and sees the client ${ending}`, async (t) => {
+    const http1 = await Http1Server.open({ otherPrefix: 'PRI' });
+    t.after(() => http1.close());
+    const { client, stream } = await connected(t, http1);
+    const events = new EventEmitter();
+    let received = '';
+    let ends = 0;
+    const handler: StreamHandler = {
+      received: (chunk) => void events.emit('received', (received += chunk.toString())),
+      ended() {
+        ends++;
+        stream.write(Buffer.from('bye'));
+        stream.end();
+      },
+      drained: () => undefined,
+    };
+    const closed = new Promise<void>((resolve) => stream.serve(handler, resolve));
+    const parts = ['PRI *', 'a', 'b'.repeat(300_000), 'c'];
+    let sent = '';
+    for (const part of parts) {
+      client.write(part);
+      sent += part;
+      while (received.length < sent.length) await once(events, 'received');
+    }
+    assert.equal(received, sent);
+    assert.equal(stream.peer.port, client.localPort);
+    client[ending]();
+    if (ending === 'end') assert.equal(await text(client), 'bye');
+    await closed;
+    assert.equal(ends, ending === 'end' ? 1 : 0);
+  });
+}
+
+async function connected(
+  t: TestContext,
+  http1: Http1Server | null = null,
+): Promise<{ client: Socket; stream: SocketStream }> {
+  const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
   const [socket] = (await once(server, 'connection')) as [Socket];
@@ -40,7 +80,7 @@ async function connected(t: TestContext): Promise<{ client: Socket; stream: Sock
     socket.destroy();
     server.close();
   });
-  return { client, stream: new SocketStream(socket, nodeClock) };
+  return { client, stream: new SocketStream(socket, nodeClock, http1) };
 }
 
 async function readPart(t: TestContext, chunkBytes: number): Promise<void> {

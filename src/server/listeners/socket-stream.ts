@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
-import { descriptorOf, writeDirectly } from '../../base/direct-socket.ts';
+import { descriptorOf, withDirectReads, writeDirectly } from '../../base/direct-socket.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
@@ -20,7 +20,7 @@ const CHUNK_BYTES = 256 * 1_024;
 export class SocketStream implements ClientStream {
   /** Called when some output was flushed or discarded. */
   onSent = (): void => undefined;
-  readonly #socket: Socket;
+  #socket: Socket;
   readonly #clock: Clock;
   /** Output not yet passed to the socket: a large reply and everything after it. */
   readonly #waiting = new RingQueue<Uint8Array>();
@@ -109,6 +109,7 @@ export class SocketStream implements ClientStream {
     if (first.length < otherPrefix.length) {
       this.#socket.once('data', (chunk) => this.#serveEither(handler, http1, Buffer.concat([first, chunk])));
     } else if (otherPrefix.length > 0 && otherPrefix.equals(first.subarray(0, otherPrefix.length))) {
+      this.#readDirectly(handler, first.length);
       this.#serveBytes(handler);
       handler.received(first);
     } else {
@@ -116,6 +117,13 @@ export class SocketStream implements ClientStream {
       http1.serve(this.#socket, (request) => handler.requested?.(request));
       if (first.length > 0) this.#socket.unshift(first);
     }
+  }
+
+  /** Leaves Node's stream, which only the HTTP/1.1 parser needs. The first socket still reports the close. */
+  #readDirectly(handler: StreamHandler, takenBytes: number): void {
+    const socket = withDirectReads(this.#socket, takenBytes);
+    if (socket === this.#socket) return;
+    this.#socket = socket.on('error', () => undefined).on('end', () => handler.ended());
   }
 
   readonly #sent = (): void => {
