@@ -34,6 +34,7 @@ const wrappers = {
     'src/replication/wal/free-space.ts',
     'src/replication/wal/socket-directory.ts',
     'src/replication/store/lmdb-*.ts',
+    'src/replication/store/prefetch/run-fetches.ts',
     'src/replication/net/tcp-*.ts',
     'src/replication/net/admin-client.ts',
     'src/client/tcp-*.ts',

@@ -17,6 +17,7 @@ const ENTRY_POINTS = [
   'cli/main.js',
   'cli/soak/worker.js',
   'replication/store/lmdb-worker.js',
+  'replication/store/prefetch/fetch-worker.js',
   'server/listeners/threads/client-thread.js',
   'server/listeners/threads/port-copier.js',
 ];

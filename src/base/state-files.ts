@@ -8,6 +8,8 @@ export interface StateFile {
   append(bytes: Uint8Array, written?: () => void): void;
   /** Reads `length` bytes at `offset`, or fewer at the end of the file. The caller may keep the result, but must not modify it. */
   read(offset: number, length: number): Uint8Array;
+  /** In a trial of a `Prefetcher`, has the effect of `read` without reading anything. */
+  expect?(offset: number, length: number): void;
 }
 
 /** The CRC-32 of each block of a file. The last block can be shorter. */

@@ -1,6 +1,7 @@
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { StateFiles } from '../../base/state-files.ts';
 import type { Generation } from './generation.ts';
+import type { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
 import type { Position, RangeOptions, SavedState, StateKey } from './store.ts';
 import type { Scrub } from '../../base/damage.ts';
 
@@ -65,6 +66,8 @@ export interface StoreBackend {
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
   readonly files:
     (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;
+  /** See `StateStorage`. */
+  readonly prefetcher?: DiskPrefetcher;
   /** Called when the backend has failed permanently. */
   onFatal: (error: Error) => void;
   /**

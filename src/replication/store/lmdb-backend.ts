@@ -28,6 +28,9 @@ import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.
 import { valueKeyOf } from './long-keys.ts';
 import { OverlayStore } from './overlay-store.ts';
 import { encodePosition, nextRecord, ZERO_POSITION, type PositionRecord } from './position-record.ts';
+import { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
+import { diskReadsOfProcess } from './prefetch/disk-waits.ts';
+import { FetchThreads, startFetchThread } from './prefetch/fetch-threads.ts';
 import type { Position, RangeOptions, StateKey, Store, StoreOptions } from './store.ts';
 import { filesIn, withFiles, type VfsFiles } from './vfs-files.ts';
 
@@ -48,9 +51,13 @@ export function openLmdbStore(
   directory: string,
   options: StoreOptions,
   startThread = startWriterThread,
+  prefetcher = newPrefetcher(options),
 ): Store {
-  return new OverlayStore(new LmdbBackend(directory, startThread), options);
+  return new OverlayStore(new LmdbBackend(directory, startThread, prefetcher), options);
 }
+
+const newPrefetcher = ({ clock }: StoreOptions): DiskPrefetcher =>
+  new DiskPrefetcher(clock, new FetchThreads(clock, startFetchThread), diskReadsOfProcess);
 
 /**
  * Stores the state in LMDB. The main thread reads, using transactions that are renewed in every event-loop
@@ -58,9 +65,11 @@ export function openLmdbStore(
  */
 class LmdbBackend implements StoreBackend {
   onFatal: (error: Error) => void = () => undefined;
+  readonly prefetcher: DiskPrefetcher;
   readonly #directory: LmdbDirectory;
   readonly #writer: LmdbWriter;
   #name: string;
+  #dataFile: string;
   #env: Env;
   #reader: EnvReader;
   #record: PositionRecord;
@@ -76,12 +85,15 @@ class LmdbBackend implements StoreBackend {
   #checkpointsUntilShrink = 0;
   #isClosed = false;
 
-  constructor(directory: string, startThread: () => WriterThread) {
+  constructor(directory: string, startThread: () => WriterThread, prefetcher: DiskPrefetcher) {
+    this.prefetcher = prefetcher;
     this.#directory = new LmdbDirectory(directory);
     const current = this.#directory.current();
     this.#name = current ?? this.#directory.createFirst();
+    this.#dataFile = `${this.#path}/${DATA_FILE}`;
     this.#env = openEnv(this.#path, false);
     this.files = filesIn(this.#path);
+    this.files.prefetcher = prefetcher;
     this.files.reportDamage = (error) => this.onFatal(error);
     this.#reader = this.#readerOf(this.#env);
     if (current === null) this.#initialize();
@@ -116,7 +128,10 @@ class LmdbBackend implements StoreBackend {
   }
 
   get(key: StateKey): Uint8Array | undefined {
-    return this.#reader.get(key);
+    const startMs = this.prefetcher.beforeLookup(this.#dataFile, key);
+    const value = this.#reader.get(key);
+    this.prefetcher.afterRead(startMs, value?.length ?? 0);
+    return value;
   }
 
   has(key: StateKey): boolean {
@@ -339,11 +354,13 @@ class LmdbBackend implements StoreBackend {
     const old = { name: this.#name, env: this.#env, files: this.files };
     this.#closeFiles();
     this.files = files;
+    files.prefetcher = this.prefetcher;
     files.reportDamage = old.files.reportDamage;
     if (this.#writeId !== null) this.#writer.forget(this.#writeId);
     this.#writeId = null;
     this.#directory.switchPointer(name);
     this.#name = name;
+    this.#dataFile = `${this.#path}/${DATA_FILE}`;
     this.#env = openEnv(this.#path, false);
     this.#reader = this.#readerOf(this.#env);
     this.#record = record;

@@ -24,6 +24,7 @@ import { completed, OpenSnapshots } from './snapshots.ts';
 import type {
   HeldState,
   Position,
+  Prefetcher,
   RangeOptions,
   StateKey,
   Store,
@@ -164,6 +165,10 @@ export class OverlayStore implements Store {
 
   get files(): StateFiles {
     return this.#backend.files ?? this.#entryFiles;
+  }
+
+  get prefetcher(): Prefetcher | undefined {
+    return this.#backend.prefetcher;
   }
 
   get bytesOnDisk(): number {
@@ -323,6 +328,7 @@ export class OverlayStore implements Store {
 
   close(done: (error: Error | null) => void): void {
     assert(this.#closing === null, 'the store is closed only once');
+    this.#backend.prefetcher?.close();
     if (this.#isFreezing && this.#mayFreeze() && this.beforeFreeze(Infinity)) this.#freeze();
     this.#endFreezing();
     this.#checkpoint?.finish();
@@ -477,6 +483,7 @@ export class OverlayStore implements Store {
   fail(error: Error): void {
     if (this.#failed) return;
     this.#failed = true;
+    this.#backend.prefetcher?.stop();
     this.#checkpoint?.cancel();
     this.#waiters.cancel();
     this.onFatal(error);

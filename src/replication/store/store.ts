@@ -59,6 +59,30 @@ export interface RangeOptions {
 }
 
 /**
+ * Brings data into the page cache ahead of a read, so that the read does not block the event loop. It is only a hint: no
+ * result depends on it.
+ *
+ * A trial is a function that reads from the storage and changes nothing. A read that may need the disk starts a fetch, and
+ * ends the trial with an exception. Trials are repeated until they need no more fetches.
+ */
+export interface Prefetcher {
+  /** True while reads miss the page cache. Otherwise prefetching would only cost time. */
+  readonly isActive: boolean;
+  /** The number of fetches so far, and of the loads that have timed out. */
+  readonly fetchCount: number;
+  readonly timeoutCount: number;
+  /**
+   * Returns false if the trials have nothing to wait for. Otherwise `done` is called later: when their data is in memory, after
+   * `waitMsMax`, or when the storage closes.
+   */
+  load(trials: (() => void)[], waitMsMax: number, done: () => void): boolean;
+  /** Runs the trials once, without waiting for their fetches. */
+  start(trials: (() => void)[]): void;
+  /** Runs a part of a trial. If it needs the disk, the rest of the trial still runs, so that their fetches overlap. */
+  attempt(read: () => void): void;
+}
+
+/**
  * The ordered map of bytes in which a state machine keeps its state. Values are copied on write, and returned
  * values must not be modified.
  */
@@ -86,6 +110,8 @@ export interface StateStorage {
   whenDurable?(done: (error: Error | null) => void): void;
   /** Append-only files, for data that is too large to write with each checkpoint. */
   readonly files: StateFiles;
+  /** Absent if reads never wait for a disk. */
+  readonly prefetcher?: Prefetcher | undefined;
 }
 
 /** The log position up to which a state has been applied. */

@@ -15,6 +15,7 @@ import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';
 import { freeIn } from './lmdb-failures.ts';
+import type { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
 /** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
@@ -101,6 +102,7 @@ export class VfsFiles implements StateFiles {
   /** The size of the removed files whose blocks are being freed. */
   #freeingBytes = 0;
   reportDamage: (error: Error) => void = () => undefined;
+  prefetcher: DiskPrefetcher | null = null;
 
   constructor(vfs: Vfs, path: string) {
     this.#vfs = vfs;
@@ -125,7 +127,7 @@ export class VfsFiles implements StateFiles {
     this.#files.delete(name);
     const file = bytes === 0 ? () => this.#create(path) : this.#openExisting(path, bytes);
     if (file === null) return null;
-    const opened = new WrittenFile(this, this.#operations, file, bytes);
+    const opened = new WrittenFile(this, this.#operations, path, file, bytes);
     opened.sums = sums;
     this.#files.set(name, opened);
     return opened;
@@ -173,7 +175,7 @@ export class VfsFiles implements StateFiles {
     sizes.sort((a, b) => (a.name < b.name ? -1 : 1));
     const read: HeldFiles['read'] = (name, offset, length) => {
       assert(this.#holds.has(files), 'files are read only while they are held');
-      return files.get(name)?.read(offset, length) ?? new Uint8Array(0);
+      return files.get(name)?.readInBackground(offset, length) ?? new Uint8Array(0);
     };
     return {
       read,
@@ -199,7 +201,7 @@ export class VfsFiles implements StateFiles {
       // An open descriptor still reads a deleted file, but the next start would not find it.
       if (file.isCreated && !this.#vfs.exists(`${this.#path}/${name}`)) throw damaged(name, 'is missing');
       for (const chunk of verifiedChunks(name, file.bytes, file.sums?.(), (...range) =>
-        file.read(...range),
+        file.readInBackground(...range),
       )) {
         yield chunk.length;
         if (this.#files.get(name) !== file) break;
@@ -316,8 +318,9 @@ interface Write {
 }
 
 class WrittenFile implements StateFile {
-  readonly #all: Pick<VfsFiles, 'waitingBytes'>;
+  readonly #all: Pick<VfsFiles, 'waitingBytes' | 'prefetcher'>;
   readonly #operations: InFlight;
+  readonly #path: string;
   /**
    * The open file, or a function that creates it if it does not exist yet. Like a failed write, a failed creation is
    * retried.
@@ -336,13 +339,15 @@ class WrittenFile implements StateFile {
   #settling: Done[] = [];
 
   constructor(
-    all: Pick<VfsFiles, 'waitingBytes'>,
+    all: Pick<VfsFiles, 'waitingBytes' | 'prefetcher'>,
     operations: InFlight,
+    path: string,
     file: VfsFile | (() => VfsFile),
     bytes: number,
   ) {
     this.#all = all;
     this.#operations = operations;
+    this.#path = path;
     this.#file = file;
     this.bytes = bytes;
     this.#write();
@@ -364,6 +369,20 @@ class WrittenFile implements StateFile {
   }
 
   read(offset: number, length: number): Uint8Array {
+    const { prefetcher } = this.#all;
+    if (prefetcher === null) return this.readInBackground(offset, length);
+    const startMs = prefetcher.beforeRead(this.#path, offset, length);
+    const bytes = this.readInBackground(offset, length);
+    prefetcher.afterRead(startMs, length);
+    return bytes;
+  }
+
+  expect(offset: number, length: number): void {
+    this.#all.prefetcher?.expectRead(this.#path, offset, length);
+  }
+
+  /** Like `read`, for scrubs and snapshots. They read data that no client needs, so their waits must not start prefetching. */
+  readInBackground(offset: number, length: number): Uint8Array {
     const end = Math.min(offset + length, this.bytes);
     const [first] = this.#writes;
     if (first === undefined || end <= first.offset) return this.#readWritten(offset, end - offset);

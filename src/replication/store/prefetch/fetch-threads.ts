@@ -1,0 +1,135 @@
+import type { EventEmitter } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
+import type { Fetch, Fetcher } from './fetch.ts';
+
+/** Each thread has one read in flight, and takes about 10 MiB of memory. */
+const THREADS_MAX = 4;
+/** A message costs as much as several fetches, but all fetches in it wait for the last one. */
+const BATCH_MAX = 16;
+const IDLE_MS_MAX = 10_000;
+/** After a thread has failed, for example for lack of file descriptors, none is started for this long. */
+const RESTART_MS = 10_000;
+
+/** The part of a worker thread that `FetchThreads` uses. */
+export type FetchThread = EventEmitter & Pick<Worker, 'postMessage' | 'unref' | 'terminate'>;
+
+export const startFetchThread = (): FetchThread =>
+  new Worker(new URL('fetch-worker.js', import.meta.url), {
+    execArgv: [],
+    name: 'kvraft-prefetch',
+    resourceLimits: { maxYoungGenerationSizeMb: 2 },
+  });
+
+interface Job {
+  readonly fetch: Fetch;
+  readonly done: (waitMs: number) => void;
+}
+
+/**
+ * Runs fetches on threads that start on demand and stop when they are idle. The libuv pool is not used, because the
+ * log's syncs would queue behind the reads.
+ */
+export class FetchThreads implements Fetcher {
+  readonly #clock: Clock;
+  readonly #startThread: () => FetchThread;
+  readonly #queue = new RingQueue<Job>();
+  /** The jobs that each thread is working on. */
+  readonly #threads = new Map<FetchThread, Job[]>();
+  #isDispatchDue = false;
+  #idleTimer: Timer | null = null;
+  #answeredMs = -Infinity;
+  #failedMs = -Infinity;
+  #isStopped = false;
+
+  constructor(clock: Clock, startThread: () => FetchThread) {
+    this.#clock = clock;
+    this.#startThread = startThread;
+  }
+
+  fetch(fetch: Fetch, done: (waitMs: number) => void): void {
+    this.#queue.push({ fetch, done });
+    this.#dispatchSoon();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#idleTimer?.cancel();
+    for (const thread of this.#threads.keys()) this.#dismiss(thread);
+  }
+
+  #dispatchSoon(): void {
+    if (this.#isDispatchDue) return;
+    this.#isDispatchDue = true;
+    this.#clock.defer(this.#dispatch);
+  }
+
+  readonly #dispatch = (): void => {
+    this.#isDispatchDue = false;
+    if (this.#isStopped) return;
+    const share = Math.min(BATCH_MAX, Math.ceil(this.#queue.length / THREADS_MAX));
+    while (this.#queue.length > 0) {
+      const thread = this.#idleThread() ?? this.#newThread();
+      if (thread === null) break;
+      const jobs = this.#take(share);
+      this.#threads.set(thread, jobs);
+      thread.postMessage(jobs.map(({ fetch }) => fetch));
+    }
+    if (this.#threads.size === 0) for (const { done } of this.#take(Infinity)) done(0);
+    else this.#idleTimer ??= this.#clock.setTimer(IDLE_MS_MAX, this.#dismissIfIdle);
+  };
+
+  #take(count: number): Job[] {
+    return Array.from({ length: Math.min(count, this.#queue.length) }, () => this.#queue.shift() as Job);
+  }
+
+  #idleThread(): FetchThread | null {
+    for (const [thread, jobs] of this.#threads) if (jobs.length === 0) return thread;
+    return null;
+  }
+
+  #newThread(): FetchThread | null {
+    if (this.#threads.size === THREADS_MAX || this.#clock.monotonicMs() < this.#failedMs + RESTART_MS)
+      return null;
+    try {
+      const thread = this.#startThread();
+      thread.on('message', (waitsMs: number[]) => this.#answered(thread, waitsMs));
+      thread.on('error', () => this.#failed(thread));
+      thread.unref();
+      return thread;
+    } catch {
+      this.#failedMs = this.#clock.monotonicMs();
+      return null;
+    }
+  }
+
+  #answered(thread: FetchThread, waitsMs: readonly number[]): void {
+    const jobs = this.#threads.get(thread);
+    if (jobs === undefined) return;
+    this.#threads.set(thread, []);
+    this.#answeredMs = this.#clock.monotonicMs();
+    this.#dispatchSoon();
+    for (const [at, { done }] of jobs.entries()) done(waitsMs[at] ?? 0);
+  }
+
+  #failed(thread: FetchThread): void {
+    const jobs = this.#threads.get(thread) ?? [];
+    this.#threads.delete(thread);
+    this.#failedMs = this.#clock.monotonicMs();
+    this.#dispatchSoon();
+    for (const { done } of jobs) done(0);
+  }
+
+  readonly #dismissIfIdle = (): void => {
+    this.#idleTimer = null;
+    if (this.#clock.monotonicMs() - this.#answeredMs >= IDLE_MS_MAX)
+      for (const [thread, jobs] of this.#threads) if (jobs.length === 0) this.#dismiss(thread);
+    this.#dispatchSoon();
+  };
+
+  #dismiss(thread: FetchThread): void {
+    this.#threads.delete(thread);
+    void thread.terminate();
+  }
+}
