@@ -60,6 +60,8 @@ export interface StateMachine<Result = unknown> {
   upgrade?(release: number, stampMs: number): void;
   /** Summarizes a command, or returns null if that is not possible. */
   describe?(command: Uint8Array): CommandDescription | null;
+  /** Starts to fetch the data that a command will need. It is called only while the store's prefetcher is active. */
+  readonly prefetch?: { startCommand(command: Uint8Array): void } | null;
   /** Whether any local client is waiting for changes and needs to learn of commits promptly. Default: false. */
   readonly isWatched?: boolean;
   /** An estimate of the time that the commands since the last `save` took beyond what their size suggests. Default: 0. */

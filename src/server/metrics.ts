@@ -147,6 +147,22 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
     store.dirtyBytes,
   );
   to.gauge('kvraft_store_cache_bytes', 'Size of the store cache in memory.', store.cachedBytes);
+  const { isActive = false, fetchCount = 0, timeoutCount = 0 } = store.prefetcher ?? {};
+  to.gauge(
+    'kvraft_prefetch_active',
+    'Whether reads miss the page cache, and are prefetched.',
+    Number(isActive),
+  );
+  to.counter(
+    'kvraft_prefetches_total',
+    'Number of keys and values read ahead by background threads.',
+    fetchCount,
+  );
+  to.counter(
+    'kvraft_prefetch_timeouts_total',
+    'Number of reads that stopped waiting for a prefetch.',
+    timeoutCount,
+  );
   to.gauge('kvraft_store_disk_bytes', 'Size of the store on disk.', store.bytesOnDisk);
   to.gauge(
     'kvraft_change_log_bytes',

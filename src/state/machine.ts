@@ -30,6 +30,7 @@ import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader }
 import type { BatchCommand } from '../api/ops.ts';
 import { type KvOptions, defaultKvOptions } from './options.ts';
 import { createParts, type Parts } from './parts.ts';
+import { StatePrefetch } from './prefetch.ts';
 import type { KeyPin } from './keys/pinned-keys.ts';
 import type { QuotaView } from './keys/quotas.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from './keys/range.ts';
@@ -89,6 +90,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */
   readonly space: FileSpace;
+  /** Null if the storage never waits for a disk. */
+  readonly prefetch: StatePrefetch | null;
   /** The number of keys read on this server, for statistics. */
   readCount = 0;
 
@@ -106,6 +109,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.revisions = new Revisions(parts.past, this);
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
     this.space = parts.space;
+    this.prefetch = storage.prefetcher === undefined ? null : new StatePrefetch(storage.prefetcher, parts);
     this.pubsub = parts.redis.pubsub;
   }
 

@@ -5,6 +5,7 @@ import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { RELEASE } from '#dist/base/releases.js';
 import { REDIS_VERSION } from '#dist/api/redis/request.js';
+import type { StateStorage } from '#dist/replication/store/store.js';
 import { Admission } from '#dist/server/listeners/admission.js';
 import type { Listener } from '#dist/server/listeners/listener.js';
 import { etcdAnswers } from '#dist/server/protocols/etcd/etcd-answers.js';
@@ -46,8 +47,8 @@ function lineClient(client: RawClient): AllProtocols['text'] {
 }
 
 /** Starts the production listeners in this process, over a store without authentication whose log time the test controls. */
-export async function allProtocols(t: TestContext): Promise<AllProtocols> {
-  const store = new GuardedStore(nodeClock, { sessionTtlMs: 1e9 }, RELEASE);
+export async function allProtocols(t: TestContext, storage?: StateStorage): Promise<AllProtocols> {
+  const store = new GuardedStore(nodeClock, { sessionTtlMs: 1e9 }, RELEASE, storage);
   store.change({ action: 'switch', on: false });
   const options = {
     ...{ service: store.service, clock: nodeClock, admission: new Admission({ clock: nodeClock }) },

@@ -141,6 +141,10 @@ export function decodeEntry(data: Uint8Array): EntryContent {
   );
 }
 
+/** The proposals in an entry, or none if it has another kind of content. */
+export const proposalsOf = ({ type, data }: Entry): readonly Proposal[] =>
+  type === 'normal' && data[0] === KIND_PROPOSALS ? decodeProposals(bufferOf(data)) : [];
+
 /** The record in an entry, or null if it has another kind of content. */
 export function recordOf({ type, data }: Entry): ReplicaRecord | null {
   if (type !== 'normal' || data[0] !== KIND_RECORD) return null;

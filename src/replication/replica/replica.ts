@@ -8,7 +8,7 @@ import type { Ready } from '../raft/ready.ts';
 import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type MemberId } from '../raft/types.ts';
 import { needFor } from '../../base/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
-import { decodeEntry, releaseNeededBy } from './envelope.ts';
+import { decodeEntry, proposalsOf, releaseNeededBy } from './envelope.ts';
 import { Damage } from './integrity/damage.ts';
 import { StateHashes } from './integrity/state-hashes.ts';
 import { LeaderContact } from './leader-contact.ts';
@@ -535,9 +535,16 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (ready.snapshot !== null) this.#install(ready);
     this.#persist(ready, nowMs);
     if (this.damage.isQuarantined) return;
+    if (this.#parts.store.prefetcher?.isActive === true) this.#prefetch(ready.entries);
     this.#unapplied.add(ready.committedEntries);
     for (const state of ready.readStates) this.#requests.confirm(state, nowMs);
     for (const member of ready.snapshotsWanted) this.#snapshots.sendTo(member);
+  }
+
+  /** Reads the keys of new entries from the disk while the entries are being committed. */
+  #prefetch(entries: readonly Entry[]): void {
+    for (const entry of entries)
+      for (const { command } of proposalsOf(entry)) this.#parts.machine.prefetch?.startCommand(command);
   }
 
   #send(messages: readonly CoreMessage[]): void {

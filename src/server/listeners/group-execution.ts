@@ -263,8 +263,16 @@ export class GroupExecution<Request> implements Planner<Request> {
       this.#readsWait = true;
       return;
     }
-    this.#setup.service.read(this.#principal, this.#deadlineMs(this.#current().receivedMs), this.#onBarrier);
+    const deadlineMs = this.#deadlineMs(this.#current().receivedMs);
+    this.#setup.service.read(this.#principal, deadlineMs, this.#onBarrier, false, this.#plannedKeys);
   }
+
+  readonly #plannedKeys = (): string[] => {
+    const { requests, plans } = this.#current();
+    return requests.flatMap((request, at) =>
+      at >= this.#next && plans[at] === 'read' ? (this.#handler.keyOf(request) ?? []) : [],
+    );
+  };
 
   /** Answers reads while there is reply capacity. A few bytes of requests can ask for many large values. */
   #answerReads(outcome: ReadOutcome): void {

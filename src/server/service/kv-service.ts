@@ -8,6 +8,7 @@ import type { Service } from './service.ts';
 export type KvService = Omit<Service, 'self'>;
 
 export type { StateBackup } from '../../state/backup/backup.ts';
+export type { PlannedRead } from '../../state/prefetch.ts';
 export type { LeaderView } from '../../replication/replica/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export type { DeniedRequest, LoggedDenial } from './redis/acl-log.ts';

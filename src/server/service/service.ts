@@ -5,6 +5,7 @@ import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
+import type { PlannedRead, StatePrefetch } from '../../state/prefetch.ts';
 import { hasManyArguments, type RequestOrigin } from '../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
 import type { RpcLogPage } from '../../api/rpc/rpc-replies.ts';
@@ -68,6 +69,9 @@ export type CommandOutcome = ProposeOutcome<Reply> & {
    */
   readonly recorded?: () => readonly OpResult[] | null;
 };
+
+/** A read that has waited this long for its data continues, and blocks the event loop if it has to. */
+const PREFETCH_MS_MAX = 1_000;
 
 const NOT_APPLIED: WriteResult = { status: 'not-applied', version: 0 };
 
@@ -176,13 +180,20 @@ export class Service {
   /**
    * Calls back with a view of a state that contains every write acknowledged before this call. With `isStale`, calls back at once with
    * a view of whatever this server has applied.
+   *
+   * `planned` lists what the caller is going to read. It is called only while reads miss the page cache. The read, even a stale
+   * one, then first waits until that data is in memory.
    */
   read(
     principal: Principal,
     deadlineMs: number,
     done: (outcome: ReadOutcome) => void,
     isStale = false,
+    planned?: () => Iterable<PlannedRead>,
   ): void {
+    const { prefetch } = this.#machine;
+    if (planned !== undefined && prefetch?.isActive === true && principal.isAuthenticated)
+      return this.#readAfter(prefetch, planned(), principal, deadlineMs, done, isStale);
     if (isStale) {
       const error = this.#replica.damage?.refusal ?? this.#incompleteRestore();
       return done(
@@ -195,6 +206,22 @@ export class Service {
         outcome.ok ? new ReadView(this.#source, principal, outcome.stampMs) : outcome,
       );
     this.readBarrier(deadlineMs, answer, principal);
+  }
+
+  /** The barrier follows the wait, so a view is as fresh as without prefetching. */
+  #readAfter(
+    prefetch: StatePrefetch,
+    reads: Iterable<PlannedRead>,
+    principal: Principal,
+    deadlineMs: number,
+    done: (outcome: ReadOutcome) => void,
+    isStale: boolean,
+  ): void {
+    const read = (): void => this.read(principal, deadlineMs, done, isStale);
+    const origin = this.#originOf(principal);
+    const reader = { permissions: principal.enforcedPermissions, origin, stampMs: this.logTimeMs };
+    const waitMsMax = Math.min(PREFETCH_MS_MAX, (deadlineMs - this.#clock.monotonicMs()) / 2);
+    if (waitMsMax <= 0 || !prefetch.load(reads, reader, waitMsMax, () => principal.guard.run(read))) read();
   }
 
   /** Calls back when this server has applied every write that was acknowledged before this call. */

@@ -82,6 +82,11 @@ export class ValueFile {
     return verified(reference, this.#log.read(reference.offset, reference.bytes));
   }
 
+  /** See `StateFile.expect`. */
+  expect({ offset, bytes }: Reference): void {
+    this.#file.expect?.(offset, bytes);
+  }
+
   /** Reads bytes within one value. The caller must verify them. */
   readUnverified(offset: number, length: number): Uint8Array {
     return this.#log.read(offset, length);

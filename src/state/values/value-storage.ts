@@ -118,6 +118,11 @@ export class ValueStorage implements StateStorage {
     return new StandIn(reference, stored, LOCATION_BYTES, this.#read);
   }
 
+  /** See `StateFile.expect`. */
+  expect({ reference }: StandIn): void {
+    this.#fileOf(reference).expect(reference);
+  }
+
   put(key: StateKey, value: Uint8Array): void {
     this.beforeWrite?.(key, value);
     // A value that looks like a reference must not stay in the storage below, even briefly.

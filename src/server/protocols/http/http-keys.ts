@@ -6,7 +6,7 @@ import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-condit
 import type { HttpExchange } from './http-exchange.ts';
 import { fenceOf } from './http-fields.ts';
 import { receiveOperation } from './http-operations.ts';
-import type { ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type { ReadRecord, ReadView, WriteOp, WriteResult } from '../../service/kv-service.ts';
 import { deadlineOf, read, write, type HttpStore } from './http-store.ts';
 import { Oversized } from '../../service/kv-service.ts';
 
@@ -20,11 +20,12 @@ export class HttpKeys {
 
   get(key: string, isStale: boolean, exchange: HttpExchange): void {
     checkKey(key);
-    read(this.#options, exchange, isStale, (view) => {
+    const answer = (view: ReadView): void => {
       const record = view.get(key);
       if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'key not found'));
       else if (exchange.hasCapacity(record.value.length)) answerRead(record, view.stampMs, exchange);
-    });
+    };
+    read(this.#options, exchange, isStale, answer, key);
   }
 
   /** Executes the operation named by the `op` query parameter. */

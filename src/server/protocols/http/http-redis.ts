@@ -71,7 +71,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
       const fault = blockFault(request, argumentBytesMax(store));
       if (fault !== null) throw fault;
       if (ifVersion === undefined && isReadOnly(request))
-        return read(store, exchange, false, (view) => answerRead(store, request, view, exchange));
+        return read(store, exchange, false, (view) => answerRead(store, request, view, exchange), request);
       const op = { op: 'redis', request: guarded(request, ifVersion) } as const;
       write(store, exchange, [op], ([result]) => {
         if (result.value !== undefined) answer(store, textOf(result.value), exchange);

@@ -3,6 +3,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type {
   KvService,
+  PlannedRead,
   ReadOutcome,
   ReadView,
   WriteOp,
@@ -32,13 +33,20 @@ export function read(
   exchange: HttpExchange,
   isStale: boolean,
   done: (view: ReadView) => void,
+  planned?: PlannedRead,
 ): void {
   const answer = (outcome: ReadOutcome): void => {
     if (!outcome.ok) exchange.fail(outcome.error);
     // Other requests may have used up the capacity during the read barrier.
     else if (isStale || exchange.hasCapacity()) exchange.orFail(() => done(outcome));
   };
-  store.service.read(exchange.principal, deadlineOf(store), answer, isStale);
+  store.service.read(
+    exchange.principal,
+    deadlineOf(store),
+    answer,
+    isStale,
+    planned === undefined ? undefined : () => [planned],
+  );
 }
 
 /** Calls back with one result for each operation. The request fails if the write fails, or if any operation is refused. */

@@ -11,6 +11,7 @@ import type { Principal } from '../../service/access/principal.ts';
 import {
   describeRedisStart,
   type CommandStatistics,
+  type PlannedRead,
   type ReadOutcome,
   type WriteOp,
   type WriteOutcome,
@@ -507,7 +508,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
     this.#isBusy = true;
     this.#submittedAt = service.store.version;
-    if (!writes) service.read(this.principal, deadlineMs, this.#onBarrier);
+    if (!writes) service.read(this.principal, deadlineMs, this.#onBarrier, false, this.#plannedReads);
     else if (isHeld)
       subscriptions.holdWrite(deadlineMs, (failure) =>
         this.principal.guard.run(() =>
@@ -548,6 +549,9 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (this.#isFollowed) this.#setup.clock.defer(() => this.principal.guard.run(() => this.#run()));
     else this.#run();
   };
+
+  readonly #plannedReads = (): PlannedRead[] =>
+    this.#steps.slice(this.#next).flatMap((step) => (step instanceof DataRequest ? step.request : []));
 
   readonly #onBarrier = (outcome: ReadOutcome): void => this.#read(outcome);
 

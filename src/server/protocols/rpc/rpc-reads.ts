@@ -4,7 +4,7 @@ import type { RedisRequest } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { KvService, ReadOutcome, ReadView, Scan } from '../../service/kv-service.ts';
+import type { KvService, PlannedRead, ReadOutcome, ReadView, Scan } from '../../service/kv-service.ts';
 import { blockFault, isReadOnly } from '../redis-block.ts';
 import { RedisReads } from '../redis-reads.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
@@ -65,14 +65,14 @@ export class RpcReads {
       else {
         const answer = (outcome: ReadOutcome): void =>
           outcome.ok ? this.#answer(read, outcome) : this.#fail(read, outcome.error);
-        this.#service.read(this.#principal, read.call.deadlineMs, answer, true);
+        this.#service.read(this.#principal, read.call.deadlineMs, answer, true, () => plannedOf(read));
       }
     }
     const [first] = linearizable;
     if (first === undefined) return;
-    this.#service.read(this.#principal, first.call.deadlineMs, (outcome) =>
-      this.#answerAll(linearizable, outcome),
-    );
+    const answerAll = (outcome: ReadOutcome): void => this.#answerAll(linearizable, outcome);
+    const planned = (): PlannedRead[] => linearizable.flatMap(plannedOf);
+    this.#service.read(this.#principal, first.call.deadlineMs, answerAll, false, planned);
   }
 
   /** Removes and returns the waiting reads whose replies fit. */
@@ -250,6 +250,12 @@ export class RpcReads {
     });
     return encodeReply.get(id, records);
   }
+}
+
+function plannedOf({ request }: Read): readonly PlannedRead[] {
+  if (request.type === 'get') return request.past === undefined ? request.keys : [];
+  const redis = request.type === 'redis' ? request.request : null;
+  return redis !== null && blockFault(redis) === null && isReadOnly(redis) ? [redis] : [];
 }
 
 const needsBarrier = (request: ReadRequest): boolean =>

@@ -2,6 +2,7 @@ import { KvraftError } from '../../../../base/errors.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 import type {
   AccessRequest,
+  PlannedRead,
   ReadOutcome,
   ReadView,
   WriteOp,
@@ -65,10 +66,16 @@ export function write(
 }
 
 /** Calls back with a view of the store. The call fails if the read fails, or with the error that `done` throws. */
-export function read(backend: Backend, call: Asked, done: (view: ReadView) => void, isStale = false): void {
+export function read(
+  backend: Backend,
+  call: Asked,
+  done: (view: ReadView) => void,
+  isStale = false,
+  planned?: () => PlannedRead[],
+): void {
   const answer = (outcome: ReadOutcome): void =>
     outcome.ok ? attempt(call, () => done(outcome)) : call.fail(outcome.error);
-  backend.service.read(call.principal, deadlineOf(backend, call), answer, isStale);
+  backend.service.read(call.principal, deadlineOf(backend, call), answer, isStale, planned);
 }
 
 /** Calls back if the policy admits the request; otherwise the call fails. */

@@ -181,7 +181,17 @@ export function kvAnswers(
         const reader = new RangeReader(clock, paced, memory);
         reader.run(reader.select(scan, selection, at), call, done, failing(call));
       };
-      read(backend, call, (view) => call.whenCapacity(() => attempt(call, () => answer(view))), serializable);
+      const planned = (): string[] => {
+        const key = onlyKeyOf(selection.range);
+        return key === null || selection.what !== 'all' ? [] : [key];
+      };
+      read(
+        backend,
+        call,
+        (view) => call.whenCapacity(() => attempt(call, () => answer(view))),
+        serializable,
+        planned,
+      );
     }),
 
     RangeStream: (stream) => new RangeStream(backend, stream, paced, new RangeReader(clock, paced, memory)),

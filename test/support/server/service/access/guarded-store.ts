@@ -13,6 +13,7 @@ import type {
   Replicator,
   StateHolder,
 } from '#dist/replication/replica/replicator.js';
+import type { StateStorage } from '#dist/replication/store/store.js';
 import { TestService } from '../service.ts';
 import type { Gate } from '#dist/server/service/access/gate.js';
 
@@ -44,8 +45,13 @@ export class GuardedStore implements Replicator<Reply> {
   #stampMs = 1_000;
   #held: (() => void)[] | null = null;
 
-  constructor(clock: Clock, options: Partial<KvOptions> = {}, release?: number) {
-    this.machine = new KvStateMachine(new MemoryStorage(), options);
+  constructor(
+    clock: Clock,
+    options: Partial<KvOptions> = {},
+    release?: number,
+    storage: StateStorage = new MemoryStorage(),
+  ) {
+    this.machine = new KvStateMachine(storage, options);
     this.#clock = clock;
     this.machine.load();
     this.#script = new AccessScript(this.machine, release);
