@@ -1,5 +1,6 @@
 import { memoryRow, restartRow } from './big-rows.ts';
 import { callRows } from './call-rows.ts';
+import { coldReadsRow } from './cold-reads-row.ts';
 import { curveRows } from './curve-rows.ts';
 import { enduranceRow } from './endurance-row.ts';
 import { etcdApiRows } from './etcd-api-rows.ts';
@@ -28,6 +29,7 @@ export const allRows: readonly Row[] = [
   ...threadRows,
   ...callRows,
   ...clientRows,
+  coldReadsRow,
   killRow,
   restRow,
   memoryRow,
