@@ -10,6 +10,7 @@ import { Histogram } from '../load/histogram.ts';
 import { rest } from '../systems/rest.ts';
 import type { System } from '../systems/system.ts';
 import { fill } from './fill.ts';
+import { costsOf, type ServerCosts } from './outside-client.ts';
 import type { Effort, Row } from './row.ts';
 import { value } from './sample.ts';
 
@@ -20,7 +21,7 @@ const KEYS = 100_000;
 const PAUSE_MS = 1;
 const EVICT_EVERY_MS = 1_000;
 
-interface Phase {
+interface Phase extends ServerCosts {
   readonly p99Ms: number;
   readonly perSecond: number;
   readonly diskBytesPerRead: number;
@@ -75,9 +76,9 @@ async function measurePhase(
   const before = diskBytesOf(pid);
   const ended = new AbortController();
   const job = { work: 'read', connections: 50, depth: 1, keys: KEYS, valueBytes: VALUE_BYTES } as const;
-  const [{ repliesPerSecond }, latencies] = await Promise.all([
+  const [{ repliesPerSecond, replies, cpuSeconds }, latencies] = await Promise.all([
     system
-      .run({ ...job, kind: 'closed', ports: [port], pids: [], warmUpMs, measureMs })
+      .run({ ...job, kind: 'closed', ports: [port], pids: system.pids, warmUpMs, measureMs })
       .finally(() => ended.abort()),
     readCachedKey(port, performance.now() + warmUpMs, ended.signal),
     isCold && evict(join(system.folder, 'data', `server-${leader}`), ended.signal),
@@ -86,6 +87,7 @@ async function measurePhase(
   return {
     p99Ms: latencies.summary().p99Ms,
     perSecond: repliesPerSecond,
+    ...costsOf(cpuSeconds, leader, replies),
     diskBytesPerRead: (diskBytesOf(pid) - before) / reads,
   };
 }
@@ -105,6 +107,10 @@ export const coldReadsRow: Row = {
     { key: 'warmP99Ms', label: 'beside cached reads', digits: 2 },
     { key: 'coldPerSecond', label: 'uncached reads per second', digits: 0 },
     { key: 'warmPerSecond', label: 'cached', digits: 0 },
+    { key: 'coldLeaderCpuUs', label: 'uncached: leader µs/op', digits: 1 },
+    { key: 'coldFollowerCpuUs', label: 'follower', digits: 1 },
+    { key: 'warmLeaderCpuUs', label: 'cached: leader µs/op', digits: 1 },
+    { key: 'warmFollowerCpuUs', label: 'follower', digits: 1 },
     { key: 'diskBytesPerRead', label: 'disk bytes per uncached read', digits: 0 },
   ],
   goals: [
@@ -127,6 +133,8 @@ export const coldReadsRow: Row = {
       values: {
         ...{ slowdown: cold.p99Ms / warm.p99Ms, coldP99Ms: cold.p99Ms, warmP99Ms: warm.p99Ms },
         ...{ coldPerSecond: cold.perSecond, warmPerSecond: warm.perSecond },
+        ...{ coldLeaderCpuUs: cold.leaderCpuUs, coldFollowerCpuUs: cold.followerCpuUs },
+        ...{ warmLeaderCpuUs: warm.leaderCpuUs, warmFollowerCpuUs: warm.followerCpuUs },
         diskBytesPerRead: cold.diskBytesPerRead,
       },
     };

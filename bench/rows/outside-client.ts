@@ -26,20 +26,28 @@ export const clientMetrics: readonly Metric[] = [
   { key: 'followerCpuUs', label: 'follower µs/op', digits: 1 },
 ];
 
+/** Divides the CPU seconds of each server by a number of operations. */
+export function costsOf(seconds: readonly number[], leader: number, operations: number): ServerCosts {
+  const costs = seconds.map((used) => (used * 1e6) / operations);
+  const followers = costs.toSpliced(leader, 1);
+  return {
+    leaderCpuUs: costs[leader] ?? 0,
+    followerCpuUs: followers.reduce((sum, cost) => sum + cost / followers.length, 0),
+  };
+}
+
 /** Starts to count the servers' CPU time. The returned function divides the time so far by a number of operations. */
 export function countCpu(
   { pids }: Pick<System, 'pids'>,
   leader: number,
 ): (operations: number) => ServerCosts {
   const before = pids.map(cpuSeconds);
-  return (operations) => {
-    const costs = pids.map((pid, id) => ((cpuSeconds(pid) - (before[id] ?? 0)) * 1e6) / operations);
-    const followers = costs.toSpliced(leader, 1);
-    return {
-      leaderCpuUs: costs[leader] ?? 0,
-      followerCpuUs: followers.reduce((sum, cost) => sum + cost / followers.length, 0),
-    };
-  };
+  return (operations) =>
+    costsOf(
+      pids.map((pid, id) => cpuSeconds(pid) - (before[id] ?? 0)),
+      leader,
+      operations,
+    );
 }
 
 /** Runs a client against the leader's port. Throws if the leader changes, because the times would be mixed. */
@@ -48,9 +56,9 @@ export async function measureClient(
   client: (port: number) => Promise<ClientRun>,
 ): Promise<ServerCosts & { readonly perSecond: number }> {
   const leader = await system.leader();
-  const costsOf = countCpu(system, leader);
+  const costsSoFar = countCpu(system, leader);
   const { operations, perSecond } = await client(system.ports[leader] ?? 0);
-  const costs = costsOf(operations);
+  const costs = costsSoFar(operations);
   if ((await system.leader()) !== leader) throw new Error('the leader changed during the measurement');
   return { perSecond, ...costs };
 }

@@ -16,11 +16,13 @@ import { startRows } from './start-rows.ts';
 import { storeRows } from './store-rows.ts';
 import { threadRows } from './thread-rows.ts';
 
-/** The rows in which an outside client drives both kvraft and the store that it replaces. */
-export const clientRows: readonly Row[] = [...redisRows, queueRow, ...etcdApiRows].map((row) => ({
-  ...row,
-  comparesVariants: true,
-}));
+/** The rows of Redis and etcd clients, whose results docs/performance.md shows. */
+export const clientRows: readonly Row[] = [...redisRows, queueRow, ...etcdApiRows, coldReadsRow].map(
+  (row) => ({
+    ...row,
+    comparesVariants: true,
+  }),
+);
 
 /** All rows, in report order. The memory row must run before the restart row. */
 export const allRows: readonly Row[] = [
@@ -29,7 +31,6 @@ export const allRows: readonly Row[] = [
   ...threadRows,
   ...callRows,
   ...clientRows,
-  coldReadsRow,
   killRow,
   restRow,
   memoryRow,
