@@ -4,6 +4,12 @@ import { allocate, recycle, REUSED_BYTES_MAX, type LeafMemory } from './leaf-mem
 
 const NO_MEMORY: LeafMemory = { bytes: /* @__PURE__ */ Buffer.alloc(0), starts: [0], isReusable: false };
 
+/** A value above this size stays a string, because splits and copies of its leaf would copy it several times. */
+const VALUE_BYTES_MAX = 4 * 1024;
+
+/** The usual size of a leaf when it is split. */
+const FULL_BYTES = 4_608;
+
 /** The approximate memory of a leaf's objects, and of one offset. */
 const OVERHEAD_BYTES = { leaf: 512, entry: 12 } as const;
 
@@ -20,6 +26,8 @@ export class Leaf {
   ownBytes = 0;
   #memory = NO_MEMORY;
   #isShared = true;
+  /** For each entry, its value if that is large, and otherwise ''. The memory has an empty value in its place. Null if there is none. */
+  #large: readonly string[] | null = null;
 
   /** Reads the number of entries and the entries. The leaf refers to the reader's bytes until it changes, or until `unshare`. */
   static decode(reader: ByteReader, page: number): Leaf {
@@ -30,35 +38,47 @@ export class Leaf {
     const starts = new Array<number>(length + 1);
     let ownBytes = 0;
     let shortestBytes = 0;
+    let hasLarge = false;
     for (let at = 0; at < length; at++) {
       starts[at] = reader.at;
       const keyBytes = reader.skipText();
       const valueBytes = reader.skipText();
       ownBytes += keyBytes + valueBytes;
+      hasLarge ||= valueBytes > VALUE_BYTES_MAX;
       shortestBytes += sizeOfText(keyBytes) + sizeOfText(valueBytes);
     }
     starts[length] = reader.at;
     leaf.page = page;
-    if (reader.at - first === shortestBytes) {
+    if (reader.at - first === shortestBytes && !hasLarge) {
       leaf.#memory = { bytes: reader.bytes, starts, isReusable: false };
       leaf.length = length;
       leaf.ownBytes = ownBytes;
     } else {
-      // A backup can contain lengths with needless bytes. All other methods rely on the shortest form.
+      // This also rewrites lengths with needless bytes, which a backup can contain. All other methods rely on the shortest form.
       reader.at = first;
       while (leaf.length < length) leaf.insert(leaf.length, reader.text(), reader.text());
     }
     return leaf;
   }
 
-  /** The approximate memory that the leaf takes. */
+  /** True if it may refer to strings of a request, which can be slices of much larger ones. */
+  get holdsStrings(): boolean {
+    return this.#large !== null;
+  }
+
+  /** The approximate memory that the leaf takes, unless it `holdsStrings`. */
   get memoryBytes(): number {
     return OVERHEAD_BYTES.leaf + OVERHEAD_BYTES.entry * this.length + this.#memory.bytes.length;
   }
 
   encode(writer: Writer): void {
     writer.number(this.length);
-    writer.bytes(this.#memory.bytes, this.#startOf(0), this.#startOf(this.length));
+    if (this.#large === null)
+      return writer.bytes(this.#memory.bytes, this.#startOf(0), this.#startOf(this.length));
+    for (let at = 0; at < this.length; at++) {
+      writer.text(this.keyAt(at));
+      writer.text(this.valueAt(at));
+    }
   }
 
   keyAt(at: number): string {
@@ -68,7 +88,7 @@ export class Leaf {
   valueAt(at: number): string {
     const { bytes } = this.#memory;
     const start = this.#entryAt(at);
-    return textAt(bytes, start + sizeOfText(lengthAt(bytes, start)));
+    return this.#largeAt(at) || textAt(bytes, start + sizeOfText(lengthAt(bytes, start)));
   }
 
   hasKeyAt(at: number, key: string): boolean {
@@ -107,13 +127,15 @@ export class Leaf {
     const first = starts[from] as number;
     const text = bytes.toString('latin1', first, starts[to]);
     for (let done = 0; done < to - from; done++) {
-      const start = starts[isReverse ? to - 1 - done : from + done] as number;
+      const at = isReverse ? to - 1 - done : from + done;
+      const start = starts[at] as number;
       const keyBytes = lengthAt(bytes, start);
       const keyEnd = start + sizeOfText(keyBytes);
       const valueBytes = lengthAt(bytes, keyEnd);
       const end = keyEnd + sizeOfText(valueBytes);
       const key = text.slice(keyEnd - keyBytes - first, keyEnd - first);
-      if (visit(key, text.slice(end - valueBytes - first, end - first)) === false) return false;
+      const value = valueBytes === 0 ? this.#largeAt(at) : text.slice(end - valueBytes - first, end - first);
+      if (visit(key, value) === false) return false;
     }
     return true;
   }
@@ -128,6 +150,7 @@ export class Leaf {
 
   remove(at: number, count: number): void {
     this.#resize(at, count, 0, 0);
+    this.#large &&= this.#large.toSpliced(at, count);
   }
 
   /** Removes the entries from `from` up to `to` that `isRemoved` selects. */
@@ -148,6 +171,7 @@ export class Leaf {
     right.#moveTo(allocate(this.#startOf(this.length) - this.#startOf(at), true));
     right.#append(this, at);
     this.length = at;
+    this.#large &&= orNull(this.#large.slice(0, at));
     this.ownBytes -= right.ownBytes;
     if (this.#memory.bytes.length > REUSED_BYTES_MAX) this.#moveTo(allocate(this.#encodedBytes, true));
     return right;
@@ -170,6 +194,7 @@ export class Leaf {
     copy.length = this.length;
     copy.ownBytes = this.ownBytes;
     copy.#memory = this.#memory;
+    copy.#large = this.#large;
     this.#isShared = true;
     return copy;
   }
@@ -206,17 +231,31 @@ export class Leaf {
     return this.#startOf(at);
   }
 
+  #largeAt(at: number): string {
+    return this.#large === null ? '' : (this.#large[at] as string);
+  }
+
+  /** `#large`, even if there is no large value. */
+  get #allLarge(): readonly string[] {
+    return this.#large ?? new Array<string>(this.length).fill('');
+  }
+
   #ownBytesAt(at: number): number {
     const { bytes } = this.#memory;
     const start = this.#entryAt(at);
     const keyBytes = lengthAt(bytes, start);
-    return keyBytes + lengthAt(bytes, start + sizeOfText(keyBytes));
+    return keyBytes + lengthAt(bytes, start + sizeOfText(keyBytes)) + this.#largeAt(at).length;
   }
 
   #put(at: number, removed: number, key: string, value: string): void {
-    this.#resize(at, removed, 1, sizeOfText(key.length) + sizeOfText(value.length));
+    const isLarge = value.length > VALUE_BYTES_MAX;
+    const large =
+      isLarge || this.#large !== null ? this.#allLarge.toSpliced(at, removed, isLarge ? value : '') : null;
+    const small = isLarge ? '' : value;
+    this.#resize(at, removed, 1, sizeOfText(key.length) + sizeOfText(small.length));
     const { bytes } = this.#memory;
-    writeText(bytes, writeText(bytes, this.#startOf(at), key), value);
+    writeText(bytes, writeText(bytes, this.#startOf(at), key), small);
+    this.#large = large;
     this.ownBytes += key.length + value.length;
   }
 
@@ -225,8 +264,10 @@ export class Leaf {
     for (let each = at; each < at + removed; each++) this.ownBytes -= this.#ownBytesAt(each);
     const growth = addedBytes - (this.#startOf(at + removed) - this.#startOf(at));
     const neededBytes = this.#encodedBytes + Math.max(0, growth);
-    if (this.#isShared || neededBytes > this.#memory.bytes.length)
-      this.#moveTo(allocate(neededBytes, this.page !== 0));
+    if (this.#isShared) this.#moveTo(allocate(neededBytes, this.page !== 0));
+    // A leaf that a request changes again will probably be filled.
+    else if (neededBytes > this.#memory.bytes.length)
+      this.#moveTo(allocate(Math.max(neededBytes, Math.min(2 * neededBytes, FULL_BYTES)), this.page !== 0));
     const { bytes, starts } = this.#memory;
     const { length } = this;
     const rest = starts[at + removed] as number;
@@ -259,6 +300,8 @@ export class Leaf {
     const { bytes, starts } = this.#memory;
     const end = this.#startOf(this.length);
     const first = source.#startOf(from);
+    if (this.#large !== null || source.#large !== null)
+      this.#large = orNull(this.#allLarge.concat(source.#allLarge.slice(from)));
     source.#memory.bytes.copy(bytes, end, first, source.#startOf(source.length));
     for (let at = from; at < source.length; at++) {
       starts[++this.length] = end + source.#startOf(at + 1) - first;
@@ -266,6 +309,8 @@ export class Leaf {
     }
   }
 }
+
+const orNull = (large: readonly string[]): readonly string[] | null => (large.some(Boolean) ? large : null);
 
 /** The size of a text together with its length. */
 const sizeOfText = (length: number): number =>

@@ -136,6 +136,8 @@ export class PageStore {
   /** A lower limit while a checkpoint is being prepared, so that new writes cannot keep `save` from finishing. */
   #savingBytesMax = Infinity;
   #cache = new PageCache();
+  /** The pages of this batch whose memory the cache cannot count. */
+  readonly #due: (readonly [id: number, page: number])[] = [];
 
   constructor(
     storage: PageStorage,
@@ -169,7 +171,7 @@ export class PageStore {
 
   /** Returns the encoded node of a page that is not `cached`, or undefined if the page does not exist. */
   read(id: number, page: number): Uint8Array | undefined {
-    if (this.#cache.get(id, page)?.isWritten === false) this.#flush(id);
+    this.#flushPage(id, page);
     return this.#storage.get(pageKey(id, page))?.subarray(CRC_BYTES);
   }
 
@@ -185,6 +187,7 @@ export class PageStore {
       return this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes));
     const cached = this.#cache.get(id, page);
     const copy = node.isLeaf ? node.lastingCopy() : node.copy();
+    if (copy.isLeaf && copy.holdsStrings) this.#due.push([id, page]);
     if (cached?.isWritten === false) this.#cache.change(cached, copy);
     else this.#cache.addUnwritten(id, copy, this.#storedChecksum(pageKey(id, page)));
   }
@@ -206,6 +209,7 @@ export class PageStore {
 
   /** Stores the pages that exceed the cache. Nodes that were loaded before this call must not be used after it. */
   endBatch(): void {
+    if (this.#due.length > 0) for (const [id, page] of this.#due.splice(0)) this.#flushPage(id, page);
     this.#writeDownTo(this.#isCaching ? Math.min(this.unwrittenBytesMax, this.#savingBytesMax) : 0);
     this.#cache.recycle();
   }
@@ -278,6 +282,11 @@ export class PageStore {
   /** Release 3 charges for the bytes that a batch reads, and its branches lose their sizes when they are stored. */
   get #isCaching(): boolean {
     return this.hasSizes;
+  }
+
+  #flushPage(id: number, page: number): void {
+    const cached = this.#cache.get(id, page);
+    if (cached?.isWritten === false) this.#store(cached);
   }
 
   #flush(id: number): void {

@@ -31,6 +31,7 @@ export type RemovedPages = (key: string) => Uint8Array;
 export class Collection implements Pages, PageHolder {
   readonly type: CollectionType;
   readonly work: Work;
+  readonly hasSizes: boolean;
   /** What the type stores apart from its trees. */
   meta = '';
   /** The first has one entry per element. */
@@ -66,6 +67,7 @@ export class Collection implements Pages, PageHolder {
     this.#store = store;
     this.#removed = removed;
     this.work = work;
+    this.hasSizes = store.hasSizes;
     const reader = record && new ByteReader(bufferOf(rawValue(record)), COLLECTION.headerBytes);
     if (record !== undefined && reader !== undefined) {
       this.id = collectionId(record);
@@ -82,10 +84,6 @@ export class Collection implements Pages, PageHolder {
 
   get bytes(): number {
     return this.trees.reduce((sum, { bytes }) => sum + bytes, this.meta.length);
-  }
-
-  get hasSizes(): boolean {
-    return this.#store.hasSizes;
   }
 
   get workingSetBytes(): number {

@@ -4,7 +4,7 @@
  *
  *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`pages/node.ts`)
  */
-import { Malformed, type Writer } from '../../api/redis/encoding.ts';
+import { copyText, Malformed, type Writer } from '../../api/redis/encoding.ts';
 import { Branch, childOf, type Child } from '../pages/branch.ts';
 import type { ByteReader } from '../pages/byte-reader.ts';
 import { Leaf } from '../pages/leaf.ts';
@@ -501,5 +501,6 @@ function join(left: Node, right: Node, bound: string): Node | null {
 function separator(below: string, above: string): string {
   let length = 0;
   while (length < below.length && below.charCodeAt(length) === above.charCodeAt(length)) length++;
-  return above.slice(0, length + 1);
+  // A cached branch must not keep the whole key in memory.
+  return copyText(above.slice(0, length + 1));
 }

@@ -1,5 +1,5 @@
 /**
- * Limits the memory that the decoded pages of one request take, across all its collections. Unchanged pages are dropped, and loaded again
+ * Limits the memory that the loaded pages of one request take, across all its collections. Unchanged pages are dropped, and loaded again
  * if they are needed. Changed pages are spilled: they are stored before the request commits, and removed again if it does not.
  *
  * Spilling assigns page numbers and collection ids, and a dropped page is charged again, so these counts must depend only on what the request does, never on a cache.

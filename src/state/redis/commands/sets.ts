@@ -29,9 +29,10 @@ export const setCommands: readonly Command[] = [
   write('srem', -3, KEY, (db, [, key, ...members]) => remove(db, key, members, 'srem')),
   read('scard', 2, KEY, (db, [, key]) => setAt(db, key).size),
   read('sismember', 3, KEY, (db, [, key, member]) => Number(has(setAt(db, key), member))),
-  read('smismember', -3, KEY, (db, [, key, ...members]) =>
-    setAt(db, key).mapKeys(members, (member) => Number(has(setAt(db, key), member))),
-  ),
+  read('smismember', -3, KEY, (db, [, key, ...members]) => {
+    const set = setAt(db, key);
+    return set.mapKeys(members, (member) => Number(has(set, member)));
+  }),
   read('smembers', 2, KEY, (db, [, key]) => {
     const members = setAt(db, key);
     return set(membersOf(members, members.collect('keys')));

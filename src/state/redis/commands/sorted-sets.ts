@@ -19,10 +19,11 @@ export const sortedSetCommands: readonly Command[] = [
   write('zincrby', 4, KEY, (db, args) => zadd(db, args, new Set(['incr']))),
   write('zrem', -3, KEY, zrem),
   read('zcard', 2, KEY, (db, [, key]) => sortedSetAt(db, key).size),
-  read('zscore', 3, KEY, (db, [, key, member]) => scoreReply(db, key, member)),
-  read('zmscore', -3, KEY, (db, [, key, ...members]) =>
-    sortedSetAt(db, key).members.mapKeys(members, (member) => scoreReply(db, key, member)),
-  ),
+  read('zscore', 3, KEY, (db, [, key, member]) => scoreReply(sortedSetAt(db, key), member)),
+  read('zmscore', -3, KEY, (db, [, key, ...members]) => {
+    const sorted = sortedSetAt(db, key);
+    return sorted.members.mapKeys(members, (member) => scoreReply(sorted, member));
+  }),
   read('zrank', -3, KEY, (db, args) => zrank(db, args, false)),
   read('zrevrank', -3, KEY, (db, args) => zrank(db, args, true)),
   read('zcount', 4, KEY, (db, args) => countRange(db, args, 'score')),
@@ -124,8 +125,8 @@ function zrem(db: Database, [, key, ...members]: Args): Reply {
   return removed;
 }
 
-function scoreReply(db: Database, key: string, member: string): Reply {
-  const score = sortedSetAt(db, key).score(member);
+function scoreReply(sorted: SortedSet, member: string): Reply {
+  const score = sorted.score(member);
   return score === undefined ? null : double(score);
 }
 
