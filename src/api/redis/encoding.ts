@@ -27,6 +27,21 @@ export function writeChars(bytes: Buffer, at: number, text: string): void {
   else for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
 }
 
+/** Copies the bytes from `start` up to `end`. It can overwrite some bytes after them in the target, because that spares creating a view. */
+export function copyBytes(
+  source: Uint8Array,
+  start: number,
+  end: number,
+  target: Uint8Array,
+  at: number,
+): void {
+  const length = end - start;
+  if (start === 0 && source.length <= Math.min(target.length - at, 2 * length + 512)) target.set(source, at);
+  else if (length < LOOP_CHARS_MAX)
+    for (let i = 0; i < length; i++) target[at + i] = source[start + i] as number;
+  else target.set(new Uint8Array(source.buffer, source.byteOffset + start, length), at);
+}
+
 /** Encodes like `encodeNumber` and `encodeText`, into bytes. All writers share their memory, so use one at a time. */
 export class Writer {
   #bytes = sharedBytes;
@@ -63,9 +78,9 @@ export class Writer {
   }
 
   /** Copies the bytes from `start` up to `end`. */
-  bytes(source: Buffer, start: number, end: number): void {
+  bytes(source: Uint8Array, start: number, end: number): void {
     this.#reserve(end - start);
-    source.copy(this.#bytes, this.#at, start, end);
+    copyBytes(source, start, end, this.#bytes, this.#at);
     this.#at += end - start;
   }
 

@@ -1,4 +1,5 @@
 import { Malformed, type Writer } from '../../api/redis/encoding.ts';
+import { textOf } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
 
 /** A branch's entry for a subtree. It is never modified, because copies of the branch share it. */
@@ -39,7 +40,7 @@ export class Branch {
 
   /** Reads the number of entries and the entries. */
   static decode(reader: ByteReader, page: number, hasSizes: boolean): Branch {
-    const text = reader.bytes.toString('latin1');
+    const text = textOf(reader.bytes);
     const keys: string[] = [];
     const children: Child[] = [];
     for (let left = reader.number(); left > 0; left--) {

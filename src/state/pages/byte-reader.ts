@@ -1,11 +1,12 @@
 import { Malformed } from '../../api/redis/encoding.ts';
+import { textOfPart } from '../../base/byte-strings.ts';
 
 /** Reads what `Reader` (`api/redis/encoding.ts`) does, from bytes that need not become a string. */
 export class ByteReader {
-  readonly bytes: Buffer;
+  readonly bytes: Uint8Array;
   at: number;
 
-  constructor(bytes: Buffer, at = 0) {
+  constructor(bytes: Uint8Array, at = 0) {
     this.bytes = bytes;
     this.at = at;
   }
@@ -35,6 +36,6 @@ export class ByteReader {
 
   text(): string {
     const length = this.skipText();
-    return length === 0 ? '' : this.bytes.toString('latin1', this.at - length, this.at);
+    return length === 0 ? '' : textOfPart(this.bytes, this.at - length, this.at);
   }
 }

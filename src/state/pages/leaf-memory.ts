@@ -1,7 +1,7 @@
 /** The memory of leaves. Each change of a page copies its leaf, and allocating a buffer costs several times as much as that copy. */
 
 export interface LeafMemory {
-  readonly bytes: Buffer;
+  readonly bytes: Uint8Array;
   /** The offset of each entry, and then that of their end. Further items are left over from an earlier use. */
   readonly starts: number[];
   /** True if it has a buffer of its own, in one of the sizes that are reused. */

@@ -1,8 +1,9 @@
-import { Malformed, writeChars, type Writer } from '../../api/redis/encoding.ts';
+import { copyBytes, Malformed, writeChars, type Writer } from '../../api/redis/encoding.ts';
+import { textOfPart } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { allocate, recycle, REUSED_BYTES_MAX, type LeafMemory } from './leaf-memory.ts';
 
-const NO_MEMORY: LeafMemory = { bytes: /* @__PURE__ */ Buffer.alloc(0), starts: [0], isReusable: false };
+const NO_MEMORY: LeafMemory = { bytes: /* @__PURE__ */ new Uint8Array(0), starts: [0], isReusable: false };
 
 /** A value above this size stays a string, because splits and copies of its leaf would copy it several times. */
 const VALUE_BYTES_MAX = 4 * 1024;
@@ -125,7 +126,7 @@ export class Leaf {
   ): boolean {
     const { bytes, starts } = this.#memory;
     const first = starts[from] as number;
-    const text = bytes.toString('latin1', first, starts[to]);
+    const text = textOfPart(bytes, first, starts[to] as number);
     for (let done = 0; done < to - from; done++) {
       const at = isReverse ? to - 1 - done : from + done;
       const start = starts[at] as number;
@@ -285,10 +286,9 @@ export class Leaf {
   #moveTo(target: LeafMemory): void {
     const source = this.#memory;
     const first = this.#startOf(0);
-    // Copying a whole buffer needs no temporary view.
-    if (first === 0 && source.bytes.length <= target.bytes.length) target.bytes.set(source.bytes);
-    else source.bytes.copy(target.bytes, 0, first, this.#startOf(this.length));
-    const [from, to] = [source.starts, target.starts];
+    copyBytes(source.bytes, first, this.#startOf(this.length), target.bytes, 0);
+    const from = source.starts;
+    const to = target.starts;
     for (let at = 0; at <= this.length; at++) to[at] = (from[at] as number) - first;
     if (!this.#isShared) recycle(source);
     this.#memory = target;
@@ -302,7 +302,7 @@ export class Leaf {
     const first = source.#startOf(from);
     if (this.#large !== null || source.#large !== null)
       this.#large = orNull(this.#allLarge.concat(source.#allLarge.slice(from)));
-    source.#memory.bytes.copy(bytes, end, first, source.#startOf(source.length));
+    copyBytes(source.#memory.bytes, first, source.#startOf(source.length), bytes, end);
     for (let at = from; at < source.length; at++) {
       starts[++this.length] = end + source.#startOf(at + 1) - first;
       this.ownBytes += source.#ownBytesAt(at);
@@ -317,7 +317,7 @@ const sizeOfText = (length: number): number =>
   length + (length < 128 ? 1 : Math.ceil((32 - Math.clz32(length)) / 7));
 
 /** The length of the text at an offset. */
-function lengthAt(bytes: Buffer, start: number): number {
+function lengthAt(bytes: Uint8Array, start: number): number {
   let length = 0;
   for (let at = start, shift = 0; ; shift += 7) {
     const byte = bytes[at++] as number;
@@ -326,14 +326,14 @@ function lengthAt(bytes: Buffer, start: number): number {
   }
 }
 
-function textAt(bytes: Buffer, start: number): string {
+function textAt(bytes: Uint8Array, start: number): string {
   const length = lengthAt(bytes, start);
   const end = start + sizeOfText(length);
-  return length === 0 ? '' : bytes.toString('latin1', end - length, end);
+  return length === 0 ? '' : textOfPart(bytes, end - length, end);
 }
 
 /** Negative if the text at an offset sorts before the key, and 0 if they are equal. */
-function compare(bytes: Buffer, start: number, key: string): number {
+function compare(bytes: Uint8Array, start: number, key: string): number {
   const length = lengthAt(bytes, start);
   if (Math.min(length, key.length) > LOOP_CHARS_MAX) return compareLong(textAt(bytes, start), key);
   const first = start + sizeOfText(length) - length;
@@ -350,11 +350,12 @@ const LOOP_CHARS_MAX = 256;
 const compareLong = (text: string, key: string): number => (text < key ? -1 : Number(text !== key));
 
 /** Returns the offset after the text. */
-function writeText(bytes: Buffer, start: number, text: string): number {
+function writeText(bytes: Uint8Array, start: number, text: string): number {
   let at = start;
   let rest = text.length;
   for (; rest >= 128; rest >>>= 7) bytes[at++] = 128 | (rest & 127);
   bytes[at++] = rest;
-  writeChars(bytes, at, text);
+  // Only shared memory can be another kind of view.
+  writeChars(bytes as Buffer, at, text);
   return at + text.length;
 }

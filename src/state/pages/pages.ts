@@ -12,7 +12,6 @@
  *     detached subtree         id, page    → the height of that branch, in one byte
  */
 import { crc32 } from 'node:zlib';
-import { bufferOf } from '../../base/buffer-of.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { RELEASE, supports } from '../../base/releases.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
@@ -75,7 +74,7 @@ function encodePage(node: Node, hasSizes: boolean): Uint8Array {
 export function childrenOfPage(bytes: Uint8Array | undefined): number[] {
   if (bytes === undefined || bytes[CRC_BYTES] === KIND.leaf) return [];
   try {
-    const node = decodeNode(new ByteReader(bufferOf(bytes), CRC_BYTES), 0, true);
+    const node = decodeNode(new ByteReader(bytes, CRC_BYTES), 0, true);
     return node.isLeaf ? [] : node.children.map(({ page }) => page);
   } catch (error) {
     if (error instanceof Malformed) return [];

@@ -9,7 +9,6 @@
  * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
  * Only a request that outgrows its working set (`working-set.ts`) writes pages earlier, under numbers that nothing stored refers to.
  */
-import { bufferOf } from '../../base/buffer-of.ts';
 import { writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
@@ -68,7 +67,7 @@ export class Collection implements Pages, PageHolder {
     this.#removed = removed;
     this.work = work;
     this.hasSizes = store.hasSizes;
-    const reader = record && new ByteReader(bufferOf(rawValue(record)), COLLECTION.headerBytes);
+    const reader = record && new ByteReader(rawValue(record), COLLECTION.headerBytes);
     if (record !== undefined && reader !== undefined) {
       this.id = collectionId(record);
       this.#lastPage = this.#lastCommittedPage = reader.number();
@@ -194,7 +193,7 @@ export class Collection implements Pages, PageHolder {
   }
 
   #decode(bytes: Uint8Array, page: number): Node {
-    return decodeNode(new ByteReader(bufferOf(bytes)), page, this.hasSizes);
+    return decodeNode(new ByteReader(bytes), page, this.hasSizes);
   }
 
   /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
