@@ -38,6 +38,28 @@ test('any range is scanned in order, in both directions, after any insertions an
   );
 });
 
+test('keys return to their places after whole blocks were emptied', () => {
+  const all = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(4, '0'));
+  const position = fc.nat(all.length);
+  const runs = fc.array(fc.tuple(fc.boolean(), position, position), { maxLength: 12 });
+  fc.assert(
+    fc.property(runs, position, (steps, split) => {
+      const keys = SortedKeys.of(all);
+      const model = new Set(all);
+      for (const [isAdded, from, to] of steps) {
+        for (const key of all.slice(from, to)) {
+          keys[isAdded ? 'add' : 'remove'](key);
+          model[isAdded ? 'add' : 'delete'](key);
+        }
+        const middle = all[split] ?? 'z';
+        const below = [...keys.scan('', middle, true)].reverse();
+        assert.deepEqual([...below, ...keys.scan(middle, 'z', false)], [...model].sort());
+      }
+    }),
+    { seed: 4, numRuns: 40 },
+  );
+});
+
 test('adding many keys in any order stays cheap', () => {
   for (const order of [
     (i: number) => i,

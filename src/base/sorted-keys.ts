@@ -1,12 +1,17 @@
-const BLOCK_KEYS_MAX = 512;
+const BLOCK_KEYS_MAX = 128;
 
 /**
- * A sorted set of keys, stored in blocks of a few hundred so that an insertion moves little data and never
+ * A sorted set of keys, stored in small blocks so that an insertion moves little data and never
  * sorts the whole set. It must not be modified during a scan.
  */
 export class SortedKeys {
   /** No block is empty, except the single block of an empty set. */
   readonly #blocks: string[][] = [[]];
+  /**
+   * The highest key that belongs to each block but the last; it may have been removed. Searching this array causes fewer
+   * processor cache misses than looking into the blocks.
+   */
+  #bounds: string[] = [];
 
   /** Creates a set from keys, which must be distinct. */
   static of(keys: readonly string[]): SortedKeys {
@@ -16,6 +21,7 @@ export class SortedKeys {
       set.#blocks.push(sorted.slice(at, at + BLOCK_KEYS_MAX / 2));
     }
     if (set.#blocks.length > 1) set.#blocks.shift();
+    set.#bounds = set.#blocks.slice(0, -1).map((block) => block.at(-1) as string);
     return set;
   }
 
@@ -29,6 +35,7 @@ export class SortedKeys {
     else block.splice(index, 0, key);
     if (block.length > BLOCK_KEYS_MAX) {
       this.#blocks.splice(at + 1, 0, block.splice(block.length >> 1));
+      this.#bounds.splice(at, 0, block.at(-1) as string);
     }
   }
 
@@ -38,7 +45,9 @@ export class SortedKeys {
     const index = lowerBound(block, key);
     if (block[index] !== key) return;
     block.splice(index, 1);
-    if (block.length === 0 && this.#blocks.length > 1) this.#blocks.splice(at, 1);
+    if (block.length > 0 || this.#blocks.length === 1) return;
+    this.#blocks.splice(at, 1);
+    this.#bounds.splice(Math.min(at, this.#bounds.length - 1), 1);
   }
 
   /** Yields the keys from `start` (inclusive) to `end` (exclusive), in ascending or descending order. */
@@ -61,18 +70,9 @@ export class SortedKeys {
     }
   }
 
-  /** Returns the index of the first block whose last key is at or above `key`, or else of the last block. */
+  /** Returns the index of the block that the key belongs to. */
   #blockFor(key: string): number {
-    const blocks = this.#blocks;
-    let low = 0;
-    let high = blocks.length - 1;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      const last = this.#block(middle).at(-1);
-      if (last !== undefined && last < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return lowerBound(this.#bounds, key);
   }
 
   #block(at: number): string[] {
