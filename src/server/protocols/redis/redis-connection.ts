@@ -106,9 +106,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     };
     this.#parser = new RespParser({
       argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
-      get commandBytesMax() {
-        return setup.service.store.settings.redisCommandBytesMax;
-      },
+      commandBytesMax: () => setup.service.store.settings.redisCommandBytesMax,
       onExceeded: (limit, args) => this.principal.refused(limit, describeRedisStart(this.#state.db, args)),
     });
   }

@@ -33,8 +33,8 @@ const NO_BYTES: Buffer = Buffer.alloc(0);
 /** A command that exceeds these limits is skipped, so that the client gets an error and keeps its connection. */
 export interface RespLimits {
   readonly argumentBytesMax: number;
-  /** The limit on `commandBytes`. */
-  readonly commandBytesMax: number;
+  /** Returns the limit on `commandBytes`, which can change. */
+  readonly commandBytesMax: () => number;
   /** Called once for each skipped command, with its arguments so far. */
   readonly onExceeded?: (limit: 'valueBytesMax' | 'redisCommandBytesMax', args: readonly string[]) => void;
 }
@@ -212,7 +212,8 @@ export class RespParser {
   }
 
   #excessOf(argumentBytes: number, totalBytes: number, args: readonly string[]): string | null {
-    const { argumentBytesMax, commandBytesMax } = this.#limits;
+    const { argumentBytesMax } = this.#limits;
+    const commandBytesMax = this.#limits.commandBytesMax();
     if (argumentBytes <= argumentBytesMax && totalBytes <= commandBytesMax) return null;
     this.#limits.onExceeded?.(
       argumentBytes > argumentBytesMax ? 'valueBytesMax' : 'redisCommandBytesMax',
