@@ -59,6 +59,28 @@ test('a command that no server could apply is refused before it reaches the log'
   assert.deepEqual(outcomes, [['TOO_LARGE', 'not-applied']]);
 });
 
+test('while prefetching is active, the keys of a command are fetched before it is applied', () => {
+  const { start, run } = lonelyServer();
+  const { replica, store, machine } = start(0);
+  run();
+  const prefetcher = { isActive: false };
+  const appliedAtFetch: number[] = [];
+  const startCommand = (): number => appliedAtFetch.push(store.position.index);
+  Object.defineProperty(store, 'prefetcher', { value: prefetcher });
+  Object.defineProperty(machine, 'prefetch', { value: { startCommand } });
+  const propose = (): number => {
+    const { index } = store.position;
+    replica.propose(Uint8Array.of(0xff), Infinity, () => undefined);
+    run(100);
+    assert.ok(store.position.index > index);
+    return index;
+  };
+  propose();
+  prefetcher.isActive = true;
+  const before = propose();
+  assert.deepEqual(appliedAtFetch, [before]);
+});
+
 test('entries that are committed together are applied in separate turns if each takes long', (t) => {
   const { start, run, clockOf, sentWhileBlocked } = lonelyServer();
   const { replica, store } = start(0, 1, 2);

@@ -45,15 +45,16 @@ function start(beforeStart = (): void => undefined) {
 
 test('threads start on demand up to a limit, bypass one that hangs, and stop when idle', () => {
   const { clock, threads, results, fetch } = start();
+  fetch(2);
+  assert.deepEqual([results.splice(0), threads.length], [[0, 0], 1], 'nothing waits for the first thread');
+  threads[0]?.answer();
   fetch(1);
-  assert.equal(threads.length, 1);
   fetch(200);
-  assert.equal(threads.length, 4);
-  while (threads.slice(1).some(({ batch }) => batch.length > 0)) {
-    for (const thread of threads.slice(1)) thread.answer();
+  for (let step = 0; step < 20; step++) {
+    for (const thread of threads.slice(1)) if (step < 3 || thread.batch.length > 0) thread.answer();
     clock.advance(0);
   }
-  assert.equal(results.length, 200);
+  assert.deepEqual([results.length, threads.length], [200, 4]);
   clock.advance(10_000);
   assert.deepEqual(
     threads.map(({ isTerminated }) => isTerminated),
@@ -64,9 +65,11 @@ test('threads start on demand up to a limit, bypass one that hangs, and stop whe
 test('the fetches of a thread that fails end, and the next thread starts after a pause', () => {
   const { clock, threads, results, fetch } = start();
   fetch(1);
+  threads[0]?.answer();
+  fetch(1);
   threads[0]?.emit('error', new Error('out of memory'));
   fetch(1);
-  assert.deepEqual([results, threads.length], [[0, 0], 1]);
+  assert.deepEqual([results, threads.length], [[0, 0, 0], 1]);
   clock.advance(10_000);
   fetch(1);
   assert.equal(threads.length, 2);
@@ -78,10 +81,15 @@ test('fetches end if no thread can start', () => {
   assert.deepEqual(results, [0, 0, 0]);
 });
 
-test('a real thread answers, and exits when it is stopped', async () => {
+test('a real thread answers, and exits when it is stopped', async (t) => {
   const thread = startFetchThread();
+  t.mock.method(thread, 'unref', () => undefined);
   const fetcher = new FetchThreads(nodeClock, () => thread);
-  fetcher.fetch({ path: `${import.meta.filename}.missing`, key: 'k' }, () => undefined);
+  const fetch = (): void =>
+    fetcher.fetch({ path: `${import.meta.filename}.missing`, key: 'k' }, () => undefined);
+  fetch();
+  assert.deepEqual(await once(thread, 'message'), [[]]);
+  fetch();
   assert.deepEqual(await once(thread, 'message'), [[0]]);
   fetcher.stop();
   await once(thread, 'exit');

@@ -37,6 +37,8 @@ export class FetchThreads implements Fetcher {
   readonly #queue = new RingQueue<Job>();
   /** The jobs that each thread is working on. */
   readonly #threads = new Map<FetchThread, Job[]>();
+  /** A thread that takes no jobs yet. */
+  #starting: FetchThread | null = null;
   #isDispatchDue = false;
   #idleTimer: Timer | null = null;
   #answeredMs = -Infinity;
@@ -56,6 +58,7 @@ export class FetchThreads implements Fetcher {
   stop(): void {
     this.#isStopped = true;
     this.#idleTimer?.cancel();
+    void this.#starting?.terminate();
     for (const thread of this.#threads.keys()) this.#dismiss(thread);
   }
 
@@ -69,13 +72,14 @@ export class FetchThreads implements Fetcher {
     this.#isDispatchDue = false;
     if (this.#isStopped) return;
     const share = Math.min(BATCH_MAX, Math.ceil(this.#queue.length / THREADS_MAX));
-    while (this.#queue.length > 0) {
-      const thread = this.#idleThread() ?? this.#newThread();
-      if (thread === null) break;
+    for (const [thread, { length }] of this.#threads) {
+      if (length > 0 || this.#queue.length === 0) continue;
       const jobs = this.#take(share);
       this.#threads.set(thread, jobs);
       thread.postMessage(jobs.map(({ fetch }) => fetch));
     }
+    if (this.#queue.length > 0) this.#addThread();
+    // Starting a thread takes longer than many blocking reads.
     if (this.#threads.size === 0) for (const { done } of this.#take(Infinity)) done(0);
     else this.#idleTimer ??= this.#clock.setTimer(IDLE_MS_MAX, this.#dismissIfIdle);
   };
@@ -84,29 +88,25 @@ export class FetchThreads implements Fetcher {
     return Array.from({ length: Math.min(count, this.#queue.length) }, () => this.#queue.shift() as Job);
   }
 
-  #idleThread(): FetchThread | null {
-    for (const [thread, jobs] of this.#threads) if (jobs.length === 0) return thread;
-    return null;
-  }
-
-  #newThread(): FetchThread | null {
-    if (this.#threads.size === THREADS_MAX || this.#clock.monotonicMs() < this.#failedMs + RESTART_MS)
-      return null;
+  #addThread(): void {
+    if (this.#starting !== null || this.#threads.size === THREADS_MAX) return;
+    if (this.#clock.monotonicMs() < this.#failedMs + RESTART_MS) return;
     try {
       const thread = this.#startThread();
       thread.on('message', (waitsMs: number[]) => this.#answered(thread, waitsMs));
       thread.on('error', () => this.#failed(thread));
       thread.unref();
-      return thread;
+      this.#starting = thread;
     } catch {
       this.#failedMs = this.#clock.monotonicMs();
-      return null;
     }
   }
 
+  /** A thread's first message says that it has started. */
   #answered(thread: FetchThread, waitsMs: readonly number[]): void {
-    const jobs = this.#threads.get(thread);
-    if (jobs === undefined) return;
+    if (this.#isStopped) return;
+    if (thread === this.#starting) this.#starting = null;
+    const jobs = this.#threads.get(thread) ?? [];
     this.#threads.set(thread, []);
     this.#answeredMs = this.#clock.monotonicMs();
     this.#dispatchSoon();
@@ -114,6 +114,7 @@ export class FetchThreads implements Fetcher {
   }
 
   #failed(thread: FetchThread): void {
+    if (thread === this.#starting) this.#starting = null;
     const jobs = this.#threads.get(thread) ?? [];
     this.#threads.delete(thread);
     this.#failedMs = this.#clock.monotonicMs();

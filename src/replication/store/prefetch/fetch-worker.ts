@@ -8,3 +8,4 @@ import { runFetches } from './run-fetches.ts';
 const port = parentPort;
 assert(port !== null, 'runs as a worker thread');
 port.on('message', (fetches: Fetch[]) => port.postMessage(runFetches(fetches)));
+port.postMessage([]);
