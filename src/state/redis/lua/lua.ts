@@ -93,7 +93,7 @@ export class Lua extends Sandbox {
 
   override run<T>(image: Image, charge: (work: number) => void, body: () => T): T {
     this.thread = this.#mainThread;
-    this.#hostFunctions.length = this.#baseFunctionCount;
+    while (this.#hostFunctions.length > this.#baseFunctionCount) this.#hostFunctions.pop();
     return super.run(image, charge, body);
   }
 

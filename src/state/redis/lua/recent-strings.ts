@@ -1,3 +1,5 @@
+import { textOfPart } from '../../../base/byte-strings.ts';
+
 /** Longer strings are mostly values, which do not repeat. */
 const STRING_WORDS_MAX = 16;
 const ENTRY_COUNT = 512;
@@ -21,7 +23,7 @@ export class RecentStrings {
   /** `hash` only selects the entry that may hold the same bytes, so it need not be trusted. */
   read(at: number, length: number, hash: number): string {
     if (length >= 4 * STRING_WORDS_MAX || (at & 3) !== 0)
-      return this.#bytes.toString('latin1', at, at + length);
+      return textOfPart(this.#bytes, at, at + length);
     const words = this.#words;
     const contents = this.#contents;
     const entry = hash & (ENTRY_COUNT - 1);
@@ -35,6 +37,6 @@ export class RecentStrings {
     }
     const text = this.#texts[entry] as string;
     if (difference === 0 && text.length === length) return text;
-    return (this.#texts[entry] = this.#bytes.toString('latin1', at, at + length));
+    return (this.#texts[entry] = textOfPart(this.#bytes, at, at + length));
   }
 }
