@@ -22,8 +22,7 @@ export class RecentStrings {
 
   /** `hash` only selects the entry that may hold the same bytes, so it need not be trusted. */
   read(at: number, length: number, hash: number): string {
-    if (length >= 4 * STRING_WORDS_MAX || (at & 3) !== 0)
-      return textOfPart(this.#bytes, at, at + length);
+    if (length >= 4 * STRING_WORDS_MAX || (at & 3) !== 0) return textOfPart(this.#bytes, at, at + length);
     const words = this.#words;
     const contents = this.#contents;
     const entry = hash & (ENTRY_COUNT - 1);
