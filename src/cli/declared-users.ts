@@ -1,11 +1,13 @@
 import { readFileSync } from 'node:fs';
+import { assert } from '../base/assert.ts';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import { passwordLine } from '../base/input/credentials.ts';
 import { decodeText } from '../base/input/text.ts';
 import { limits } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
-import type { Access } from '../client/index.ts';
+import { AccessManager } from '../client/access-manager.ts';
+import type { Access, AccessInfo } from '../client/index.ts';
 import { flag, list, optional, record, text } from '../server/protocols/http/http-shapes.ts';
 import type { RunningServer } from '../server/server.ts';
 import { connectAsOwner } from './owner-client.ts';
@@ -15,16 +17,22 @@ const TIMEOUT_MS = 30_000;
 const RETRY_MS = 30_000;
 
 const texts = list(text, limits.usersMax);
-const declaration = record({
-  /** Whether authentication is enabled. */
-  required: flag,
+const tokens = list(record({ id: text, hash: text }), limits.userTokensMax);
+const usersAndRoles = {
   roles: list(
     record({ name: text, read: texts, write: texts, backup: optional(flag), deny: optional(texts) }),
     limits.rolesMax,
   ),
-  users: list(record({ name: text, roles: texts, passwordFile: optional(text) }), limits.usersMax),
-});
+  users: list(
+    record({ name: text, roles: texts, passwordFile: optional(text), tokens: optional(tokens) }),
+    limits.usersMax,
+  ),
+};
+export const declaredAccess = record(usersAndRoles);
+/** `required` says whether authentication is enabled. */
+const declaration = record({ required: flag, ...usersAndRoles });
 
+export type DeclaredAccess = ReturnType<typeof declaredAccess.read>;
 type Declaration = ReturnType<typeof declaration.read>;
 type User = Declaration['users'][number];
 type Server = Pick<RunningServer, 'accept' | 'status'>;
@@ -101,12 +109,29 @@ function passwordOf({ passwordFile }: User): string | null | Error {
 async function apply(
   server: Server,
   access: Access,
-  { required, roles, users }: Declaration,
+  declared: Declaration,
   passwords: readonly ReturnType<typeof passwordOf>[],
 ): Promise<string[]> {
+  const current = await access.list();
+  const failures = await applyUsers(server, access, current, declared, passwords);
+  if (current.isOn !== declared.required)
+    await (declared.required ? access.enable() : access.disable()).catch((error: unknown) =>
+      failures.push(`authentication: ${messageOf(error)}`),
+    );
+  return failures;
+}
+
+/** Creates or changes the roles, users and tokens that differ from the `current` ones. Returns the failures. */
+export async function applyUsers(
+  server: Server,
+  access: Access,
+  current: AccessInfo,
+  { roles, users }: DeclaredAccess,
+  passwords: readonly ReturnType<typeof passwordOf>[] = users.map(passwordOf),
+): Promise<string[]> {
+  assert(access instanceof AccessManager, 'a client has an AccessManager');
   const failures: string[] = [];
   const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
-  const current = await access.list();
   for (const { name, read, write, backup = false, deny = [] } of roles) {
     const role = current.roles.find((each) => each.name === name);
     const isCurrent =
@@ -117,7 +142,10 @@ async function apply(
       );
     if (!isCurrent) await access.setRole(name, { read, write, backup, deny }).catch(failed(`role ${name}`));
   }
-  const setUser = async ({ name, roles }: User, password: string | null | Error): Promise<void> => {
+  const setUser = async (
+    { name, roles, tokens = [] }: User,
+    password: string | null | Error,
+  ): Promise<void> => {
     if (password instanceof Error) throw password;
     const user = current.users.find((each) => each.name === name);
     // Setting the same password again would end the user's logins.
@@ -127,11 +155,11 @@ async function apply(
         : user?.hasPassword === true && (await canLogIn(server, name, password));
     if (!hasThisPassword) await access.setUser(name, { roles, password });
     else if (!isSame(user?.roles.toSorted(), roles.toSorted())) await access.setUser(name, { roles });
+    for (const token of tokens)
+      if (user?.tokens.some(({ id }) => id === token.id) !== true) await access.addToken(name, token);
   };
   for (const [at, user] of users.entries())
     await setUser(user, passwords[at] ?? null).catch(failed(`user ${user.name}`));
-  if (current.isOn !== required)
-    await (required ? access.enable() : access.disable()).catch(failed('authentication'));
   return failures;
 }
 

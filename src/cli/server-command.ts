@@ -103,11 +103,15 @@ async function started(
   incarnation: ServerIncarnation,
   setup: Omit<ServerSetup, keyof ServerIncarnation>,
 ): Promise<RunningServer> {
+  const { initialUsersFile } = setup.config;
+  const createUsers =
+    initialUsersFile === null ? null : (await import('./initial-users.ts')).prepareUsers(initialUsersFile);
   const start = (listen = setup.listen ?? []): Promise<RunningServer> =>
     startServer({ ...setup, ...incarnation, listen });
   const server = await (defaultPorts
     ? (await import('./default-ports.ts')).startWithDefaultPorts(setup, start)
     : start());
+  void createUsers?.(server, incarnation.logger);
   if (adminToken !== undefined) {
     const { writeAdminToken } = await import('./admin-token.ts');
     void writeAdminToken(server, adminToken, incarnation.logger);

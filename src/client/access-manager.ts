@@ -98,9 +98,18 @@ export class AccessManager implements Access {
   async createToken(user: string, options: TokenOptions = {}): Promise<NewToken> {
     checkOptions(options, optionNames.token);
     const { id, hash, text } = makeToken();
+    await this.addToken(user, { id, hash }, options);
+    return { id, token: text };
+  }
+
+  /** Adds a token of which only the hash is known. This is not part of the public interface. */
+  async addToken(
+    user: string,
+    { id, hash }: { readonly id: string; readonly hash: string },
+    options: TokenOptions = {},
+  ): Promise<void> {
     const change = { user: checkedName(user, 'user'), token: id, hash, ttlMs: ttlMs(options.ttl) };
     await this.#change({ action: 'add-token', ...change }, options);
-    return { id, token: text };
   }
 
   async removeToken(id: string, options: CallOptions = {}): Promise<void> {

@@ -109,6 +109,11 @@ export interface ConfigInput {
    * Set to `false` while the secret is being rolled out. By default, peers that do not know the secret are rejected.
    */
   readonly clusterSecretRequired?: boolean;
+  /**
+   * The file with the users and roles that `kvraft server` creates in a new cluster. With this setting, a server refuses
+   * clients until authentication is enabled.
+   */
+  readonly initialUsersFile?: string;
   /** Enables the audit log. */
   readonly auditLog?: AuditInput;
 }

@@ -1,4 +1,4 @@
-/** The security settings of the configuration: TLS, the cluster secret and the audit log. */
+/** The security settings of the configuration: TLS, the cluster secret, the initial users and the audit log. */
 
 import { resolve } from 'node:path';
 import type { TlsFiles } from '../base/tls/tls-files.ts';
@@ -76,6 +76,12 @@ export function parseSecret(top: TopFields, directory: string): SecretConfig | n
  */
 export const secretOfEnvironment = (environment: Environment): SecretConfig | null =>
   parseSecret(new ConfigFields('the environment', '', {}, new Variables(environment)), '');
+
+/** Returns null if the setting is absent. A relative path is resolved against `directory`. */
+export function parseInitialUsers(top: TopFields, directory: string): string | null {
+  const path = top.path('initialUsersFile', '');
+  return path === '' ? null : resolve(directory, path);
+}
 
 /** The settings of the audit log, which records actions of clients and operators. */
 export interface AuditConfig {

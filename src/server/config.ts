@@ -18,6 +18,7 @@ import {
   parseTls,
   parseSecret,
   parseAudit,
+  parseInitialUsers,
   type TlsConfig,
   type SecretConfig,
   type AuditConfig,
@@ -73,6 +74,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly tls: TlsConfig | null;
   /** Null if there is no cluster secret. Without TLS, any process that reaches a LogPort can then act as a server. */
   readonly secret: SecretConfig | null;
+  /** The absolute path of the file with the users of a new cluster, or null if authentication is optional. */
+  readonly initialUsersFile: string | null;
   /** Null if the audit log is disabled. */
   readonly audit: AuditConfig | null;
   /** The names of the environment variables that override settings in the file. */
@@ -176,6 +179,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     replica: parseReplicaOptions(top),
     tls: parseTls(top, dirname(file)),
     secret: parseSecret(top, dirname(file)),
+    initialUsersFile: parseInitialUsers(top, dirname(file)),
     audit: parseAudit(top, dirname(file)),
     ...engine,
     variables: [...variables.found],

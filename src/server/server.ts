@@ -285,9 +285,14 @@ class Server implements OpenServer {
     machine.redis.onException = parts.exceptions.reportRedis;
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
-    const whyClosed = (): string => setup.whyClosed?.(machine.access.isOn) ?? '';
+    const keepsAuthentication = config.initialUsersFile !== null;
+    const whyClosed = (): string =>
+      keepsAuthentication && !machine.access.isOn
+        ? 'waiting for the leader to create the initial users: if this lasts, see its log'
+        : (setup.whyClosed?.(machine.access.isOn) ?? '');
     const service = new Service({
       whyClosed,
+      keepsAuthentication,
       logger,
       serverId,
       replica,
@@ -410,7 +415,9 @@ class Server implements OpenServer {
     this.#integrity.start();
     const { config, logger } = this.#setup;
     const { tls, secret } = config;
-    const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn });
+    const hasUsers = (): boolean =>
+      this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
+    const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
     this.#cancelReachLog = logReach({ replica, isBlank: this.isBlank, clock: nodeClock, logger, reach });
     await this.#listeners.start();
     this.admin.open();

@@ -22,6 +22,7 @@ const shared: Required<
     | 'clusterSecret'
     | 'clusterSecretFile'
     | 'clusterSecretRequired'
+    | 'initialUsersFile'
   >
 > = {
   engine: 'raft',

@@ -26,6 +26,7 @@ const settings: Settings = {
   path: ofMachine,
   bind: ofMachine,
   clusterSecretFile: ofMachine,
+  initialUsersFile: ofMachine,
   clientThreads: ofMachine,
   clusterSecret: ofMachine,
   // Not shared, because servers start requiring the secret one at a time, and one server must not turn the requirement

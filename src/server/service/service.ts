@@ -45,7 +45,9 @@ import { WatchHub } from './watch/hub.ts';
 import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup
-  extends Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>, Pick<PolicySetup, 'whyClosed'> {
+  extends
+    Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>,
+    Pick<PolicySetup, 'whyClosed' | 'keepsAuthentication'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
     StateHolder &
     ClockSource & {
@@ -131,6 +133,7 @@ export class Service {
       auditor: gate.auditor,
       self: this.self,
       whyClosed: setup.whyClosed,
+      keepsAuthentication: setup.keepsAuthentication,
     });
     this.#policy = policy;
     this.#source = {

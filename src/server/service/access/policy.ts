@@ -40,6 +40,8 @@ export interface PolicySetup {
   readonly self: Principal;
   /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
   readonly whyClosed?: (() => string) | undefined;
+  /** Refuses to disable authentication, after which the server would be closed. */
+  readonly keepsAuthentication?: boolean | undefined;
 }
 
 /**
@@ -159,6 +161,8 @@ export class Policy {
       if (command !== null) return deniedCommand(principal.user, command, index);
       const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return denied(principal.user, missing, index);
+      if (this.#setup.keepsAuthentication === true && switchesTo(false, op))
+        return new KvraftError('INVALID_ARGUMENT', AUTHENTICATION_KEPT);
       // As in etcd, a user must not add a key that keeps the users of a shared lease from revoking it.
       for (const lease of attachedTo(op)) {
         if (this.#setup.machine.lease(lease)?.owner !== SHARED_OWNER || leases?.has(lease) === true) continue;
@@ -283,7 +287,7 @@ function oversizedKey({ ops, terms }: WriteRequest, release: number): KvraftErro
 
 /** Only a user who could disable authentication again is allowed to enable it. */
 function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | null {
-  if (!ops.some(enablesAuthentication)) return null;
+  if (!ops.some((op) => switchesTo(true, op))) return null;
   const permissions = principal.permissions;
   if (permissions === null) return unauthenticated(ADMINISTRATOR_REQUIRED);
   return permissions.mayAll('manage') ? null : denied(principal.user, 'manage users');
@@ -301,8 +305,9 @@ function invalidChange(ops: readonly Op[]): KvraftError | null {
   return null;
 }
 
-const enablesAuthentication = (op: Op): boolean =>
-  op.op === 'access' && op.change?.action === 'switch' && op.change.on;
+/** Whether an operation enables or disables authentication. */
+const switchesTo = (on: boolean, op: Op): boolean =>
+  op.op === 'access' && op.change?.action === 'switch' && op.change.on === on;
 
 /** The keys and ranges of a request that each count as one request against rate quotas. */
 function* countedBy(
@@ -391,6 +396,9 @@ function actionOf(op: OtherOp): string {
   if (op.change?.action === 'set-alarm') return 'change alarms';
   return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
 }
+
+const AUTHENTICATION_KEPT =
+  'this server requires authentication: to disable it, first remove initialUsersFile from the configuration of all servers';
 
 const ADMINISTRATOR_REQUIRED =
   'only an administrator can enable authentication: provide the name and password of one, or a token';
