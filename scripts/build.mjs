@@ -57,11 +57,13 @@ const BUILD_TOOLS = [
   'rolldown',
   '@aws-sdk/client-s3',
   '@noble/hashes',
+  '@peculiar/x509',
   '@preact/signals',
   'age-encryption',
   'buffer',
   'node-diff3',
   'preact',
+  'reflect-metadata',
   'uplot',
 ];
 

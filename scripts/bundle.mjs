@@ -26,7 +26,7 @@ const ENTRY_POINTS = [
 const SERVER_PACKAGES = ['commander', 'jsonc-parser', 'pino'];
 
 /** The packages that are part of the command line's bundle. Installed, they would take 30 MB. */
-const COMMAND_PACKAGES = ['@aws-sdk/client-s3', 'age-encryption'];
+const COMMAND_PACKAGES = ['@aws-sdk/client-s3', '@peculiar/x509', 'age-encryption', 'reflect-metadata'];
 
 const options = {
   platform: 'node',

@@ -18,6 +18,7 @@ export const loadCommands: LoadCommands = commandsOf({
   'Cluster:': {
     dev: async (program) => (await import('./dev-command.ts')).registerDev(program),
     init: async (program) => (await import('./init-command.ts')).registerInit(program),
+    cert: async (program) => (await import('./secure/cert-command.ts')).registerCert(program),
     cluster: async (program) => (await import('./cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('./server-command.ts')).registerServer(program),
     pod: async (program) => (await import('./pod-command.ts')).registerPod(program),

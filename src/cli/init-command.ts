@@ -1,21 +1,23 @@
-import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { parseConfig, type ClusterConfig } from '../server/config.ts';
-import { localServers, plainServers, withSentinel, type PlainServer } from '../server/plain-config.ts';
+import { localServers, plainServers, withSentinel } from '../server/plain-config.ts';
 import { counted } from './counted.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
+import { configFileText, newSecret, SECRET_FILE } from './new-config.ts';
 import { configOption } from './options.ts';
 import { configText } from './printed-commands.ts';
+import { checkedHost, checkReachable } from './secure/hosts.ts';
+import { altNameOption, daysOption, directoryOption, type IssueOptions } from './secure/options.ts';
 
-/** The secret file is created in the same directory as the configuration. */
-const SECRET_FILE = 'cluster-secret';
-const SECRET_BYTES = 32;
+const SECURE_OPTIONS = ['dir', 'altName', 'days'];
+const PLAIN_OPTIONS = ['config', 'force'];
 
-interface InitOptions {
+interface InitOptions extends IssueOptions {
+  readonly secure?: true;
   readonly config: string;
   readonly servers?: number;
   readonly sentinel?: true;
@@ -35,14 +37,29 @@ export function registerInit(program: Command): void {
     .addOption(configOption())
     .option('--sentinel', 'give each server a Redis port and a separate Sentinel port')
     .option('--force', 'overwrite an existing configuration file')
-    .action((hosts: readonly string[], options: InitOptions) => {
+    .option(
+      '--secure',
+      'write a directory for each server, with TLS, users and a systemd unit, and the credentials of clients',
+    )
+    .addOption(directoryOption('with --secure, the directory to create'))
+    .addOption(altNameOption())
+    .addOption(daysOption())
+    .action(async (given: readonly string[], options: InitOptions, command: Command) => {
+      checkOptions(command, options.secure === true);
+      const hosts = options.secure ? given.map(checkedHost) : given;
       const { config: file, servers = hosts.length || 1, force = false } = options;
       if (hosts.length > 0 && servers !== hosts.length) {
         const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
         throw new KvraftError('INVALID_ARGUMENT', message);
       }
-      const entries = hosts.length > 0 ? plainServers(hosts) : localServers(servers);
-      const text = fileText(options.sentinel ? entries.map(withSentinel) : entries);
+      const plain = hosts.length > 0 ? plainServers(hosts) : localServers(servers);
+      const entries = options.sentinel ? plain.map(withSentinel) : plain;
+      if (options.secure) {
+        checkReachable(hosts);
+        const { createCluster } = await import('./secure/create-cluster.ts');
+        return console.log(await createCluster(entries, options));
+      }
+      const text = configFileText(entries);
       const config = parseConfig(text, file);
       write(file, text, force);
       writeSecret(join(dirname(file), SECRET_FILE));
@@ -55,15 +72,16 @@ function parseSize(text: string): number {
   return Number(text);
 }
 
-/** Formats the configuration with one line per server, so that it is easy to read and edit. */
-function fileText(servers: readonly PlainServer[]): string {
-  const lines = servers.map((server) => {
-    const fields = Object.entries(server).map(
-      ([name, value]) => `${JSON.stringify(name)}: ${JSON.stringify(value)}`,
-    );
-    return `    { ${fields.join(', ')} }`;
-  });
-  return `{\n  "path": "./data",\n  "clusterSecretFile": "${SECRET_FILE}",\n  "servers": [\n${lines.join(',\n')}\n  ]\n}\n`;
+/** Throws for an option that has an effect only with, or only without, `--secure`. */
+function checkOptions(command: Command, isSecure: boolean): void {
+  const names = isSecure ? PLAIN_OPTIONS : SECURE_OPTIONS;
+  const name = names.find((each) => command.getOptionValueSource(each) === 'cli');
+  if (name === undefined) return;
+  const flag = command.options.find((option) => option.attributeName() === name)?.long;
+  const reason = isSecure
+    ? 'cannot be used with --secure, which writes a new directory: name it with --dir'
+    : 'requires --secure';
+  throw new KvraftError('INVALID_ARGUMENT', `${flag} ${reason}`);
 }
 
 function write(file: string, text: string, force: boolean): void {
@@ -80,10 +98,7 @@ function write(file: string, text: string, force: boolean): void {
 /** Keeps an existing secret, because running servers may be using it. */
 function writeSecret(file: string): void {
   try {
-    writeFileSync(file, `${randomBytes(SECRET_BYTES).toString('base64')}\n`, {
-      flag: 'wx',
-      mode: PRIVATE_FILE,
-    });
+    writeFileSync(file, newSecret(), { flag: 'wx', mode: PRIVATE_FILE });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }

@@ -1,0 +1,160 @@
+/** `kvraft cert`. Each function returns the instructions for the user. */
+import type { KeyObject } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { applyEdits, modify } from 'jsonc-parser';
+import { checkedName } from '../../api/wire/access-changes.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { parseConfig, readConfig, type ServerConfig } from '../../server/config.ts';
+import { plainServers, withSentinel, type PlainServer } from '../../server/plain-config.ts';
+import { shellWord } from '../printed-commands.ts';
+import { Authority, hostsOf, keyText, newKey, readCertificate, readKey } from './authority.ts';
+import {
+  authorityDirectory,
+  clientDirectory,
+  replace,
+  serverCertificate,
+  serverDirectory,
+  serverFiles,
+  SHARED_FILES,
+  unitName,
+  withAllPorts,
+  writeNew,
+  type Files,
+} from './cluster-directory.ts';
+import { checkedHost, checkReachable } from './hosts.ts';
+import { startStep } from './instructions.ts';
+import type { IssueOptions } from './options.ts';
+
+/** The limit of X.509. */
+const COMMON_NAME_CHARS_MAX = 64;
+
+const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
+
+/** Renews the certificates of the servers on a host. They keep their names and their keys, so only one file changes. */
+export async function renewServers(
+  given: string,
+  { dir: root, altName = [], days }: IssueOptions,
+): Promise<string> {
+  const host = checkedHost(given);
+  const authority = readAuthority(root);
+  const { servers, shared } = readNewestServer(root);
+  const found = servers.filter(({ hostname }) => hostname.toLowerCase() === host);
+  if (found.length === 0) {
+    const hosts = [...new Set(servers.map(({ hostname }) => hostname))].join(', ');
+    throw invalid(`no server in ${root} has the host ${host}, only ${hosts}: to add a server, use --new`);
+  }
+  const steps: string[] = [];
+  for (const server of found) {
+    const directory = serverDirectory(root, server.id);
+    const file = join(directory, 'server.pem');
+    const altNames = [...(existsSync(file) ? hostsOf(readCertificate(file)).map(canonical) : []), ...altName];
+    const hasKey = existsSync(join(directory, 'server.key'));
+    if (existsSync(directory)) {
+      const key = keyIn(directory, 'server.key');
+      replace(directory, 'server.pem', await serverCertificate(authority, server, key, { altNames, days }));
+    } else writeNew(directory, await serverFiles(authority, server, servers, shared, { altNames, days }));
+    const unit = unitName(server, servers);
+    steps.push(
+      `${issued(file)} Copy it${hasKey ? '' : ' and the new server.key'} to /etc/${unit} on ${host}, and run there:`,
+      `  sudo systemctl restart ${unit}`,
+    );
+  }
+  return steps.join('\n');
+}
+
+/** Writes the directory of a further server, with the configuration and the secret of the newest one. */
+export async function addServer(
+  given: string,
+  { dir: root, altName = [], days }: IssueOptions,
+): Promise<string> {
+  const host = checkedHost(given);
+  const authority = readAuthority(root);
+  const { servers: earlier, shared } = readNewestServer(root);
+  const entry = nextEntry(earlier, host, Math.max(...serverIds(root), ...earlier.map(({ id }) => id)) + 1);
+  const before = shared['config.json'] ?? '';
+  const formattingOptions = { insertSpaces: true, tabSize: 2 };
+  const text = applyEdits(before, modify(before, ['servers', -1], entry, { formattingOptions }));
+  const { servers } = parseConfig(text, `the configuration with ${host}`);
+  const server = { id: entry.Id, hostname: host };
+  const directory = serverDirectory(root, server.id);
+  const options = { altNames: altName, days };
+  writeNew(
+    directory,
+    await serverFiles(authority, server, servers, { ...shared, 'config.json': text }, options),
+  );
+  const ports = Object.entries(entry).flatMap(([name, port]) =>
+    name.endsWith('Port') ? `--${name.slice(0, -'Port'.length).toLowerCase()}-port ${port}` : [],
+  );
+  const config = shellWord(join(serverDirectory(root, newestId(root, server.id)), 'config.json'));
+  return [
+    `Created ${directory}. Add the server to the cluster:`,
+    `  kvraft member add ${server.id} ${host} ${ports.join(' ')} --config ${config}`,
+    startStep(root, server, servers),
+  ].join('\n');
+}
+
+/** Issues or renews the certificate with which a client logs in as a user. */
+export async function issueClient(user: string, { dir: root, days }: IssueOptions): Promise<string> {
+  if (checkedName(user, 'user').length > COMMON_NAME_CHARS_MAX || /[/\\]|^\.\.?$/.test(user))
+    throw invalid(
+      `the user of a certificate needs a name of up to ${COMMON_NAME_CHARS_MAX} characters that can be the name of a directory`,
+    );
+  const authority = readAuthority(root);
+  const directory = clientDirectory(root, user);
+  const key = keyIn(directory, 'client.key');
+  replace(directory, 'client.pem', await authority.issue({ commonName: user, hosts: [], key, days }));
+  if (!existsSync(join(directory, 'ca.pem'))) writeNew(directory, { 'ca.pem': authority.certificateText });
+  return `${issued(join(directory, 'client.pem'))} With client.key, it logs in as ${user} at servers that set tls.clientCertAuth.`;
+}
+
+const issued = (file: string): string =>
+  `Issued ${file}, valid until ${new Date(readCertificate(file).validTo).toISOString().slice(0, 10)}.`;
+
+/** Certificates spell IPv6 addresses in full. */
+const canonical = (host: string): string => (host.includes(':') ? checkedHost(host) : host);
+
+function readAuthority(root: string): Authority {
+  const directory = authorityDirectory(root);
+  if (existsSync(directory)) return Authority.read(join(directory, 'ca.pem'), join(directory, 'ca.key'));
+  throw invalid(
+    `${directory} does not exist: use --dir to name the directory that kvraft init --secure wrote`,
+  );
+}
+
+/** Reads a key, or creates it if the file does not exist. */
+function keyIn(directory: string, name: string): KeyObject {
+  const file = join(directory, name);
+  if (!existsSync(file)) writeNew(directory, { [name]: keyText(newKey()) });
+  return readKey(file);
+}
+
+const serverIds = (root: string): number[] =>
+  readdirSync(root).flatMap((name) => /^server-(0|[1-9]\d*)$/.exec(name)?.slice(1).map(Number) ?? []);
+
+function newestId(root: string, below = Infinity): number {
+  const ids = serverIds(root).filter((id) => id < below);
+  if (ids.length > 0) return Math.max(...ids);
+  throw invalid(`${root} has no server's directory: copy one back from its machine, as server-<id>`);
+}
+
+/** The configuration of the server that was added last lists all the others. */
+function readNewestServer(root: string): {
+  readonly servers: readonly ServerConfig[];
+  readonly shared: Files;
+} {
+  const directory = serverDirectory(root, newestId(root));
+  const { servers } = readConfig(join(directory, 'config.json'));
+  const shared = SHARED_FILES.map((name) => [name, readFileSync(join(directory, name), 'utf8')] as const);
+  return { servers, shared: Object.fromEntries(shared) };
+}
+
+function nextEntry(earlier: readonly ServerConfig[], host: string, id: number): PlainServer {
+  const hosts = [...earlier.map(({ hostname }) => hostname), host];
+  checkReachable(hosts);
+  const entry = { ...(plainServers(hosts).at(-1) as PlainServer), Id: id };
+  const hasSentinel = earlier.some(({ listeners }) =>
+    listeners.some(({ protocol }) => protocol === 'sentinel'),
+  );
+  return withAllPorts(hasSentinel ? withSentinel(entry) : entry);
+}

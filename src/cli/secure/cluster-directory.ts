@@ -1,0 +1,98 @@
+/**
+ * The directory that `kvraft init --secure` writes, and from which `kvraft cert` issues certificates:
+ *
+ *     ca/               ca.pem and ca.key; stays on the administrator's machine
+ *     server-<id>/      all that one server needs
+ *     clients/<user>/   all that one client needs
+ *
+ * No file names an absolute path, so each subdirectory works wherever it is copied.
+ */
+import type { KeyObject } from 'node:crypto';
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
+import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/plain-config.ts';
+import { keyText, newKey, type Authority } from './authority.ts';
+import { LOOPBACK_HOSTS } from './hosts.ts';
+import { serverUnit } from './units.ts';
+
+/** File contents by name. */
+export type Files = Readonly<Record<string, string>>;
+
+/** The files that are the same in the directories of all servers, apart from `ca.pem`. */
+export const SHARED_FILES = ['config.json', 'cluster-secret', 'users.json'] as const;
+
+export interface Server {
+  readonly id: number;
+  readonly hostname: string;
+}
+
+export interface CertificateOptions {
+  readonly altNames: readonly string[];
+  readonly days: number;
+}
+
+export const authorityDirectory = (root: string): string => join(root, 'ca');
+export const serverDirectory = (root: string, id: number): string => join(root, `server-${id}`);
+export const clientDirectory = (root: string, user: string): string => join(root, 'clients', user);
+
+/** Only the second and later servers of one machine have their ID in the name of their unit. */
+export const unitName = ({ id, hostname }: Server, all: readonly Server[]): string =>
+  all.find((other) => other.hostname === hostname)?.id === id ? 'kvraft' : `kvraft-${id}`;
+
+/** Adds the etcd and Redis ports that an entry lacks. */
+export function withAllPorts(server: PlainServer): PlainServer {
+  const before = server.ClientPort - FIRST_PORTS.ClientPort;
+  const { EtcdPort = DEFAULT_PORTS.etcd + before, RedisPort = DEFAULT_PORTS.redis + before } = server;
+  return { ...server, EtcdPort, RedisPort };
+}
+
+export const serverCertificate = (
+  authority: Authority,
+  { id, hostname }: Server,
+  key: KeyObject,
+  { altNames, days }: CertificateOptions,
+): Promise<string> =>
+  authority.issue({
+    commonName: `kvraft server ${id}`,
+    hosts: [...new Set([hostname, ...altNames, ...LOOPBACK_HOSTS])],
+    key,
+    days,
+  });
+
+/** The contents of a server's directory, with a new key. `shared` has the `SHARED_FILES`. */
+export async function serverFiles(
+  authority: Authority,
+  server: Server,
+  all: readonly Server[],
+  shared: Files,
+  options: CertificateOptions,
+): Promise<Files> {
+  const key = newKey();
+  const files = {
+    ...shared,
+    'ca.pem': authority.certificateText,
+    'server.pem': await serverCertificate(authority, server, key, options),
+    'server.key': keyText(key),
+  };
+  const name = unitName(server, all);
+  return { ...files, [`${name}.service`]: serverUnit(name, server.id, Object.keys(files)) };
+}
+
+const modeOf = (name: string): number =>
+  /\.(?:pem|service)$|^config\.json$/.test(name) ? 0o644 : PRIVATE_FILE;
+
+/** Creates the directory if needed. Fails instead of overwriting a file. */
+export function writeNew(directory: string, files: Files): void {
+  mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
+  for (const [name, text] of Object.entries(files))
+    writeFileSync(join(directory, name), text, { flag: 'wx', mode: modeOf(name), flush: true });
+}
+
+/** Creates or replaces a file in one step, because a running server may be reading it. */
+export function replace(directory: string, name: string, text: string): void {
+  const temporary = `.new-${name}`;
+  rmSync(join(directory, temporary), { force: true });
+  writeNew(directory, { [temporary]: text });
+  renameSync(join(directory, temporary), join(directory, name));
+}

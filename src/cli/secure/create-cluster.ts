@@ -1,0 +1,83 @@
+/** `kvraft init --secure`. */
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { KvraftError } from '../../base/errors.ts';
+import { makeToken, type NewToken } from '../../base/token.ts';
+import { addressText } from '../../client/address.ts';
+import { parseConfig } from '../../server/config.ts';
+import type { PlainServer } from '../../server/plain-config.ts';
+import { configFileText, newSecret } from '../new-config.ts';
+import { Authority, keyText } from './authority.ts';
+import {
+  authorityDirectory,
+  clientDirectory,
+  serverDirectory,
+  serverFiles,
+  withAllPorts,
+  writeNew,
+  type Files,
+} from './cluster-directory.ts';
+import { firstSteps } from './instructions.ts';
+import type { IssueOptions } from './options.ts';
+import { BACKUP_UNIT, backupUnit } from './units.ts';
+
+const SETTINGS = {
+  initialUsersFile: 'users.json',
+  tls: { cert: 'server.pem', key: 'server.key', ca: 'ca.pem' },
+};
+
+/** Each user has the role of the same name. */
+const USERS = ['admin', 'app', 'backup'] as const;
+const ROLES = [
+  { name: 'app', read: [], write: [''], deny: ['flushall', 'flushdb', 'keys', 'script|flush'] },
+  { name: 'backup', read: [], write: [], backup: true },
+];
+
+/** Writes the directory, and returns the instructions for the user. Writes nothing if an argument is invalid. */
+export async function createCluster(
+  entries: readonly PlainServer[],
+  { dir: root, altName: altNames = [], days }: IssueOptions,
+): Promise<string> {
+  const complete = entries.map(withAllPorts);
+  const text = configFileText(complete, SETTINGS);
+  const { servers } = parseConfig(text, 'config.json');
+  checkUnused(root);
+  const authority = await Authority.create();
+  const tokens = new Map(USERS.map((user) => [user, makeToken()]));
+  const shared = { 'config.json': text, 'cluster-secret': newSecret(), 'users.json': usersText(tokens) };
+  const ca = { 'ca.pem': authority.certificateText };
+  const directories = new Map<string, Files>([
+    [authorityDirectory(root), { ...ca, 'ca.key': keyText(authority.key) }],
+  ]);
+  for (const server of servers) {
+    const files = await serverFiles(authority, server, servers, shared, { altNames, days });
+    directories.set(serverDirectory(root, server.id), files);
+  }
+  const addresses = servers.map(({ hostname: host, clientPort: port }) => addressText({ host, port }));
+  for (const [user, { text: token }] of tokens)
+    directories.set(clientDirectory(root, user), {
+      ...ca,
+      token,
+      environment: `KVRAFT_SERVERS=${addresses.join(',')}\nKVRAFT_CA=ca.pem\nKVRAFT_TOKEN=${token}\n`,
+      ...(user === 'backup' && { [`${BACKUP_UNIT}.service`]: backupUnit() }),
+    });
+  for (const [directory, files] of directories) writeNew(directory, files);
+  return firstSteps(root, complete);
+}
+
+function checkUnused(root: string): void {
+  if (!existsSync(root) || (statSync(root).isDirectory() && readdirSync(root).length === 0)) return;
+  const advice = existsSync(authorityDirectory(root))
+    ? 'to renew a certificate or add a server, use kvraft cert; for another cluster, use --dir'
+    : 'name a new or empty directory with --dir';
+  throw new KvraftError('INVALID_ARGUMENT', `${root} already exists: ${advice}`);
+}
+
+/** The servers get only the hashes of the tokens. */
+function usersText(tokens: ReadonlyMap<string, NewToken>): string {
+  const users = Array.from(tokens, ([name, { id, hash }]) => ({
+    name,
+    roles: [name],
+    tokens: [{ id, hash }],
+  }));
+  return `${JSON.stringify({ roles: ROLES, users }, null, 2)}\n`;
+}
