@@ -170,6 +170,20 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await submit('Delete role');
   });
 
+  test('a role keeps its denied commands when it is edited', async () => {
+    await show('access?what=roles');
+    await button('New role').click();
+    await fill('Name', 'careful');
+    await fill('Key prefix', 'redis/');
+    await fill('Denied Redis commands', 'FLUSHALL, config get');
+    await submit('Create role');
+    await button('Edit careful').click();
+    await submit('Save');
+    assert.match(await row('careful').innerText(), /Denied commands: flushall, config\|get/);
+    await button('Delete careful').click();
+    await submit('Delete role');
+  });
+
   test('roles, users and tokens are created before authentication is enabled', async () => {
     await show('access?what=roles');
     await seen(page, 'To enable it, first create a user with the admin role.');

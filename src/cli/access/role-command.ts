@@ -46,7 +46,7 @@ An empty prefix matches all keys.
 Examples:
   kvraft role set reader --read ''
   kvraft role set app --read config/ --write sessions/
-  kvraft role set queues --write redis/ --deny flushall --deny flushdb --deny keys
+  kvraft role set queues --write redis/ --deny flushall --deny keys
   kvraft role set backup --backup`,
     )
     .action(

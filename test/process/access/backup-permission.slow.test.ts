@@ -56,6 +56,14 @@ test('the backup permission', async (t) => {
     });
   });
 
+  await t.test('can be combined with denied commands, which also survive a grant through etcd', async () => {
+    await run(secret, 'role', 'set', 'other', '--backup', '--deny', 'FLUSHALL', '--deny', 'keys');
+    using etcd = await grpc.connect(server.ports, server.login);
+    await etcd.call('RoleGrantPermission', { name: 'other', perm: { key: Buffer.from('k') } });
+    assert.match((await run(secret, 'role', 'list')).stdout, /^other .* yes +flushall keys$/m);
+    assert.match(JSON.stringify(await server.audit()), /"deny":\["flushall","keys"\]/);
+  });
+
   await t.test('takes a backup and records its time, but never one in the future', async () => {
     const beganMs = Date.now();
     const { code, stderr } = await run(token, 'backup', '--quiet', file);
