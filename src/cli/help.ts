@@ -75,7 +75,7 @@ function overview(program: Command, help: Help, firstSteps: string): string {
           .join('  ')}`.trimEnd(),
       );
   }
-  lines.push('', firstSteps, 'kvraft <command> --help shows options and exit codes, kvraft -v the version.');
+  lines.push(firstSteps, 'kvraft <command> --help shows options and exit codes, kvraft -v the version.');
   return `${lines.join('\n')}\n`;
 }
 

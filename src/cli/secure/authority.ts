@@ -1,5 +1,5 @@
 /** The certificate authority (CA) of a generated cluster. All keys are ECDSA keys on P-256, and all files are PEM. */
-// The library needs this polyfill while it loads.
+// oxlint-disable-next-line import/no-unassigned-import -- The library needs this polyfill while it loads.
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import {

@@ -5,7 +5,7 @@ import { altNameOption, daysOption, directoryOption, type IssueOptions } from '.
 export function registerCert(program: Command): void {
   const cert = program
     .command('cert')
-    .summary('issue or renew a certificate')
+    .summary('issue a certificate')
     .description('issue or renew a certificate with the CA that kvraft init --secure created');
   const subcommand = (name: string): Command =>
     withExitCodes(cert.command(name), basicExitCodes)

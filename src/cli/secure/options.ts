@@ -18,7 +18,7 @@ export const altNameOption = (): Option =>
   new Option(
     '--alt-name <host>',
     'another name or address that clients connect to, such as that of a load balancer; can be repeated',
-  ).argParser((text, earlier: readonly string[] = []) => [...earlier, checkedAltName(text)]);
+  ).argParser((text, earlier: readonly string[] | undefined) => [...(earlier ?? []), checkedAltName(text)]);
 
 export const daysOption = (): Option =>
   new Option('--days <count>', 'number of days until certificates expire')

@@ -67,8 +67,7 @@ export const backupUnit = (): string =>
       '# Has the servers and the token. It can override the variables above, and add S3 settings and recipients.',
       'EnvironmentFile=%Y/environment',
       'ExecStart=/usr/bin/env kvraft backup --continuous --ca %d/ca.pem $BACKUP_OPTIONS ${BACKUP_LOCATION}',
-      '# A restart cannot fix invalid options.',
-      `RestartPreventExitStatus=${exitCodes.usage}`,
+      '# Restart after every failure, because a new cluster rejects the token until it has created its users.',
       'RestartSec=10',
     ],
   });

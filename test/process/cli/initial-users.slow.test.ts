@@ -52,6 +52,7 @@ test('a server is closed until all initial users exist, and never creates them a
     [await status('/readyz'), await status('/v1/keys'), await status('/v1/keys?consistency=stale')],
     [503, 401, 401],
   );
+  assert.match(await (await request('/v1/keys', app.text)).text(), /waiting for the leader to create/);
   await stop(broken);
 
   using first = start('app');
@@ -68,8 +69,9 @@ test('a server is closed until all initial users exist, and never creates them a
   assert.ok((await request('/v1/access', admin.text, { op: 'set-role', role: 'app', deny: ['KEYS'] })).ok);
   await stop(first);
 
-  using _second = start('app');
+  using second = start('app');
   await ready();
   assert.equal(await status('/v1/keys', app.text), 401);
   assert.match(await (await request('/v1/access', admin.text)).text(), /"deny":\["keys"\]/);
+  await stop(second);
 });

@@ -6,14 +6,13 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { addressText } from '#dist/client/address.js';
-import { Program } from '../../support/command.ts';
 import { install, pack, run } from '../../support/installed.ts';
 import { Network, whyNoNamespaces } from '../../support/namespaces.ts';
 import { blocks } from '../../support/pages.ts';
 import { platforms, skipWithout } from '../../support/platforms.ts';
 import { until } from '../../support/processes.ts';
 import { programFile, whyWithout } from '../../support/programs.ts';
-import { unitCommand } from '../../support/systemd.ts';
+import { Unit } from '../../support/systemd.ts';
 
 const PAGE = 'docs/production.md';
 const [init = '', startServer = '', startBackup = '', status = '', certificates = ''] = blocks('sh', PAGE);
@@ -52,19 +51,15 @@ function createSite(subnet: string) {
   const network = new Network();
   const home = mkdtempSync(join(project, 'home-'));
   const cluster = join(home, 'kvraft-cluster');
-  const units = new Map<string, Program>();
+  const units = new Map<string, Unit>();
   const address = (last: number): string => `${subnet}${last}`;
   const rootOf = (last: number): string => join(folder, `${subnet.replace(/\W/g, '')}-${last}`);
   const onOwn = (directory: string, ...command: string[]): Promise<string> =>
     run(join(home, directory), 'ip', network.on(address(1), ['env', `PATH=${path}`, ...command]));
-  const stop = async (last: number, unit: string): Promise<void> => {
-    units.get(`${last}${unit}`)?.process.kill('SIGTERM');
-    await units.get(`${last}${unit}`)?.ended();
-  };
   for (const last of [1, 10, 11, 12, 13]) network.add(address(last));
   return {
     rootOf,
-    stop,
+    stop: (last: number, command: string) => units.get(`${last}${command}`)?.stop('SIGTERM'),
     shell: (script: string, directory = ''): Promise<string> =>
       onOwn(directory, 'sh', '-ec', script.replaceAll('10.0.0.', subnet)),
     node: (source: string): Promise<string> =>
@@ -85,13 +80,14 @@ function createSite(subnet: string) {
       const file = join(rootOf(last), unit);
       const verified = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
       assert.deepEqual([verified.status, verified.stdout + verified.stderr], [0, '']);
-      const [first = '', ...rest] = network.on(address(last), unitCommand(file, rootOf(last), path));
-      units.set(`${last}${command}`, new Program(first, rest, { runtime: 'ip' }));
+      units.set(
+        `${last}${command}`,
+        new Unit(file, rootOf(last), path, (words) => network.on(address(last), words)),
+      );
     },
-    logs: (): string => Array.from(units.values(), ({ stdout, stderr }) => stdout + stderr).join('\n'),
+    logs: (): string => Array.from(units.values(), ({ log }) => log).join('\n'),
     async [Symbol.asyncDispose](): Promise<void> {
-      for (const unit of units.values()) unit[Symbol.dispose]();
-      await Promise.all(Array.from(units.values(), (unit) => unit.ended()));
+      await Promise.all(Array.from(units.values(), (unit) => unit.stop('SIGKILL')));
       network[Symbol.dispose]();
     },
   };

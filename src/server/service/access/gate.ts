@@ -26,6 +26,8 @@ export interface GateSetup {
   /** Absent if there is no audit log. */
   readonly audit?: Audit | null;
   readonly passwords: PasswordHasher;
+  /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
+  readonly whyClosed?: (() => string) | undefined;
 }
 
 /** The number of addresses for which anonymous connections are counted. */
@@ -96,7 +98,7 @@ export class Gate implements PrincipalHost {
     const answer = (login: Login | null): void => {
       principal.enter(login);
       if (login === null) this.#recordFailure(principal, credentials);
-      done(login === null ? wrong(credentials) : null);
+      done(login === null ? wrong(credentials, this.#setup.whyClosed?.() ?? '') : null);
     };
     // The password can change while it is being verified. Logins by other users in the meantime do not matter.
     const basis = (): unknown =>
@@ -190,5 +192,7 @@ export class Gate implements PrincipalHost {
 }
 
 /** The error must not reveal whether the user exists. */
-const wrong = (credentials: Credentials): KvraftError =>
-  unauthenticated('token' in credentials ? 'invalid or expired token' : 'wrong user or password');
+function wrong(credentials: Credentials, whyClosed: string): KvraftError {
+  const message = 'token' in credentials ? 'invalid or expired token' : 'wrong user or password';
+  return unauthenticated(whyClosed === '' ? message : `${message} (${whyClosed})`);
+}
