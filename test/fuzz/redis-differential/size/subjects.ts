@@ -95,13 +95,13 @@ export interface Counts {
   writtenBytes: number;
 }
 
-/** A state machine in this process. */
+/** A state machine in this process. It caches no pages, so that each command's counts include all the pages that it uses. */
 export class CountedMachine {
   readonly #redis: Redis;
   #counts: Counts = { work: 0, reads: 0, writtenBytes: 0 };
 
   constructor(workingSetBytes = defaultKvOptions.workingSetBytes) {
-    this.#redis = new Redis({ workingSetBytes });
+    this.#redis = new Redis({ workingSetBytes, unwrittenPageBytesMax: 0 });
     const { storage } = this.#redis.opened;
     const [get, put, range] = [
       storage.get.bind(storage),
@@ -127,6 +127,7 @@ export class CountedMachine {
 
   /** The counts do not include the removals that the command leaves to the background. */
   count(args: Args): Counts {
+    this.#redis.opened.machine.internals.redis.pages.dropCache();
     const counts = (this.#counts = { work: 0, reads: 0, writtenBytes: 0 });
     const end = Reflect.get(Work.prototype, 'end');
     Work.prototype.end = function () {
