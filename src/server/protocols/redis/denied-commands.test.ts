@@ -23,7 +23,7 @@ async function withDenials(t: TestContext) {
   const [ada, app] = [await stage.open(), await stage.open()];
   await ada.expect(['AUTH ada secret', '+OK'], ['SET kept 1', '+OK']);
   await app.expect([`AUTH ${token}`, '+OK']);
-  return { access, ada, app };
+  return { access, ada, app, token };
 }
 
 test('a denied command is refused alone, in a block and in a script, and changes nothing', async (t) => {
@@ -45,6 +45,19 @@ test('a denied command is refused alone, in a block and in a script, and changes
     [['EVAL_RO', 'return redis.pcall("keys", "*")', '0'], inScript('keys')],
     ['GET kept', '$1 1'],
     ['FLUSHDB', '+OK'],
+  );
+});
+
+test('a queued command of the port is refused if it is denied by the time it runs', async (t) => {
+  const { access, ada, app, token } = await withDenials(t);
+  await app.expect(['MULTI', '+OK'], ['ACL WHOAMI', '+QUEUED']);
+  await access.setRole('careful', { deny: [...DENY, 'acl'] });
+  await app.expect(['EXEC', /^\*1 -NOPERM User app .* 'acl\|whoami' command/]);
+  await ada.expect(
+    ['MULTI', '+OK'],
+    [`AUTH ${token}`, '+QUEUED'],
+    ['CLIENT ID', '+QUEUED'],
+    ['EXEC', /^\*2 \+OK -NOPERM User app .* 'client\|id' command/],
   );
 });
 

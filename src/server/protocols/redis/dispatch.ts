@@ -128,8 +128,8 @@ function planCommand(client: RedisClient, args: Args): Step {
   if ((own !== null || transaction !== null) && own?.needs !== 'nothing' && !client.principal.isAuthenticated)
     return reject(client, args, NO_LOGIN);
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
-  if ((own !== null || transaction !== null) && client.principal.enforcedPermissions?.denies(command.name))
-    return reject(client, args, error(`NOPERM ${commandDenial(client.userName, command.name)}`));
+  const denial = own !== null || transaction !== null ? denialOf(client, command.name) : null;
+  if (denial !== null) return reject(client, args, denial);
   if (client.isSubscribed && client.resp === 2 && own?.whileSubscribed !== true) {
     const allowed =
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
@@ -144,6 +144,12 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (command.isInstant !== true) return () => command.run(client, args);
   return encodeReply(command.run(client, args) as Reply, client.resp);
 }
+
+/** The error for a command that a role of the client's user denies, or null. */
+const denialOf = (client: RedisClient, name: string): RedisError | null =>
+  client.principal.enforcedPermissions?.denies(name) === true
+    ? error(`NOPERM ${commandDenial(client.userName, name)}`)
+    : null;
 
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
 function valueExcess({ setup }: RedisClient, command: Command, args: Args): RedisError | null {
@@ -335,7 +341,8 @@ function merge(
           text += reply;
           continueFrom(index + 1);
         };
-        const answer = command.run(client, args);
+        // The roles may have changed since the command was queued, or the block may have logged in as another user.
+        const answer = denialOf(client, command.name) ?? command.run(client, args);
         return typeof answer === 'function' ? answer(next) : next(answer);
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));
