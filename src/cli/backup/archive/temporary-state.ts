@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { randomPrng } from '../../../base/random-prng.ts';
@@ -98,6 +98,20 @@ export class TemporaryState implements AsyncDisposable {
       this.store.checkpoint();
       await sleep(DISK_POLL_MS);
       this.check();
+    }
+  }
+
+  /** Checkpoints if that is needed, and tolerates a full disk. Returns why no entry can be applied for now, or null. */
+  async prepareToApply(): Promise<string | null> {
+    try {
+      if (this.needsCheckpoint) await this.checkpoint();
+      this.check();
+      return null;
+    } catch (error) {
+      const { checkpointError } = this.store;
+      const isFull = checkpointError !== null && isOutOfSpace(checkpointError);
+      if (!isFull || this.#failure !== null || this.#signal.aborted) throw error;
+      return this.needsCheckpoint ? messageOf(error) : null;
     }
   }
 

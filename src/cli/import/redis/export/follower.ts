@@ -118,7 +118,10 @@ export class ExportFollower {
   async #copy(mirror: Mirror, changes: ChangeTracker): Promise<void> {
     // The copy includes the changes so far, so they need not be sent.
     const startMs = performance.now();
-    while ((mirror.spool?.bytes ?? 0) > 0 && mirror.syncedMs < startMs) await mirror.advance(changes);
+    while ((mirror.spool?.bytes ?? 0) > 0 && mirror.syncedMs < startMs) {
+      await mirror.advance(changes);
+      if (mirror.fault !== null) this.#status.fail(mirror.fault);
+    }
     this.#status.writtenMs = performance.now();
     await refuseImport(mirror, this.#target);
     if (this.#hasCopied) this.#status.fault = 'Redis may be inconsistent while all keys are compared';
@@ -148,7 +151,7 @@ export class ExportFollower {
     status.syncedMs = mirror.syncedMs;
     status.fault = changes.hasBacklog
       ? "updating expiry times, because the cluster's clock has moved"
-      : (mirror.spool?.fault ?? null);
+      : mirror.fault;
     status.start();
   }
 

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../../../base/errors.ts';
 import type { Entry } from '../../../../replication/raft/types.ts';
 import { decodePage } from '../../../../replication/replica/log-export.ts';
@@ -16,10 +16,12 @@ import { LogSpool, type Connect, type SpooledPage } from './log-spool.ts';
 
 /** The replay of one batch blocks the spool, so it is short. */
 const BATCH_MS_MAX = 50;
+const DISK_RETRY_MS = 250;
 
 export interface MirrorOptions {
   readonly connect: Connect;
   readonly follows: boolean;
+  readonly isQuiet: boolean;
   /** The same for each run of one export. */
   readonly name: string;
   /** Interrupts the download. */
@@ -39,6 +41,7 @@ export class Mirror implements AsyncDisposable {
   readonly #prefix: string;
   readonly #state: TemporaryState;
   #timeMs = 0;
+  #diskFault: string | null = null;
   /** The page that has been applied in part. */
   #current: { readonly page: SpooledPage; readonly entries: Iterator<Entry, undefined> } | null = null;
 
@@ -60,6 +63,11 @@ export class Mirror implements AsyncDisposable {
     return mirror;
   }
 
+  /** Why the state cannot advance at the moment, or null. */
+  get fault(): string | null {
+    return this.#diskFault ?? this.spool?.fault ?? null;
+  }
+
   get position(): ClusterPosition {
     const { internals, version, stampMs, epochMs } = this.machine;
     const time = new Date(Math.max(this.#timeMs, stampMs + (epochMs ?? 0))).toISOString();
@@ -78,12 +86,13 @@ export class Mirror implements AsyncDisposable {
   async advance(changes: ChangeTracker): Promise<void> {
     await nextTurn();
     if (this.#current === null && !changes.hasBacklog) await this.spool?.wait();
-    if (this.#state.needsCheckpoint) await this.#state.checkpoint();
-    this.#state.check();
+    this.#diskFault = await this.#state.prepareToApply();
+    if (this.#diskFault !== null) await sleep(DISK_RETRY_MS);
     const { restore } = this.machine.internals;
     const { attempt } = restore;
     changes.clear();
-    for (const endMs = performance.now() + BATCH_MS_MAX; !changes.isFull && performance.now() < endMs;) {
+    const endMs = performance.now() + BATCH_MS_MAX;
+    while (this.#diskFault === null && !changes.isFull && performance.now() < endMs) {
       const entry = this.#current?.entries.next().value;
       if (entry === undefined && !(await this.#nextPage())) break;
       // The spool starts before the snapshot.
@@ -109,10 +118,11 @@ export class Mirror implements AsyncDisposable {
     await this.#state[Symbol.asyncDispose]();
   }
 
-  async #download(feed: Feed, { connect, follows }: MirrorOptions): Promise<void> {
+  async #download(feed: Feed, { connect, follows, isQuiet }: MirrorOptions): Promise<void> {
     const end = await feed.readLog(null);
     this.clockAheadMs = end.timeMs - Date.now();
     if (follows) this.spool = new LogSpool(connect, end);
+    if (!isQuiet) console.error('receiving a snapshot from kvraft');
     await feed.readSnapshot((snapshot, chunks) => {
       this.#timeMs = snapshot.timeMs;
       return this.#state.install(snapshot, chunks);
