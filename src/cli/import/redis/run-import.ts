@@ -60,9 +60,9 @@ async function importRedis(
   const info = await readInfo(source.send);
   refuseUnlessStandalone(info);
   refuseIfStale(info);
-  // It may be this cluster, which would become read-only.
-  if (options.follow && info.fields.has('kvraft_version'))
-    throw refusal('the URL names a kvraft server, but --follow needs Redis');
+  // It may be this cluster, which would become read-only, or would always pass the check.
+  if ((options.follow ?? options.check) && info.fields.has('kvraft_version'))
+    throw refusal(`the URL names a kvraft server, but ${options.check ? '--check' : '--follow'} needs Redis`);
   const side = await sideOf(source);
   const findings = await survey(source, info, await client.access.list({ signal }));
   if (options.check) return check(side, info, chosen, findings, signal);

@@ -120,7 +120,7 @@ async function replicate(ends: LiveEnds): Promise<void> {
       incompleteAt(start),
       target.databases.flatMap((database) => [['SELECT', String(database)], ['FLUSHDB']]),
     );
-    const database = await loadSnapshot(link.snapshot, ends);
+    const database = await loadSnapshot(link, ends);
     await target.advance({ ...start, isWhole: true, database, sinceMs });
   } else console.error(`resuming at offset ${start.offset}`);
   await new Follower(ends, link).run();

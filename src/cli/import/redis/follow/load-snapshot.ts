@@ -5,13 +5,18 @@ import { createProgress } from '../../../client/progress.ts';
 import { counted } from '../../../counted.ts';
 import { KeyLoader } from '../../../rdb/key-loader.ts';
 import { Losses } from '../../../rdb/losses.ts';
-import type { Spool } from '../../spool.ts';
 import type { LiveEnds } from './ends.ts';
+import type { ReplicationLink } from './replication-link.ts';
 
 /** Writes the keys of an RDB file, even expired ones. Returns the database that the stream after it has selected. */
-export async function loadSnapshot(file: Spool, { target, chosen }: LiveEnds): Promise<number> {
+export async function loadSnapshot(
+  link: Pick<ReplicationLink, 'snapshot' | 'fault'>,
+  { target, chosen }: LiveEnds,
+): Promise<number> {
   const [reader, losses, progress] = [new RdbReader(), new Losses(), createProgress('copying', 'bytes')];
+  const file = link.snapshot;
   const bytes = file.unreadBytes;
+  let reported: string | null = null;
   await using loader = new KeyLoader(target.write);
   let database = 0;
   // Functions and the global data of modules belong to no database. The survey reports their use.
@@ -28,6 +33,8 @@ export async function loadSnapshot(file: Spool, { target, chosen }: LiveEnds): P
       // After a loss, the rest is read only to report all losses at once.
       if (losses.lines().length === 0) await loader.add(items);
       progress.update(bytes - file.unreadBytes, bytes);
+      if (link.fault !== null && link.fault !== reported)
+        console.error(`warning: new changes are not being received: ${(reported = link.fault)}`);
     }
     reader.end();
     await loader.finish();
