@@ -33,7 +33,7 @@ import {
   type MultiBlock,
 } from './redis-client.ts';
 import { expandCursors, replyWithCursors, shortenCursor } from './scan-cursors.ts';
-import { commandBytes, RespFault } from './wire/resp-parser.ts';
+import { commandBytes, RespFault, unshared } from './wire/resp-parser.ts';
 import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
 import { describeRedis } from '../../service/kv-service.ts';
 
@@ -44,6 +44,8 @@ type Args = readonly string[];
 
 /** The replies of port commands are outside the state machine's limit on a reply. */
 const QUEUED_PORT_COMMANDS_MAX = 256;
+/** Later commands of a block are copied, because a short argument can keep a part of the input in memory that no limit counts. */
+const QUEUED_UNCOPIED_MAX = 256;
 const QUEUED = '+QUEUED\r\n';
 const PONG = status('PONG');
 
@@ -277,7 +279,7 @@ function enqueue(client: RedisClient, transaction: MultiBlock, own: PortCommand 
     return reject(client, args, tooLarge(client, 'multi', 'the transaction exceeds'));
   if (transaction.isAborted) return QUEUED;
   transaction.bytes = bytes;
-  transaction.commands.push(args);
+  transaction.commands.push(transaction.commands.length < QUEUED_UNCOPIED_MAX ? args : args.map(unshared));
   return QUEUED;
 }
 

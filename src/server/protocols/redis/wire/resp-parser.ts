@@ -1,4 +1,5 @@
 /** Parses the commands of a Redis client: RESP arrays of bulk strings, and inline commands. */
+import { copyText } from '../../../../api/redis/encoding.ts';
 import { isPayload } from '../../../../api/redis/request.ts';
 import { textOfPart } from '../../../../base/byte-strings.ts';
 import { RingQueue } from '../../../../base/ring-queue.ts';
@@ -27,6 +28,8 @@ const CHUNK_OVERHEAD_BYTES = 256;
  * An argument can keep that whole string in memory.
  */
 const TEXT_BYTES_MAX = 1_024;
+/** V8 copies a shorter part of a string instead of referring to it. */
+const SLICE_BYTES_MIN = 13;
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
@@ -57,6 +60,10 @@ export function commandBytes(args: readonly string[]): number {
   for (const arg of args) bytes += arg.length + ARGUMENT_OVERHEAD_BYTES;
   return bytes;
 }
+
+/** Returns an argument that keeps no other input in memory. */
+export const unshared = (arg: string): string =>
+  arg.length >= SLICE_BYTES_MIN && arg.length < TEXT_BYTES_MAX ? copyText(arg) : arg;
 
 /**
  * Buffers the input of one connection, and parses a command only when its turn comes, because the limits depend on
@@ -268,7 +275,9 @@ export class RespParser {
     if (args.length === 0) return 'continue';
     const longest = args.reduce((max, arg) => Math.max(max, arg.length), 0);
     const excess = this.#excessOf(longest, commandBytes(args), args);
-    return excess === null ? args : new RespFault(`ERR ${excess}`, false);
+    if (excess !== null) return new RespFault(`ERR ${excess}`, false);
+    // A slice would keep the whole line in memory, including its spaces.
+    return line.length > TEXT_BYTES_MAX ? args.map(copyText) : args;
   }
 
   #fail(reason: string | null): RespFault {
