@@ -6,7 +6,6 @@ import { isAbsolute, join, relative, sep } from 'node:path';
 import { build } from 'rolldown';
 import { precompile } from '../dist/cli/code-cache.js';
 import { licensesOf } from './licenses.mjs';
-import { spreadPlugin } from './spread-plugin.mjs';
 
 const root = join(import.meta.dirname, '..');
 const dist = join(root, 'dist');
@@ -31,7 +30,6 @@ const COMMAND_PACKAGES = ['@aws-sdk/client-s3', '@peculiar/x509', 'age-encryptio
 const options = {
   platform: 'node',
   external: (id) => !id.startsWith('.') && !isAbsolute(id),
-  plugins: [spreadPlugin],
 };
 
 /** The options that include these packages and their dependencies in a bundle. */

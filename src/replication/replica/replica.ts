@@ -586,7 +586,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    */
   #withSyncInfo(message: CoreMessage, syncMs: number): CoreMessage {
     if (!isAcknowledgement(message)) return message;
-    return { ...message, syncMs, isWatched: this.#parts.machine.isWatched === true };
+    return { syncMs, isWatched: this.#parts.machine.isWatched === true, ...message };
   }
 
   /**

@@ -50,7 +50,7 @@ export function readKey(scan: Scan, key: string, selection: Selection, at: numbe
   const { what } = selection;
   // The history does not hold version 0, the empty store.
   const keysOnly = what !== 'all';
-  const record = at === 0 ? undefined : scan.get(key, { ...momentOf(scan, at), withHistory: true, keysOnly });
+  const record = at === 0 ? undefined : scan.get(key, { withHistory: true, keysOnly, ...momentOf(scan, at) });
   const all = record === undefined ? [] : [foundKeyOf(key, record)];
   const { found, isMore } = selectKeys(what === 'count' ? [] : all, selection);
   return { found, isMore, count: all.length };
