@@ -3,7 +3,7 @@
 # From the root of the repository:
 #   docker build --file deploy/Dockerfile --tag kvraft .
 
-FROM node:22-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
@@ -16,7 +16,7 @@ RUN npm pack --pack-destination /tmp \
   && cd /kvraft \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
-FROM node:22-bookworm-slim
+FROM node:26-bookworm-slim
 # PID 1 gets only the signals that it handles, and Node.js takes half a second to install its handlers, so use tini.
 RUN apt-get update \
   && apt-get install --yes --no-install-recommends tini \
