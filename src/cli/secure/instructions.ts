@@ -1,4 +1,4 @@
-/** What `kvraft init --secure` and `kvraft cert` tell the user to do next. It names the files with tokens, and shows none. */
+/** What `kvraft init --secure` and `kvraft cert` print as the next steps. It names the files with tokens, and shows none. */
 import { addressText } from '../../client/address.ts';
 import { REDIS_MASTER_NAME } from '../../server/config.ts';
 import type { PlainServer } from '../../server/plain-config.ts';

@@ -22,7 +22,7 @@ export function runFetches(fetches: readonly Fetch[]): number[] {
       files.set(fetch.path, file);
       return file.fetch(fetch);
     } catch {
-      // The file has been removed, has changed or is damaged. Only the real read can tell which.
+      // The file has been removed, has changed or is damaged. Only the real read can distinguish these.
       return 0;
     }
   });
