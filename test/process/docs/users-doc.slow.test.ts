@@ -16,7 +16,8 @@ function commands(): string[] {
 }
 
 test('the documented commands enable authentication and recover administrator access', async () => {
-  const [create = '', watch, switchOn = '', backupUser = '', restart, recover = '', ...more] = commands();
+  const [create = '', watch, switchOn = '', backupUser = '', deny = '', restart, recover = '', ...more] =
+    commands();
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
     [
@@ -47,6 +48,9 @@ test('the documented commands enable authentication and recover administrator ac
 
   await shell(backupUser, { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'forgotten soon' });
   await shell('KVRAFT_TOKEN="$(cat backup.token)" kvraft backup all.kvb', {});
+
+  const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'forgotten soon' };
+  assert.match((await shell(`${deny}\nkvraft role list`, asAda)).stdout, /queues .*flushall/);
 
   await cluster.kill('SIGTERM', 0);
   const file = join(folder, 'admin.token');
