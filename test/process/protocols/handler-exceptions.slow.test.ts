@@ -22,6 +22,7 @@ import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handsh
 import { encodeRequest, type RpcRequest } from '#dist/api/rpc/rpc-requests.js';
 import { parseConfig } from '#dist/server/config.js';
 import type { RunningServer } from '#dist/server/server.js';
+import { Service } from '#dist/server/service/service.js';
 import { startServer } from '#dist/server/start-server.js';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
@@ -84,6 +85,25 @@ const planted = (name: string, method: (...args: unknown[]) => unknown) =>
     }
     return method.apply(this, args);
   };
+
+/** The backups that have been requested and not yet closed. A server refuses a third one. */
+const openBackups = new Set<object>();
+
+function trackBackups(): void {
+  // oxlint-disable-next-line typescript/unbound-method -- It is called with its object.
+  const { backup } = Service.prototype;
+  Service.prototype.backup = function (principal, isStale, deadlineMs, done) {
+    openBackups.add(done);
+    backup.call(this, principal, isStale, deadlineMs, (opened) => {
+      if (opened instanceof KvraftError) openBackups.delete(done);
+      else {
+        const close = opened.close.bind(opened);
+        opened.close = () => (openBackups.delete(done), close());
+      }
+      done(opened);
+    });
+  };
+}
 
 /** The outermost server function on the stack. */
 function origin(): string {
@@ -194,6 +214,7 @@ async function play(port: number, request: string | Buffer, end: RegExp): Promis
 
 before(async () => {
   Error.stackTraceLimit = 100;
+  trackBackups();
   await plantEverywhere();
   const own = {
     id: 0,
@@ -233,6 +254,7 @@ for (const [name, scenario] of Object.entries(scenarios)) {
     async () => {
       spared = new Set();
       for (;;) {
+        await until('the earlier backups are closed', async () => openBackups.size === 0);
         [isArmed, thrownIn] = [true, null];
         const outcome = await play(...scenario);
         if (thrownIn === null) {
