@@ -1,4 +1,4 @@
-# See docs/deploying.md. values.schema.json checks these values.
+# See docs/kubernetes.md. values.schema.json checks these values.
 
 image:
   # Build deploy/Dockerfile and push it to your registry.
