@@ -1,4 +1,5 @@
 /** The JSON of `/v1/cluster`, which the server writes and the console reads. */
+import type { Problem } from './problems.ts';
 
 /** A server's host and ports. Each element of `clients` has the form `http:8100`. */
 export interface ServerEndpoints {
@@ -59,6 +60,8 @@ export interface ClusterState {
   readonly servers: readonly (ServerState | DownServer)[];
   /** Servers that were added or moved but have not joined yet. Older releases omit this field. */
   readonly expected?: readonly ExpectedServer[];
+  /** The most severe first. Empty for a healthy cluster. Older releases omit this field. */
+  readonly problems?: readonly Problem[];
 }
 
 export interface ExpectedServer {
