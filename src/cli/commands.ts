@@ -22,16 +22,18 @@ export const loadCommands: LoadCommands = commandsOf({
     cluster: async (program) => (await import('./cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('./server-command.ts')).registerServer(program),
     pod: async (program) => (await import('./pod-command.ts')).registerPod(program),
-    status: async (program) => (await import('./status-command.ts')).registerStatus(program),
-    'slow-requests': async (program) =>
-      (await import('./slow-requests-command.ts')).registerSlowRequests(program),
-    probe: async (program) => (await import('./probe-command.ts')).registerProbe(program),
     upgrade: async (program) => (await import('./upgrade-command.ts')).registerUpgrade(program),
     member: async (program) => (await import('./member-command.ts')).registerMember(program),
     leader: async (program) => (await import('./member-command.ts')).registerLeader(program),
     remove: async (program) => (await import('./member-command.ts')).registerRemove(program),
     transfer: async (program) => (await import('./member-command.ts')).registerTransfer(program),
     monitor: async (program) => (await import('./monitor-command.ts')).registerMonitor(program),
+  },
+  'Diagnosis:': {
+    status: async (program) => (await import('./status-command.ts')).registerStatus(program),
+    'slow-requests': async (program) =>
+      (await import('./slow-requests-command.ts')).registerSlowRequests(program),
+    probe: async (program) => (await import('./probe-command.ts')).registerProbe(program),
     'check-store': async (program) => (await import('./check-store-command.ts')).registerCheckStore(program),
   },
   'Access control:': accessCommands,

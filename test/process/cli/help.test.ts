@@ -70,6 +70,7 @@ test('the top-level help fits one screen and lists every command under its curre
     'Keys:',
     'Backup and migration:',
     'Cluster:',
+    'Diagnosis:',
     'Access control:',
     'Tools:',
   ]);
