@@ -5,7 +5,7 @@ import type { ClientStream } from '../../listeners/client-port.ts';
 import { HeldBytes } from '../../listeners/flow-control.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
-import { HttpPrincipals } from './http-principals.ts';
+import { HttpPrincipals, type LocalLoginSource } from './http-principals.ts';
 
 export interface HttpConnectionSetup {
   readonly service: KvService;
@@ -35,9 +35,14 @@ export class HttpConnection implements AdmittedConnection {
   #isStopping = false;
   #isGone = false;
 
-  constructor(stream: ClientStream, setup: HttpConnectionSetup, isEncrypted: boolean) {
+  constructor(
+    stream: ClientStream,
+    setup: HttpConnectionSetup,
+    logins: LocalLoginSource,
+    isEncrypted: boolean,
+  ) {
     const { admission, clock } = setup;
-    this.principals = new HttpPrincipals(setup, () => stream.peer);
+    this.principals = new HttpPrincipals(setup, logins, () => stream.peer);
     this.isEncrypted = isEncrypted;
     this.#stream = stream;
     this.#admission = admission;

@@ -2,7 +2,7 @@ import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../../state/history/key-changes.ts';
 import type { RecordView } from '../../../state/keys/records.ts';
 import { noHistory } from '../../service/watch/watch.ts';
-import { valuesField } from './http-fields.ts';
+import { consistency, valuesField } from './http-fields.ts';
 import { checkKey } from './http-keys.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
@@ -55,7 +55,7 @@ export const historyRoute = (store: HttpStore): HttpRoute =>
     needs: 'read',
     needsCapacity: true,
     parameter: { about: 'the key, as in /v1/keys/{key}', example: 'greeting' },
-    query: { limit, before, values: valuesField },
+    query: { limit, before, values: valuesField, consistency },
     answers: {
       200: {
         about:
@@ -64,9 +64,9 @@ export const historyRoute = (store: HttpStore): HttpRoute =>
         json: answer.schema,
       },
     },
-    answer(exchange, { parameter: key, query: { limit, before, values } }) {
+    answer(exchange, { parameter: key, query: { limit, before, values, consistency: isStale } }) {
       checkKey(key);
-      read(store, exchange, false, (view) => {
+      read(store, exchange, isStale, (view) => {
         const found = view.history(key, before, limit);
         if (!store.service.store.hasHistory) throw noHistory();
         const changes = fitting(found);

@@ -12,6 +12,7 @@ import type { HttpRoute } from './http-route.ts';
 import { HttpRouter } from './http-router.ts';
 import { lockRoutes } from './http-lock-routes.ts';
 import { loginRoutes } from './http-login-routes.ts';
+import { HttpLogins } from './http-logins.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { ClientPort, ClientStream } from '../../listeners/client-port.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
@@ -35,7 +36,7 @@ export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpCon
 export const excessConnectionsMax = 32;
 
 /** All routes of an HTTP port. */
-const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
+const httpRoutes = (options: HttpListenerOptions, logins: HttpLogins): readonly HttpRoute[] =>
   withDescription([
     ...options.routes,
     ...keyRoutes(options),
@@ -43,7 +44,7 @@ const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
     batchRoute(options),
     redisRoute(options),
     ...lockRoutes(options),
-    ...loginRoutes(options),
+    ...loginRoutes(logins),
     ...accessRoutes(options),
   ]);
 
@@ -51,6 +52,7 @@ const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
 export class HttpListener implements Listener {
   readonly #options: HttpListenerOptions;
   readonly #router: HttpRouter;
+  readonly #logins: HttpLogins;
   readonly #connections = new Set<HttpConnection>();
   readonly #port: ClientPort;
   #excess = 0;
@@ -61,7 +63,8 @@ export class HttpListener implements Listener {
     this.#options = options;
     const { receiveMsMax } = options;
     this.#port = clientPort({ ...options, alpn: ['http/1.1', 'http/1.0'], http1: { receiveMsMax } });
-    this.#router = new HttpRouter(httpRoutes(options), options);
+    this.#logins = new HttpLogins(options);
+    this.#router = new HttpRouter(httpRoutes(options, this.#logins), options);
   }
 
   get connections(): number {
@@ -94,7 +97,7 @@ export class HttpListener implements Listener {
   #accept(stream: ClientStream): boolean {
     const isEncrypted = stream.peer.isEncrypted === true;
     const hosts = isEncrypted ? null : this.#options.hosts;
-    const connection = new HttpConnection(stream, this.#options, isEncrypted);
+    const connection = new HttpConnection(stream, this.#options, this.#logins, isEncrypted);
     if (!connection.isAdmitted && this.#excess === excessConnectionsMax) {
       stream.destroy();
       return false;

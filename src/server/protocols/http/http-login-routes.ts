@@ -1,4 +1,4 @@
-import { HttpLogins, type HttpLoginsOptions } from './http-logins.ts';
+import type { HttpLogins } from './http-logins.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import { flag, list, oneOf, optional, orNull, record, text } from './http-shapes.ts';
 
@@ -18,8 +18,7 @@ const me = record({
 }).schema;
 
 /** The routes for browser logins. */
-export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
-  const logins = new HttpLogins(options);
+export function loginRoutes(logins: HttpLogins): readonly HttpRoute[] {
   return [
     route({
       name: 'logIn',

@@ -199,3 +199,78 @@ test('logging out keeps the token that was used to log in', async (t) => {
   await ask('POST', '/v1/logout', { headers: { cookie: cookieOf(await login('app', text)) } });
   assert.equal((await login('app', text)).status, 200);
 });
+
+/** Like `open`, for a server whose writes and read barriers wait until `findLeader`. */
+async function openWithoutLeader(t: TestContext) {
+  const opened = await open(t);
+  const { store, me } = opened;
+  const barrier = t.mock.method(store, 'readBarrier', () => undefined);
+  const release = store.hold();
+  store.service.loseLeader();
+  return {
+    ...opened,
+    userOf: async (cookie: string) => ((await me({ cookie })) as { readonly user: string | null }).user,
+    tokenIds: () => Object.keys(store.machine.access.users.get('app')?.tokens ?? {}),
+    findLeader: () => {
+      barrier.mock.restore();
+      release();
+      store.service.findLeader();
+    },
+  };
+}
+
+test('without a leader, a login allows stale reads within the permissions of its user', async (t) => {
+  const { store, ask, login, cookieOf, userOf } = await openWithoutLeader(t);
+  const cookie = cookieOf(await login('app', 'pässword'));
+  assert.equal(await userOf(cookie), 'app');
+  assert.equal((await ask('GET', '/v1/keys/app/1?consistency=stale', { headers: { cookie } })).status, 404);
+  const otherSecret = cookie.slice(0, -43) + 'A'.repeat(43);
+  assert.equal(await userOf(otherSecret), null);
+  assert.equal((await login('app', 'wrong', { cookie: otherSecret })).status, 401);
+  assert.ok(store.audited.some((line) => line.startsWith('nobody may not login app')));
+  assert.equal((await ask('POST', '/v1/logout', { headers: { cookie } })).status, 204);
+  assert.equal(await userOf(cookie), null);
+  assert.equal(store.isAsked, false);
+});
+
+test('a login in flight succeeds when the leader is lost', async (t) => {
+  const { store, login, cookieOf, me } = await open(t);
+  store.hold();
+  const answer = login('app', 'pässword');
+  while (!store.isAsked) await new Promise(setImmediate);
+  store.service.loseLeader();
+  assert.equal(((await me({ cookie: cookieOf(await answer) })) as { user: string }).user, 'app');
+});
+
+test('a login from a time without a leader is replicated once, and can then be revoked', async (t) => {
+  const { store, login, cookieOf, userOf, tokenIds, findLeader } = await openWithoutLeader(t);
+  const cookie = cookieOf(await login('app', 'pässword'));
+  assert.deepEqual([await userOf(cookie), tokenIds()], ['app', []]);
+  findLeader();
+  assert.deepEqual(await Promise.all([cookie, cookie, cookie].map(userOf)), ['app', 'app', 'app']);
+  assert.equal(store.audited.filter((line) => line.startsWith('app did add-token')).length, 1);
+  store.change({ action: 'remove-token', token: tokenIds()[0] as string });
+  assert.equal(await userOf(cookie), null);
+  store.service.loseLeader();
+  assert.equal(await userOf(cookie), null);
+});
+
+test('without a leader, a login beyond the limit per user ends the oldest', async (t) => {
+  const { login, cookieOf, userOf } = await openWithoutLeader(t);
+  const cookies = [cookieOf(await login('ada', 'secret'))];
+  for (let i = 0; i < 21; i++) cookies.push(cookieOf(await login('app', 'pässword')));
+  assert.deepEqual(await Promise.all(cookies.slice(0, 3).map(userOf)), ['ada', null, 'app']);
+});
+
+for (const [when, credentialOf] of Object.entries(revocations)) {
+  test(`a login from a time without a leader ends when ${when}`, async (t) => {
+    const { store, login, cookieOf, userOf, tokenIds, findLeader } = await openWithoutLeader(t);
+    const credential = credentialOf(store);
+    const cookie = cookieOf(await login('app', credential.text));
+    assert.equal(await userOf(cookie), 'app');
+    credential.end();
+    assert.equal(await userOf(cookie), null);
+    findLeader();
+    assert.deepEqual([await userOf(cookie), tokenIds()], [null, []]);
+  });
+}

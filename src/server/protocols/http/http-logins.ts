@@ -1,24 +1,25 @@
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
-import type { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../base/errors.ts';
 import { parseToken } from '../../../base/token.ts';
 import { capacityError, type AccessChange, type PermissionLevel } from '../../../api/access-change.ts';
 import type { Permissions } from '../../../state/access/permissions.ts';
 import { prefixEnd } from '../../../api/transaction.ts';
-import { makeLoginToken } from '../../service/access/login-tokens.ts';
-import { unauthenticated, type Principal } from '../../service/access/principal.ts';
+import { makeLoginToken, type LoginToken } from '../../service/access/login-tokens.ts';
+import type { Peer } from '../../service/access/peer.ts';
+import { unauthenticated, type Login, type Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
+import { LocalLogins, USER_LOGINS_MAX } from './local-logins.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { Account, Grant } from '../../../api/http/access.ts';
 
 /** The lifetime of a login, in seconds. */
 const LOGIN_S = 12 * 60 * 60;
-/** The id prefix of login tokens, and their limit per user. A login beyond the limit revokes the oldest one. */
+/** The id prefix of login tokens. */
 const KIND = 'web';
-const LOGINS_MAX = 20;
 
 export interface HttpLoginsOptions {
   readonly cookie: LoginCookie;
@@ -27,34 +28,85 @@ export interface HttpLoginsOptions {
   readonly requestTimeoutMs: number;
 }
 
-/** Browser logins. The cookie holds a replicated token, so every server accepts it. */
+/** Browser logins. The cookie holds a replicated token, so every server accepts it. Without a leader, see `local-logins.ts`. */
 export class HttpLogins {
   readonly #options: HttpLoginsOptions;
+  readonly #local = new LocalLogins();
 
   constructor(options: HttpLoginsOptions) {
     this.#options = options;
   }
 
   login(user: string, password: string, exchange: HttpExchange): void {
-    const { gate } = this.#options.service;
+    const { gate, leader } = this.#options.service;
     const principal = gate.principal(exchange.principal.peer, 'http');
-    gate.enter(principal, { user, password }, this.#deadlineMs(), (refusal) => {
-      if (refusal !== null) return exchange.fail(refusal);
-      const answer = (token: string): void => {
-        const kept = { name: this.#options.cookie.name, token };
-        const headers = { 'Set-Cookie': setCookie(kept, LOGIN_S, exchange.isEncrypted) };
-        exchange.answerJson(this.#describe(principal), headers);
-      };
-      const by = principal.login?.by;
-      assert(typeof by === 'object', 'the gate admits only a valid password or token');
+    const answer = (token: string | KvraftError): void => {
+      // The body has the credentials, so a revoked cookie in the request does not make their failure temporary.
+      if (token instanceof KvraftError)
+        return exchange.fail(token, token.code === 'UNAUTHENTICATED' ? 401 : undefined);
+      const kept = { name: this.#options.cookie.name, token };
+      const headers = { 'Set-Cookie': setCookie(kept, LOGIN_S, exchange.isEncrypted) };
+      exchange.answerJson(this.#describe(principal), headers);
+    };
+    const entered = (refusal: KvraftError | null): void => {
+      if (refusal !== null) return answer(refusal);
+      const { login } = principal;
+      assert(typeof login?.by === 'object', 'the gate admits only a valid password or token');
+      const { by } = login;
       // A login token cannot be exchanged for a newer one.
       if ('token' in by && gate.access.users.get(user)?.tokens[by.token]?.isLogin === true)
         return answer(password);
-      const parentHash = 'token' in by ? by.hash : by.password.hash;
-      const { text, change } = makeLoginToken(user, parentHash, LOGIN_S * 1_000, KIND);
-      this.#change([...this.#excessOf(user), change], principal, (error) =>
-        error === null ? answer(text) : exchange.fail(error),
-      );
+      this.#issue(principal, login, 'token' in by ? by.hash : by.password.hash, answer);
+    };
+    gate.enter(principal, { user, password }, this.#deadlineMs(), entered, leader.isLost);
+  }
+
+  /** Calls back with a new token: a replicated one, or a local one if the leader is lost before that is written. */
+  #issue(
+    principal: Principal,
+    login: Login,
+    parentHash: string,
+    done: (token: string | KvraftError) => void,
+  ): void {
+    const { clock, service } = this.#options;
+    const makeToken = (): LoginToken => makeLoginToken(login.user, parentHash, LOGIN_S * 1_000, KIND);
+    let isLocal = false;
+    // This is another token than the one in flight, which could be written, revoked, and then written again.
+    const issueLocal = (): void => {
+      isLocal = true;
+      const { text, change } = makeToken();
+      this.#local.add({ login, change, endsAtMs: clock.monotonicMs() + change.ttlMs, waiting: [] });
+      done(text);
+    };
+    if (service.leader.isLost) return issueLocal();
+    const cancel = service.leader.onLost(principal.guard, issueLocal);
+    const { text, change } = makeToken();
+    this.#change([...this.#excessOf(login.user), change], principal, (error) => {
+      cancel();
+      if (!isLocal) done(error ?? text);
+    });
+  }
+
+  /**
+   * Looks up the token of a cookie among the local logins. Calls back with its login while there is no leader. Otherwise it calls back
+   * with null, after replicating the token if necessary, and the gate decides.
+   */
+  localLogin(token: string, peer: Peer, done: (login: Login | null) => void): void {
+    const { clock, service } = this.#options;
+    const local = this.#local.find(token, clock.monotonicMs());
+    if (local === null || !service.gate.isValid(local.login)) return done(null);
+    if (!service.leader.isKnown) return done(local.login);
+    // The write has its own principal, because an exception in one request must not keep the others waiting.
+    const { guard, ...unguarded } = peer;
+    const resume = (): void => done(this.#local.find(token, clock.monotonicMs())?.login ?? null);
+    if (local.waiting.push(() => (guard === undefined ? resume() : guard.run(resume))) > 1) return;
+    const principal = service.gate.principal(unguarded, 'http');
+    principal.enter(local.login);
+    const change = { ...local.change, ttlMs: Math.ceil(local.endsAtMs - clock.monotonicMs()) };
+    this.#change([...this.#excessOf(local.login.user), change], principal, (error) => {
+      // A token that may have been written is not written again, because it may have been revoked in between.
+      if (error?.outcome !== 'not-applied' || service.leader.isKnown) this.#local.remove(local);
+      for (const waiter of local.waiting.splice(0)) waiter();
     });
   }
 
@@ -82,11 +134,17 @@ export class HttpLogins {
     endNext(cookie.allIn(exchange.headers));
   }
 
-  #endToken(token: string, { peer }: Principal, done: (error: KvraftError | null) => void): void {
+  #endToken(token: string, caller: Principal, done: (error: KvraftError | null) => void): void {
     const id = parseToken(token)?.id;
     if (id === undefined) return done(unauthenticated('the cookie does not contain a valid token'));
+    const local = this.#local.find(token, this.#options.clock.monotonicMs());
+    if (local !== null) {
+      this.#local.remove(local);
+      if (local.waiting.length === 0) return done(null);
+      return void local.waiting.push(() => this.#endToken(token, caller, done));
+    }
     const { gate } = this.#options.service;
-    const principal = gate.principal(peer, 'http');
+    const principal = gate.principal(caller.peer, 'http');
     gate.enter(principal, { token }, this.#deadlineMs(), (refusal) => {
       if (refusal === null) this.#change([{ action: 'remove-token', token: id }], principal, done);
       else done(refusal);
@@ -115,7 +173,7 @@ export class HttpLogins {
     const logins = Object.entries(tokens).filter(([id]) => id.startsWith(KIND));
     return logins
       .sort(([, a], [, b]) => a.endsAtMs - b.endsAtMs)
-      .slice(0, Math.max(0, logins.length + 1 - LOGINS_MAX))
+      .slice(0, Math.max(0, logins.length + 1 - USER_LOGINS_MAX))
       .map(([token]) => ({ action: 'remove-token', token }));
   }
 

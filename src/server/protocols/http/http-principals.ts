@@ -1,7 +1,8 @@
 import { KvraftError } from '../../../base/errors.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import type { Gate } from '../../service/access/gate.ts';
-import { unauthenticated, type Principal } from '../../service/access/principal.ts';
+import { unauthenticated, type Login, type Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import {
   isFromOtherSite,
@@ -18,6 +19,11 @@ import type { KvService } from '../../service/kv-service.ts';
  */
 export type HttpNeed = 'nothing' | 'anybody' | 'name' | PermissionLevel;
 
+/** Implemented by `HttpLogins`. */
+export interface LocalLoginSource {
+  localLogin(token: string, peer: Peer, done: (login: Login | null) => void): void;
+}
+
 /**
  * Authenticates the requests of one connection. Behind a proxy, each request can come from a different user,
  * so each must carry credentials. The last principal is cached only to avoid verifying the same credentials
@@ -27,6 +33,7 @@ export class HttpPrincipals {
   readonly #service: KvService;
   readonly #gate: Gate;
   readonly #cookie: LoginCookie;
+  readonly #logins: LocalLoginSource;
   readonly #peerOf: () => Peer;
   #peer: Peer | null = null;
   /** The principal for requests without credentials. A client certificate can still identify it. */
@@ -35,11 +42,13 @@ export class HttpPrincipals {
 
   constructor(
     { service, cookie }: { readonly service: KvService; readonly cookie: LoginCookie },
+    logins: LocalLoginSource,
     peerOf: () => Peer,
   ) {
     this.#service = service;
     this.#gate = service.gate;
     this.#cookie = cookie;
+    this.#logins = logins;
     this.#peerOf = peerOf;
   }
 
@@ -92,15 +101,32 @@ export class HttpPrincipals {
           'the Authorization header must contain a user name and password (Basic) or a token (Bearer)',
         ),
       );
-    const { text, isCookie } = presented;
-    if (this.#last?.text === text && this.#last.principal.userId !== 0) return admit(this.#last.principal);
+    this.#enter({ ...presented, credentials }, deadlineMs, (principal) =>
+      principal instanceof KvraftError ? done(principal) : admit(principal),
+    );
+  }
+
+  #enter(
+    { credentials, text, isCookie }: PresentedCredentials & { readonly credentials: Credentials },
+    deadlineMs: number,
+    done: (principal: Principal | KvraftError) => void,
+  ): void {
+    if (this.#last?.text === text && this.#last.principal.userId !== 0) return done(this.#last.principal);
     const principal = this.#principal();
-    this.#gate.enter(principal, credentials, deadlineMs, (refusal) => {
+    const entered = (refusal: KvraftError | null): void => {
       // The browser keeps the cookie until it expires, even if its token was revoked.
-      if (refusal?.code === 'UNAUTHENTICATED' && isCookie) return admit(this.silent);
-      if (refusal !== null) return done(refusal);
-      this.#last = { text, principal };
-      admit(principal);
+      if (refusal?.code === 'UNAUTHENTICATED' && isCookie) return done(this.silent);
+      if (refusal === null) this.#last = { text, principal };
+      done(refusal ?? principal);
+    };
+    if (!isCookie) return this.#gate.enter(principal, credentials, deadlineMs, entered);
+    this.#logins.localLogin(text, principal.peer, (login) => {
+      // Without a leader, an unknown cookie cannot be confirmed, and must not keep the user from logging in again.
+      if (login === null)
+        return this.#gate.enter(principal, credentials, deadlineMs, entered, this.#service.leader.isLost);
+      // This principal is not cached, so that a logout applies to all connections.
+      principal.enter(login);
+      done(principal);
     });
   }
 

@@ -17,6 +17,7 @@ import type { ReadView } from '../../service/kv-service.ts';
 import { blockFault, isReadOnly } from '../redis-block.ts';
 import { RedisReads } from '../redis-reads.ts';
 import type { HttpExchange } from './http-exchange.ts';
+import { consistency } from './http-fields.ts';
 import { version } from './http-json-fields.ts';
 import { invalid } from './http-key-requests.ts';
 import { route, type HttpRoute } from './http-route.ts';
@@ -50,6 +51,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
     about: 'Runs Redis data commands in one step, like MULTI and EXEC',
     needs: 'read',
     needsCapacity: true,
+    query: { consistency },
     body: {
       shape: record({
         db: optional(whole(0, DATABASES - 1)),
@@ -66,12 +68,19 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
         json: { type: 'object', properties: { replies: { type: 'array' } }, required: ['replies'] },
       },
     },
-    answer(exchange, { body: { db = 0, commands, ifVersion } }) {
+    answer(exchange, { query, body: { db = 0, commands, ifVersion } }) {
       const request: RedisRequest = { database: db, resp: 2, commands, watched: [] };
       const fault = blockFault(request, argumentBytesMax(store));
       if (fault !== null) throw fault;
       if (ifVersion === undefined && isReadOnly(request))
-        return read(store, exchange, false, (view) => answerRead(store, request, view, exchange), request);
+        return read(
+          store,
+          exchange,
+          query.consistency,
+          (view) => answerRead(store, request, view, exchange),
+          request,
+        );
+      if (query.consistency) throw invalid('consistency=stale requires read-only commands without ifVersion');
       const op = { op: 'redis', request: guarded(request, ifVersion) } as const;
       write(store, exchange, [op], ([result]) => {
         if (result.value !== undefined) answer(store, textOf(result.value), exchange);

@@ -86,13 +86,15 @@ export class Gate implements PrincipalHost {
 
   /**
    * Authenticates a principal. Calls back asynchronously, with an error on failure. Before rejecting
-   * credentials, it uses a read barrier to make sure that this server is not merely lagging.
+   * credentials, it uses a read barrier to make sure that this server is not merely lagging. With `isStale`,
+   * the local state decides.
    */
   enter(
     principal: Principal,
     credentials: Credentials,
     deadlineMs: number,
     callback: (refusal: KvraftError | null) => void,
+    isStale = false,
   ): void {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
     const answer = (login: Login | null): void => {
@@ -109,6 +111,7 @@ export class Gate implements PrincipalHost {
     this.#check(principal, credentials, (login) => {
       if (login instanceof KvraftError) return done(login);
       if (login !== null && this.isValid(login)) return answer(login);
+      if (isStale) return answer(null);
       this.#setup.readBarrier(deadlineMs, (outcome) => {
         if (!outcome.ok) return done(outcome.error);
         if (basis() === before) return answer(null);
