@@ -80,7 +80,7 @@ function cursorAfter(rows: readonly Row[], count: number): string | null {
 }
 
 /** Reads about `count` elements. For a list or a sorted set, the cursor is an index. */
-export async function readPage(source: Source, cursor: string, count: number): Promise<Page> {
+async function readPage(source: Source, cursor: string, count: number): Promise<Page> {
   const { type, name } = source;
   if (type === 'hash' || type === 'set') {
     const scan = type === 'hash' ? 'HSCAN' : 'SSCAN';
@@ -110,24 +110,53 @@ export async function readPage(source: Source, cursor: string, count: number): P
   return { rows, next: rows.length < count ? null : String(end) };
 }
 
-/** Reads all elements. The pages are not a snapshot: the caller must check that the key has not changed. */
-export async function* readPages(source: Source): AsyncGenerator<readonly Row[], undefined> {
-  let count: number = PAGE_ROWS.first;
-  for (let cursor: string | null = START; cursor !== null;) {
+const pageBytes = ({ rows }: Page): number => rows.reduce((sum, row) => sum + rowBytes(row), 0);
+
+const isTooLarge = (error: unknown): boolean =>
+  error instanceof Error && /exceeds the (work |size )?limit/.test(error.message);
+
+/** Reads up to `rowsMax` rows from a cursor on. The first request is for `count` rows, and later ones adapt to their size. */
+async function* readSized(
+  source: Source,
+  start: string,
+  count: number,
+  rowsMax = Infinity,
+): AsyncGenerator<Page, undefined> {
+  let rowsLeft = rowsMax;
+  for (let cursor: string | null = start; cursor !== null && rowsLeft > 0;) {
     let page: Page;
     try {
       page = await readPage(source, cursor, count);
     } catch (error) {
-      if (count === 1 || !(error instanceof ReplyError && /exceeds the (work )?limit/.test(error.message)))
-        throw error;
+      if (count === 1 || !isTooLarge(error)) throw error;
       count = Math.ceil(count / 8);
       continue;
     }
-    yield page.rows;
+    yield page;
     cursor = page.next;
-    const bytes = page.rows.reduce((sum, row) => sum + rowBytes(row), 1);
-    count = Math.min(Math.ceil((count * PAGE_BYTES) / bytes), 4 * count, PAGE_ROWS.max);
+    rowsLeft -= page.rows.length;
+    const fitting = Math.ceil((count * PAGE_BYTES) / (pageBytes(page) + 1));
+    count = Math.min(fitting, 4 * count, PAGE_ROWS.max, rowsLeft);
   }
+}
+
+/** Reads all elements. The pages are not a snapshot: the caller must check that the key has not changed. */
+export async function* readPages(source: Source): AsyncGenerator<readonly Row[], undefined> {
+  for await (const { rows } of readSized(source, START, PAGE_ROWS.first)) yield rows;
+}
+
+/** Reads a page to display. It ends after about `max.rows` rows, or once it has `max.bytes`. The first row can have any size. */
+export async function readBoundedPage(
+  source: Source,
+  cursor: string,
+  max: { readonly rows: number; readonly bytes: number },
+): Promise<Page> {
+  let page: Page = { rows: [], next: null };
+  for await (const { rows, next } of readSized(source, cursor, 1, max.rows)) {
+    page = { rows: page.rows.concat(rows), next };
+    if (pageBytes(page) >= max.bytes) break;
+  }
+  return page;
 }
 
 /** Converts a reply of XINFO. Redis before 7.0 lacks the counters. */

@@ -1,4 +1,5 @@
 import { callJson } from './request.ts';
+import { freshOrStale, STALE } from './stale-reads.ts';
 
 /** A value, as text or base64. */
 interface Written {
@@ -57,7 +58,9 @@ export async function readRevisions(
 ): Promise<RevisionPage> {
   const from = before === null ? '' : `&before=${before}`;
   const path = `v1/history/?key=${key}&values=text&limit=${CHANGES}${from}`;
-  const { changes, next = null } = await callJson<ResponseBody>('GET', path, { signal });
+  const { changes, next = null } = await freshOrStale(signal, (signal, isStale) =>
+    callJson<ResponseBody>('GET', isStale ? `${path}&${STALE}` : path, { signal }),
+  );
   const now = Date.now();
   const revisions = changes.map((change): Revision => {
     const { version, type: kind, ago } = change;

@@ -1,8 +1,7 @@
-import { effect } from '@preact/signals';
 import type { CollectionType } from '../../../base/collections/commands.ts';
 import { toBase64 } from '../keys/key-text.ts';
 import { callApi, callJson, ApiError, versionOf } from './request.ts';
-import { isLeaderless } from './cluster.ts';
+import { freshOrStale, STALE } from './stale-reads.ts';
 
 /** A key and its value, which may be truncated. Keys are percent-encoded throughout the console. */
 export interface Entry {
@@ -19,40 +18,16 @@ export interface Entry {
   readonly isStale: boolean;
 }
 
-/**
- * Performs a linearizable read. Falls back to a stale read if there is no leader, or if the leader is lost
- * during the request.
- */
-export async function read(
+/** Performs a GET request that falls back to a stale read. */
+export const read = (
   path: string,
   fields: readonly string[],
   signal: AbortSignal,
-): Promise<{ readonly response: Response; readonly isStale: boolean }> {
-  const leaderLost = new AbortController();
-  const stop = effect(() => {
-    if (isLeaderless.value) leaderLost.abort();
+): Promise<{ readonly response: Response; readonly isStale: boolean }> =>
+  freshOrStale(signal, async (signal, isStale) => {
+    const query = [...fields, ...(isStale ? [STALE] : [])].join('&');
+    return { response: await callApi('GET', query === '' ? path : `${path}?${query}`, { signal }), isStale };
   });
-  const get = (signal: AbortSignal, ...more: string[]): Promise<Response> => {
-    const query = [...fields, ...more].join('&');
-    return callApi('GET', query === '' ? path : `${path}?${query}`, { signal });
-  };
-  try {
-    if (!leaderLost.signal.aborted) {
-      try {
-        return { response: await get(AbortSignal.any([signal, leaderLost.signal])), isStale: false };
-      } catch (error) {
-        if (
-          signal.aborted ||
-          !(leaderLost.signal.aborted || (error instanceof ApiError && error.status === 503))
-        )
-          throw error;
-      }
-    }
-    return { response: await get(signal, 'consistency=stale'), isStale: true };
-  } finally {
-    stop();
-  }
-}
 
 /** The key is in the query, because browsers and proxies normalize paths: `a//b` and `a/./b` would become `a/b`. */
 export const urlOfKey = (key: string): string => `v1/keys/?key=${key}`;

@@ -8,6 +8,7 @@ import {
   type Send,
 } from '../../../base/collections/commands.ts';
 import { callJson } from './request.ts';
+import { freshOrStale, STALE } from './stale-reads.ts';
 
 function answerOf(json: JsonRedisReply): RedisReply {
   if (json === null || typeof json === 'number') return json;
@@ -17,14 +18,27 @@ function answerOf(json: JsonRedisReply): RedisReply {
     : fromJson(json as JsonBytes);
 }
 
-/** With `ifVersion`, a request is rejected with status 412 if its first key has changed since that version. */
+interface SendOptions {
+  readonly signal?: AbortSignal;
+  /** The request is rejected with status 412 if its first key has changed since this version. */
+  readonly ifVersion?: number | undefined;
+  readonly isStale?: boolean;
+}
+
 export const sendRedis =
-  ({ signal, ifVersion }: { readonly signal?: AbortSignal; readonly ifVersion?: number | undefined }): Send =>
+  ({ signal, ifVersion, isStale = false }: SendOptions): Send =>
   async (db, commands) => {
     const json = { db, commands: commands.map((args) => args.map(toJson)), ifVersion };
-    const { replies } = await callJson<{ readonly replies: JsonRedisReply[] }>('POST', 'v1/redis', {
+    const path = isStale ? `v1/redis?${STALE}` : 'v1/redis';
+    const { replies } = await callJson<{ readonly replies: JsonRedisReply[] }>('POST', path, {
       json,
       signal,
     });
     return replies.map(answerOf);
   };
+
+/** Sends read-only commands, which also work without a leader. */
+export const readRedis =
+  (signal: AbortSignal): Send =>
+  (db, commands) =>
+    freshOrStale(signal, (signal, isStale) => sendRedis({ signal, isStale })(db, commands));

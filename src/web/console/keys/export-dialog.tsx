@@ -7,7 +7,7 @@ import { counted } from '../../ui/figures.ts';
 import { textOfError } from '../api/request.ts';
 import { read, readEntry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
-import { sendRedis } from '../api/redis.ts';
+import { readRedis } from '../api/redis.ts';
 import { lineOf, type Exported } from './json-lines.ts';
 import { rawOf, textOfKey } from './key-text.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
@@ -57,7 +57,7 @@ async function collectionBlob(
 ): Promise<Blob> {
   const parts: Blob[] = [];
   const last = { version, ttl: ttlMs };
-  for await (const line of collectionLines(sendRedis({ signal }), rawOf(key), type, last))
+  for await (const line of collectionLines(readRedis(signal), rawOf(key), type, last))
     parts.push(new Blob([line]));
   if (parts.length > 0 && (await readEntry(key, 0, signal))?.version !== version)
     throw new Error(`${textOfKey(key)} changed during the export. Stop its writers, or use kvraft backup.`);

@@ -7,13 +7,13 @@ import {
   type Commands,
   type RedisKey,
 } from '../../../base/collections/commands.ts';
-import { readPage, START, type Page } from '../../../base/collections/read.ts';
+import { readBoundedPage, START, type Page } from '../../../base/collections/read.ts';
 import { countText } from '../../ui/figures.ts';
 import { Button, Dialog, Notice, Table, toast } from '../../ui/index.ts';
 import { isLeaderless } from '../api/cluster.ts';
 import type { Entry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
-import { sendRedis } from '../api/redis.ts';
+import { readRedis, sendRedis } from '../api/redis.ts';
 import { ApiError, textOfError } from '../api/request.ts';
 import { rawOf } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
@@ -22,7 +22,7 @@ import { cellsOf, editableText, kinds, shownText, type Element } from './element
 import type { OpenKey } from './open-key.ts';
 import { TextArea, useJsonCheck } from './value-input.tsx';
 
-const PAGE_ROWS = 50;
+const PAGE_MAX = { rows: 50, bytes: 4 * 1_024 * 1_024 };
 
 interface CollectionProps {
   readonly open: OpenKey;
@@ -51,8 +51,8 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   const cursor = cursors.at(-1) ?? START;
   useEffect(() => {
     const end = new AbortController();
-    const source = { ...(redisKeyOf(rawOf(open.key)) as RedisKey), type, send: sendRedis(end) };
-    readPage(source, cursor, PAGE_ROWS).then(
+    const source = { ...(redisKeyOf(rawOf(open.key)) as RedisKey), type, send: readRedis(end.signal) };
+    readBoundedPage(source, cursor, PAGE_MAX).then(
       (found) => {
         setPage({ ...found, cursor, version });
         setFault(null);
