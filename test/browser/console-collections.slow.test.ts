@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { freePorts } from '../support/ports.ts';
+import { until } from '../support/processes.ts';
 import { assertSameContents, contentsOf, redisClient } from '../support/redis-data.ts';
 
 test('the console shows, edits, exports and imports Redis collections', { skip: noBrowser }, async (t) => {
@@ -121,4 +122,72 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await dialog.getByRole('button', { name: 'Import' }).click();
   await seen(page, '8 lines of export.jsonl loaded.');
   assertSameContents(await contentsOf(redis), contents);
+});
+
+test('the console pages through collections of large elements by size', { skip: noBrowser }, async (t) => {
+  const [RedisPort = 0] = await freePorts(1);
+  await using fixture = await ConsoleFixture.open(1, {}, () => ({ RedisPort }));
+  const redis = redisClient(t, RedisPort);
+  const names = Array.from({ length: 12 }, (_, at) => `element-${at}.`);
+  for (const [at, name] of names.entries()) {
+    const large = name.padEnd(900_000, 'x');
+    await redis.hset('hash', `field ${at}`, large);
+    await redis.rpush('list', large);
+    await redis.sadd('set', large);
+    await redis.zadd('zset', at, large);
+    await redis.xadd('stream', '*', 'field', large);
+  }
+  const page = await fixture.page(0);
+  const next = page.getByRole('button', { name: 'Next', exact: true });
+  const shown = async (): Promise<string[]> =>
+    (await page.getByRole('row').allInnerTexts()).flatMap((text) => /element-\d+\./.exec(text) ?? []);
+  for (const type of ['hash', 'list', 'set', 'zset', 'stream']) {
+    await page.goto(`${fixture.address(0)}#/keys?key=redis%2F0%2F${type}`);
+    await page.getByRole('heading', { name: `redis/0/${type}` }).waitFor();
+    const pages: string[][] = [];
+    do {
+      if (pages.length > 0) await next.click();
+      pages.push(
+        await until(`the next page of the ${type} is shown`, async () => {
+          const rows = await shown();
+          return rows.length > 0 && rows[0] !== pages.at(-1)?.[0] && rows;
+        }),
+      );
+    } while (await next.isEnabled());
+    assert.deepEqual(
+      pages.map(({ length }) => length),
+      [5, 5, 2],
+      type,
+    );
+    assert.deepEqual(pages.flat().sort(), names.toSorted(), type);
+  }
+});
+
+test('the console finds Redis keys by the names that applications use', { skip: noBrowser }, async (t) => {
+  const [RedisPort = 0] = await freePorts(1);
+  await using fixture = await ConsoleFixture.open(1, {}, () => ({ RedisPort }));
+  const redis = redisClient(t, RedisPort);
+  await redis.mset('bull:mail:id', 2, 'bull:mail:logs:1', 'sent', 'bull:sms:id', 1, 'rate:ada', 1);
+  await redis.select(12);
+  await redis.mset('sess:abc', 'ada', 'bull:mail:id', 7);
+  await fixture.client.put('bull:mail:native', '1');
+  const page = await fixture.page(0, '#/keys');
+  const search = async (text: string, expected: readonly string[]): Promise<void> => {
+    await page.getByRole('searchbox').fill(text);
+    await until(`${text} finds ${expected.join(', ')}`, async () => {
+      const rows = await page.locator('.row :is(.row-name, .badge)').allInnerTexts();
+      return rows.join(' ') === expected.join(' ');
+    });
+  };
+  await search('bull:', ['mail:', 'mail: Redis db 0', 'sms: Redis db 0', 'mail: Redis db 12']);
+  await search('bull:mail:', ['logs: Redis db 0', 'native', 'id Redis db 0', 'id Redis db 12']);
+  assert.equal(await page.getByRole('button', { name: 'Delete all' }).count(), 0);
+  await search('bull:*:id', ['mail:id Redis db 0', 'sms:id Redis db 0', 'mail:id Redis db 12']);
+  await search('r', ['redis/', 'rate: Redis db 0']);
+  await search('sess:abc', ['abc Redis db 12']);
+  await page.getByRole('link', { name: /^abc/ }).click();
+  await page.getByRole('heading', { name: 'redis/12/sess:abc' }).waitFor();
+  await page.getByRole('link', { name: 'database 12' }).click();
+  await page.getByRole('button', { name: 'Delete all' }).waitFor();
+  assert.equal(await page.getByRole('searchbox').inputValue(), 'redis/12/sess:abc');
 });

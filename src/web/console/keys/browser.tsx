@@ -1,7 +1,7 @@
 import type { FunctionComponent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
-import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
+import { Badge, Button, Choice, Icon, Notice } from '../../ui/index.ts';
 import { isLeaderless, ownState } from '../api/cluster.ts';
 import { can, canAny } from '../api/permissions.ts';
 import { reconnects, textOfError } from '../api/request.ts';
@@ -12,10 +12,11 @@ import { ExportDialog } from './export-dialog.tsx';
 import { FolderCount } from './folder-count.tsx';
 import { ImportDialog } from './import-dialog.tsx';
 import { partsOf } from './key-filter.ts';
-import { KeyList, type FolderRow, type KeyRow, type ListQuery } from './key-list.ts';
+import { KeyList, type FolderRow, type KeyRow, type Listing, type ListQuery } from './key-list.ts';
 import { textOfKey } from './key-text.ts';
 import { NewKeyDialog, type KeysDialogProps } from './new-key-dialog.tsx';
 import { ownChanges } from './own-changes.ts';
+import { prefixOfDatabase } from './redis-names.ts';
 import { RowList } from './row-list.tsx';
 
 /** Loads the key list. The old list stays visible until the new one has loaded, to avoid flicker while typing. */
@@ -49,6 +50,7 @@ export function Browser() {
   // A dialog keeps its prefix, because the browser's Back button can change the route behind it.
   const [open, setOpen] = useState<{ readonly Dialog: DialogType; readonly prefix: string } | null>(null);
   const show = (Dialog: DialogType) => () => setOpen({ Dialog, prefix });
+  const databases = list === null ? [] : databasesIn(list.listing.value);
   return (
     <section class="browser" aria-label="Keys">
       <div class="browser-tools">
@@ -79,7 +81,9 @@ export function Browser() {
         />
       </div>
       {list !== null && <Rows list={list} parent={folderOf(list.query.prefix, separators)} />}
-      <div class="browser-end" hidden={isSearch}>
+      {databases.length > 0 && <DatabaseLinks databases={databases} prefix={prefix} />}
+      {/* These act on one prefix of the store, which is not what such a list shows. */}
+      <div class="browser-end" hidden={isSearch || databases.length > 0}>
         <Button
           kind="quiet"
           icon="import"
@@ -105,6 +109,39 @@ export function Browser() {
     </section>
   );
 }
+
+/** The Redis databases of the rows that match by their Redis name. */
+const databasesIn = ({ databases = [], folders, keys }: Listing): number[] =>
+  databases.filter((wanted) =>
+    [folders, keys].some((rows) => rows.some(({ database }) => database === wanted)),
+  );
+
+const DatabaseLinks = ({
+  databases,
+  prefix,
+}: {
+  readonly databases: readonly number[];
+  readonly prefix: string;
+}) => (
+  <p class="browser-databases quiet">
+    To export or delete these keys, open{' '}
+    {databases.map((database, at) => (
+      <>
+        {at > 0 && ' or '}
+        <a
+          href={linkTo('keys', {
+            ...route.value.fields,
+            in: prefixOfDatabase(database) + prefix,
+            match: undefined,
+          })}
+        >
+          database {database}
+        </a>
+      </>
+    ))}
+    .
+  </p>
+);
 
 /** Breadcrumbs from the root to the current folder. */
 function Crumbs({ prefix, separators }: { readonly prefix: string; readonly separators: string }) {
@@ -222,6 +259,24 @@ interface RowProps {
   readonly link: object;
 }
 
+function RowName({
+  name,
+  database,
+  parent,
+}: {
+  readonly name: string;
+  readonly database: number | undefined;
+  readonly parent: string;
+}) {
+  const own = database === undefined ? name : name.slice(prefixOfDatabase(database).length);
+  return (
+    <>
+      <span class="row-name mono">{textOfKey(own === parent ? own : own.slice(parent.length))}</span>
+      {database !== undefined && <Badge>Redis db {database}</Badge>}
+    </>
+  );
+}
+
 const FolderLink = ({
   list,
   folder,
@@ -234,7 +289,7 @@ const FolderLink = ({
     href={linkTo('keys', { ...route.value.fields, in: folder.prefix, key: undefined })}
   >
     <Icon name="folder" />
-    <span class="row-name mono">{textOfKey(folder.prefix.slice(parent.length))}</span>
+    <RowName name={folder.prefix} database={folder.database} parent={parent} />
     <FolderCount key={folder.prefix} list={list} folder={folder} />
   </a>
 );
@@ -255,7 +310,7 @@ function MoreFolders({ list, link }: { readonly list: KeyList; readonly link: ob
 }
 
 function KeyLink({
-  row: { key, bytes, ttl, collection },
+  row: { key, bytes, ttl, collection, database },
   parent,
   link,
 }: RowProps & { readonly row: KeyRow }) {
@@ -268,7 +323,7 @@ function KeyLink({
       aria-current={key === fields['key'] ? 'true' : undefined}
     >
       <Icon name="key" />
-      <span class="row-name mono">{textOfKey(key === parent ? key : key.slice(parent.length))}</span>
+      <RowName name={key} database={database} parent={parent} />
       {ttl !== null && (
         <span class="row-more" title="Time to live">
           <Icon name="clock" size={12} /> {spanText(ttl * 1_000)}

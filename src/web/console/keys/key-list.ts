@@ -1,9 +1,15 @@
 import { signal, type Signal } from '@preact/signals';
 import { read } from '../api/keys.ts';
 import { matcherOf } from './key-filter.ts';
+import { databasesFor, prefixOfDatabase } from './redis-names.ts';
+
+interface Row {
+  /** Present if the row matches by its name in this Redis database, rather than by its name in the store. */
+  readonly database?: number | undefined;
+}
 
 /** A key in a listing. The key is percent-encoded. */
-export interface KeyRow {
+export interface KeyRow extends Row {
   readonly key: string;
   /** The size of the value. */
   readonly bytes: number;
@@ -14,7 +20,7 @@ export interface KeyRow {
 }
 
 /** A group of keys that share a prefix up to the next separator. */
-export interface FolderRow {
+export interface FolderRow extends Row {
   readonly prefix: string;
   /** The number of its keys, if that is at most `LISTED_COUNT_MAX`. */
   readonly count: number;
@@ -27,17 +33,26 @@ interface Page {
   readonly next: string | null;
 }
 
+/** A list scans its prefix in the store, and then in each Redis database. */
+interface Cursor extends Row {
+  readonly start: string;
+}
+
+const FIRST: Cursor = { start: '' };
+
 /** The rows that have been loaded. The arrays grow in place, as they may hold a million rows. */
 export interface Listing {
   readonly folders: FolderRow[];
   readonly keys: KeyRow[];
   /** Where the scans for folders and for keys continue; null if they are complete. */
-  foldersNext: string | null;
-  keysNext: string | null;
+  foldersNext: Cursor | null;
+  keysNext: Cursor | null;
   /** True once the folders have ended, or have become too sparse for the keys to wait for them. */
   showsKeys: boolean;
   /** The number of keys that a search has scanned. */
   scanned: number;
+  /** The Redis databases to scan, once they are known. */
+  databases?: readonly number[];
 }
 
 export interface ListQuery {
@@ -163,8 +178,8 @@ export class KeyList {
     return {
       folders: [],
       keys: [],
-      foldersNext: isFlat ? null : '',
-      keysNext: '',
+      foldersNext: isFlat ? null : FIRST,
+      keysNext: FIRST,
       showsKeys: isFlat,
       scanned: 0,
     };
@@ -185,30 +200,42 @@ export class KeyList {
   /** Reads the page that follows the last row. It can be empty even though more rows follow. */
   async #readPage(listing: Listing): Promise<void> {
     if (!listing.showsKeys) return this.#readFolders(listing);
-    const { prefix, separators } = this.query;
-    const only = separators === '' ? [] : ['only=keys'];
-    const { keys, next } = await this.#read(listing.keysNext, 'details=true', ...only);
-    listing.keys.push(...keys.filter(({ key }) => this.#matches(key.slice(prefix.length))));
+    const only = this.query.separators === '' ? [] : ['only=keys'];
+    const { keys, prefix, database, next } = await this.#read(
+      listing,
+      listing.keysNext,
+      'details=true',
+      ...only,
+    );
+    for (const row of keys)
+      if (this.#matches(row.key.slice(prefix.length))) listing.keys.push({ ...row, database });
     listing.scanned += keys.length;
     listing.keysNext = next;
   }
 
   async #readFolders(listing: Listing): Promise<void> {
-    const { folders = [], next } = await this.#read(
-      listing.foldersNext,
-      'only=folders',
-      `countMax=${LISTED_COUNT_MAX + 1}`,
-    );
-    listing.folders.push(...folders);
+    const fields = ['only=folders', `countMax=${LISTED_COUNT_MAX + 1}`];
+    const { folders = [], database, next } = await this.#read(listing, listing.foldersNext, ...fields);
+    for (const row of folders) listing.folders.push({ ...row, database });
     listing.foldersNext = next;
-    listing.showsKeys ||= next === null || folders.length < ROWS_AT_ONCE;
+    listing.showsKeys ||= next === null || (next.start !== '' && folders.length < ROWS_AT_ONCE);
   }
 
-  async #read(start: string | null, ...more: readonly string[]): Promise<Page> {
-    const { prefix, separators } = this.query;
-    const fields = [`prefix=${prefix}`, `separators=${separators}`, `start=${start ?? ''}`, ...more];
+  async #read(
+    listing: Listing,
+    cursor: Cursor | null,
+    ...more: readonly string[]
+  ): Promise<Row & Omit<Page, 'next'> & { readonly prefix: string; readonly next: Cursor | null }> {
+    const { database, start } = cursor ?? FIRST;
+    const { separators } = this.query;
+    listing.databases ??= await databasesFor(this.query.prefix, separators === '', this.signal);
+    const prefix = (database === undefined ? '' : prefixOfDatabase(database)) + this.query.prefix;
+    const fields = [`prefix=${prefix}`, `separators=${separators}`, `start=${start}`, ...more];
     const { response, isStale } = await read('v1/keys', fields, this.signal);
     this.isStale.value = isStale;
-    return (await response.json()) as Page;
+    const page = (await response.json()) as Page;
+    if (page.next !== null) return { ...page, prefix, database, next: { database, start: page.next } };
+    const later = listing.databases.find((other) => other > (database ?? -1));
+    return { ...page, prefix, database, next: later === undefined ? null : { database: later, start: '' } };
   }
 }
