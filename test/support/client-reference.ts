@@ -42,11 +42,16 @@ const TABLES = [
   'KvraftError',
 ];
 
+/** The options that many calls share, which are described once. A type precedes those that it extends. */
+const SHARED_OPTIONS = ['RangeOptions', 'LeaseOptions', 'ReadOptions', 'WriteOptions', 'CallOptions'];
+
 export async function clientReference(): Promise<string> {
   const types = new Types(join(root, 'dist', 'client', 'index.d.ts'));
   const text = [
     HEAD,
     ...SECTIONS.map((name) => types.section(name)),
+    '## Shared options',
+    ...SHARED_OPTIONS.map((name) => types.sharedOptions(name)).reverse(),
     ...TABLES.map((name) => types.table(name)),
   ];
   return format(text.join('\n\n'), { ...(await resolveConfig(CLIENT_REFERENCE)), parser: 'markdown' });
@@ -96,7 +101,25 @@ class Types {
 
   table(name: string): string {
     const located = this.#exported(name);
-    return `## ${name}\n\n${this.#about(located)}\n\n${tableOf(this.#fieldsOf(located))}`;
+    return `## ${name}\n\n${this.#about(located)}\n\n${tableOf(this.#fieldsOf(this.#membersOf(located)))}`;
+  }
+
+  sharedOptions(name: string): string {
+    const others = SHARED_OPTIONS.filter((other) => other !== name);
+    return `### ${name}\n\n${this.#options(this.#exported(name), others)}`;
+  }
+
+  /** Formats a table of options, with a link in place of the first of the `shared` types that they include. */
+  #options(located: Located, shared: readonly string[]): string {
+    const members = this.#membersOf(located);
+    for (const name of shared) {
+      const inherited = this.#membersOf(this.#exported(name));
+      if (!inherited.every((member) => includes(members, member))) continue;
+      const own = this.#fieldsOf(members.filter((member) => !includes(inherited, member)));
+      const link = `[\`${name}\`](#${name.toLowerCase()})`;
+      return own.length === 0 ? `Options: ${link}.` : `Options: ${link}, and:\n\n${tableOf(own, 'option')}`;
+    }
+    return tableOf(this.#fieldsOf(members), 'option');
   }
 
   /** Formats a function's signature, with tables for its options and its result. */
@@ -106,11 +129,11 @@ class Types {
     const signature = `${name}(${parameters.map((each) => this.#text(file, each)).join(', ')})${this.#text(file, result)}`;
     const options = parameters
       .filter((each) => each['name'] === 'options')
-      .map((each) => tableOf(this.#fieldsOf({ file, node: typeOf(each) }), 'option'));
+      .map((each) => this.#options({ file, node: typeOf(each) }, SHARED_OPTIONS));
     const type = typeOf(node);
     const [resolved = type] = type['typeName'] ? argumentsOf(type) : [];
     const given = this.#text(file, resolved).endsWith('Result')
-      ? this.#fieldsOf({ file, node: resolved })
+      ? this.#fieldsOf(this.#membersOf({ file, node: resolved }))
       : [];
     return [`\`\`\`ts\n${signature}\n\`\`\``, ...options, tableOf(given, 'result')].join('\n\n');
   }
@@ -122,15 +145,15 @@ class Types {
     return { file: declared.file, node };
   }
 
-  /** Lists a type's fields, merging those with the same name. */
-  #fieldsOf(located: Located): Field[] {
+  /** Lists the fields of a type's members, merging those with the same name. */
+  #fieldsOf(members: readonly Member[]): Field[] {
     const fields = new Map<string, Field>();
-    for (const member of this.#membersOf(located)) {
+    for (const member of members) {
       const field = this.#field(member);
       const known = fields.get(field.name);
       if (field.name === '' || field.type === '' || field.type === 'never') continue;
       if (known === undefined) fields.set(field.name, field);
-      else if (!known.type.split(' | ').includes(field.type))
+      else if (!` | ${known.type} | `.includes(` | ${field.type} | `))
         fields.set(field.name, {
           ...known,
           type: `${known.type} | ${field.type}`,
@@ -212,6 +235,9 @@ class Types {
       .trim();
   }
 }
+
+const includes = (members: readonly Member[], { node }: Member): boolean =>
+  members.some((member) => member.node === node);
 
 const nameOf = (node: Node): string => {
   const key = node['key'] as Node | undefined;
