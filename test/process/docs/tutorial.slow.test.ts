@@ -1,21 +1,32 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { commandIn, type Program } from '../../support/command.ts';
 import { createProject } from '../../support/pages.ts';
+import { platforms, skipWithout } from '../../support/platforms.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
+import { programFile, whyWithout } from '../../support/programs.ts';
 import { root } from '../../support/root.ts';
 
 const run = promisify(execFile);
 
 const page = readFileSync(join(root, 'docs', 'tutorial.md'), 'utf8');
 
-/** Shell functions that run the build under test, with the Node.js of this process. */
-const PRELUDE = `node() { "${process.execPath}" "$@"; }; npx() { shift; node "${join(root, 'bin', 'kvraft.js')}" "$@"; }`;
+const bullmq = join(platforms, 'node_modules', 'bullmq');
+const skip = skipWithout(bullmq) || whyWithout('redis-server');
+
+/** Shell functions that run the build under test with the Node.js of this process, and redis-cli as on a terminal. */
+const prelude = (): string => `
+  node() { "${process.execPath}" "$@"; }
+  npx() { shift; node "${join(root, 'bin', 'kvraft.js')}" "$@"; }
+  redis-cli() { "${join(dirname(programFile('redis-server')), 'redis-cli')}" --no-raw "$@"; }`;
+
+/** The file name in the first line of a program. */
+const fileOf = (program: string): string => /^\/\/ (\w+\.mjs)\n/.exec(program)?.[1] ?? assert.fail(program);
 
 /** Matches the output that the page shows, in which `…` stands for any text. */
 function patternOf(shown: string): RegExp {
@@ -32,8 +43,9 @@ function leaderPid(status: string): string {
   return pid;
 }
 
-test('every step of the tutorial prints what the page shows', async (t) => {
+test('every step of the tutorial prints what the page shows', { skip }, async (t) => {
   const cwd = createProject();
+  symlinkSync(bullmq, join(cwd, 'node_modules', 'bullmq'));
   let cluster: Program | undefined;
   t.after(async () => {
     cluster?.process.kill('SIGINT');
@@ -48,7 +60,7 @@ test('every step of the tutorial prints what the page shows', async (t) => {
 
   let output = '';
   for (const [, language, block = ''] of page.matchAll(/^```(\w*)\n(.*?)^```$/gms)) {
-    if (language === 'js') writeFileSync(join(cwd, 'order.mjs'), withFreePorts(block));
+    if (language === 'js') writeFileSync(join(cwd, fileOf(block)), withFreePorts(block));
     else if (language === 'sh') {
       assert.equal(block, 'npx kvraft cluster\n');
       const config = join(cwd, 'config.json');
@@ -60,7 +72,7 @@ test('every step of the tutorial prints what the page shows', async (t) => {
       for (const step of block.split(/^\$ /m).slice(1)) {
         const [line = '', ...shown] = step.trimEnd().split('\n');
         const command = withFreePorts(line).replace('<pid>', () => leaderPid(output));
-        const script = `${PRELUDE}\n{ ${command}\n} 2>&1; echo "exit $?" >&2`;
+        const script = `${prelude()}\n{ ${command}\n} 2>&1; echo "exit $?" >&2`;
         const { stdout, stderr } = await run('bash', ['-c', script], { cwd, timeout: 60_000 });
         output = stdout.trimEnd();
         assert.match(output, patternOf(shown.join('\n')), `${command}\n${output}`);
