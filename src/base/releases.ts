@@ -11,7 +11,7 @@ export const RELEASE = 4;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 7;
+export const DRAFT: number = 8;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -113,6 +113,8 @@ const FEATURES = {
   emptyElementsCounted: 4,
   /** Servers report their disk space to each other, and writes that add data are refused while it is nearly used up. */
   spaceReserve: 4,
+  /** The compact command can discard the last change too, which may hold all the space. */
+  fullCompaction: 4,
   /** etcd clients can activate alarms, which refuse writes. */
   alarms: 4,
   /** A Redis request in the log that throws an unexpected exception replies with an internal error, instead of blaming damage. */

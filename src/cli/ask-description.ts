@@ -2,7 +2,7 @@ import { KvraftError } from '../base/errors.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { addressText, type ServerAddress } from '../client/address.ts';
 import type { Credentials } from '../client/credentials.ts';
-import { Link } from '../client/link.ts';
+import { Link, type LinkOptions } from '../client/link.ts';
 import { tcpDial } from '../client/tcp-dial.ts';
 import type { ServerDescription } from '../server/description.ts';
 import type { Tls } from '../base/tls/tls.ts';
@@ -18,6 +18,19 @@ export interface Described extends ServerDescription {
   readonly clientAddresses: readonly RpcServerAddress[];
 }
 
+/** The options of a connection to one server, for a single command. */
+export const linkOptions = (
+  address: ServerAddress,
+  tls: Tls | null,
+  credentials: Credentials | null,
+): Omit<LinkOptions, 'handler'> => ({
+  server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
+  dial: tcpDial(outgoingTls(tls)),
+  clock: nodeClock,
+  clusterId: '',
+  credentials: credentials && ((done) => done(credentials)),
+});
+
 /** Requests a server's status and member list through a client port. Rejects with the cause of the failure. */
 export function askDescription(
   address: ServerAddress,
@@ -26,11 +39,7 @@ export function askDescription(
 ): Promise<Described> {
   return new Promise((resolve, reject) => {
     const link = new Link({
-      server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
-      dial: tcpDial(outgoingTls(tls)),
-      clock: nodeClock,
-      clusterId: '',
-      credentials: credentials && ((done) => done(credentials)),
+      ...linkOptions(address, tls, credentials),
       handler: {
         welcomed(_, { servers: clientAddresses }) {
           link.send({ type: 'describe' }, parseReply.describe, (reply) => {

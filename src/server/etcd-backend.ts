@@ -1,6 +1,6 @@
 import { memberIdOf, revisionOf, type EtcdBackend, type EtcdCluster } from './protocols/etcd/etcd-backend.ts';
 import { endpointsOf } from './configured-address.ts';
-import { bytesInUse, defragment } from './disk-usage.ts';
+import { bytesInUse, defragment } from './space/disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 

@@ -5,7 +5,7 @@ import { answerJson, answerText } from './protocols/etcd/gateway/http-reply.ts';
 import type { GrpcCounts } from './protocols/etcd/grpc/grpc-counts.ts';
 import { etcdHealthPages } from './etcd-health.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
-import { bytesInUse } from './disk-usage.ts';
+import { bytesInUse } from './space/disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import type { MeasuredParts } from './metrics.ts';
 import { PrometheusText } from './prometheus-text.ts';

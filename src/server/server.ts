@@ -314,6 +314,7 @@ class Server implements OpenServer {
       valueBytesMax: config.valueBytesMax,
       redisValueBytesMax: config.redisValueBytesMax,
       requestTimeoutMs: config.requestTimeoutMs,
+      admin: (name, request, caller) => this.admin.requestByName(name, request, caller),
       describe: (principal): ServerDescription => ({
         status: visibleStatus(this.status(), principal),
         members: membersOf(config, directory.servers),
@@ -543,6 +544,7 @@ class Server implements OpenServer {
     this.#integrity.stop();
     this.#cancelReachLog?.();
     this.admin.diagnostics.stop();
+    this.admin.space.stop();
     await handOver(this.#open.replica);
     this.#isStopping = true;
     for (const connection of this.#accepted) connection.stop();

@@ -22,6 +22,18 @@ export class FileSpace implements SpaceUser {
     return main.bytes + redis.bytes + valueBytes - main.removedValueBytes - redis.removedValueBytes;
   }
 
+  /** The bytes of the current values in value files. */
+  get liveValueBytes(): number {
+    const { main, redis } = this.#history;
+    return this.#values.bytesInUse(main.start, redis.start) - main.retainedBytes - redis.retainedBytes;
+  }
+
+  /** Ends the current files of the history, so that a later compaction can remove all that they hold. */
+  sealHistory(): void {
+    this.#history.main.seal();
+    this.#history.redis.seal();
+  }
+
   report(local: SpaceLevel, cluster: SpaceLevel): void {
     this.isNearlyFull = cluster === 'nearly-full';
     this.#history.conserveSpace(local !== 'ample' || cluster !== 'ample', cluster !== 'ample');

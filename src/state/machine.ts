@@ -43,6 +43,7 @@ import type { OpResult, Reply } from '../api/replies.ts';
 import type { SettingValues } from '../api/settings.ts';
 import { runBatch, type OperationGate } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
+import { type UsageQuery, UsageScan } from './usage/usage-scan.ts';
 import { withOutcomes } from '../api/transaction-codec.ts';
 
 /**
@@ -230,6 +231,17 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Returns a page of keys as of the last applied entry. Throws like `get`. */
   range(query: RangeQuery, options: Omit<ReadOptions, 'withHistory'> = NOW): RangePage {
     return this.#keysAt(options, query).range(query);
+  }
+
+  /** Starts to measure keys by prefix, at log time `nowMs`. */
+  scanUsage(query: UsageQuery, nowMs: number): UsageScan {
+    return new UsageScan(this.#parts, query, nowMs);
+  }
+
+  /** True while the records or pages of deleted keys are still being removed. */
+  get isRemoving(): boolean {
+    const { keys, redis } = this.#parts;
+    return keys.flushedCount + keys.tombstones.list.length + redis.pages.discardedCount > 0;
   }
 
   /** True if the history of keys is kept, as it is from release 2 on. */
@@ -524,7 +536,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     // The sender may have lost the permission since the command was authorized.
     if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
     if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
-    if (command.version <= this.version) this.#parts.known.compact(command.version);
+    const versionMax = this.version + Number(supports(this.#release, 'fullCompaction'));
+    if (command.version <= versionMax) this.#parts.known.compact(command.version);
     return { status: 'compacted', version: this.oldestVersionIn('main') };
   }
 

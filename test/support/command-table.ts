@@ -100,6 +100,8 @@ export const invocations: readonly Invocation[] = [
   status('upgrade'),
   status('member list', '', since2),
   peer('upgrade', '--finish', since2),
+  client('du', '', { since: 4 }),
+  client('compact', '--keep-history', { since: 4 }),
   peer('slow-requests', '', since2),
   peer('leader transfer', '0', since2),
   peer('transfer', '0', since2),

@@ -2,7 +2,7 @@
 
 /** A key, or a prefix of keys. */
 export interface UsageName {
-  /** As the store has it, such as `redis/0/session:`. Bytes that are not UTF-8 are replaced. */
+  /** As the store has it, such as `redis/0/session:`. Bytes that are not UTF-8 are replaced, and `…` hides a session ID or the end of a long key. */
   readonly key: string;
   /** The exact bytes of `key`. Present only if they are not UTF-8. */
   readonly keyBase64?: string;
@@ -58,9 +58,9 @@ export interface KeyUsage {
   readonly largestKeys: readonly LargeKey[];
   /** The period of the growth: `sinceMs` (an hour by default), or less if the history is shorter. 0 without a history. */
   readonly growthMs: number;
-  /** The period of the recent growth: a minute, or `growthMs` if that is less. */
+  /** The period of the recent growth: a minute, or a quarter of `growthMs` if that is less. */
   readonly recentMs: number;
-  /** True if there were too many prefixes to track, so the history and growth of small rows are estimates. `total` is always exact. */
+  /** True if the history and the growth are estimates, because there were too many prefixes or a compaction overtook the scan. */
   readonly isApproximate: boolean;
   /** True if the user cannot read all keys with the prefix. */
   readonly isPartial: boolean;
@@ -126,6 +126,8 @@ export interface Compaction {
   readonly oldestAfter: number;
   /** Why the history was not compacted, for example for lack of a quorum, or null. The servers remove their garbage regardless. */
   readonly historyError: string | null;
+  /** Why more history stays than was asked for, as sentences. */
+  readonly notes: readonly string[];
   readonly servers: readonly CompactedServer[];
   readonly silent: readonly MissingServer[];
 }

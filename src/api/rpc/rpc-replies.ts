@@ -194,6 +194,7 @@ export const encodeReply = {
     ),
   ping: (id: number, leaderId: number | null): Buffer => ok(id, leaderId),
   describe: (id: number, description: string): Buffer => ok(id, description),
+  admin: (id: number, response: unknown): Buffer => ok(id, JSON.stringify(response)),
   access: (id: number, page: AccessPage): Buffer => ok(id, JSON.stringify(page)),
   /** A notification of the current server list. */
   servers: (servers: readonly RpcServerAddress[]): Buffer => ok(0, serverFields(servers)),
@@ -322,6 +323,7 @@ export const parseReply = {
     })),
   ping: (fields: Fields): number | null => whole(fields, () => fields.optional(() => fields.uint())),
   describe: (fields: Fields): string => whole(fields, () => fields.text(rpcLimits.descriptionCharsMax)),
+  admin: (fields: Fields): string => whole(fields, () => fields.text(rpcLimits.frameBytesMax)),
   access: (fields: Fields): AccessPage =>
     whole(fields, () => parseAccessPage(fields.text(rpcLimits.frameBytesMax))),
   servers: (fields: Fields): RpcServerAddress[] => whole(fields, () => parseServers(fields.list())),

@@ -151,6 +151,8 @@ export type RpcRequest =
   | { readonly type: 'status' }
   | { readonly type: 'ping' }
   | { readonly type: 'describe' }
+  /** An administrative request of the command line, with its fields as a JSON object. */
+  | { readonly type: 'admin'; readonly name: string; readonly json: string }
   /** Pins the state for a backup, which is identified by this request's id. */
   | { readonly type: 'backup'; readonly stale: boolean }
   | { readonly type: 'backup-next'; readonly backup: number }
@@ -183,6 +185,8 @@ interface Codec<R> {
   decode(fields: Fields): R;
 }
 
+const adminNameCharsMax = 64;
+const adminJsonCharsMax = 64 * 1_024;
 const credentialCharsMax = 1_024;
 /** The limit on an access cursor: one letter followed by a name or key prefix. */
 const cursorCharsMax = 1_025;
@@ -285,6 +289,15 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   ping: { code: 11, encode: () => [], decode: () => ({ type: 'ping' }) },
   cancel: { code: 12, encode: () => [], decode: () => ({ type: 'cancel' }) },
   describe: { code: 13, encode: () => [], decode: () => ({ type: 'describe' }) },
+  admin: {
+    code: 32,
+    encode: ({ name, json }) => [name, json],
+    decode: (fields) => ({
+      type: 'admin',
+      name: fields.text(adminNameCharsMax),
+      json: fields.text(adminJsonCharsMax),
+    }),
+  },
   turn: {
     code: 14,
     encode: ({ key }) => [encodeKey(key)],

@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { isDamage } from '../../base/damage.ts';
 import { KvraftError } from '../../base/errors.ts';
@@ -10,6 +9,7 @@ import { basicExitCodes, withExitCodes } from '../help.ts';
 import { joinedConfig } from '../join.ts';
 import { configOption, DEFAULT_CONFIG, parseServerId } from '../options.ts';
 import { counted } from '../counted.ts';
+import { readAnswer } from '../read-answer.ts';
 import { ownId } from '../own-id.ts';
 import { isAlone, objectionTo, type Survey } from './checks.ts';
 import { takeSurvey, type Cluster } from './survey.ts';
@@ -109,16 +109,6 @@ async function confirm(): Promise<void> {
   if (!process.stdin.isTTY) throw refused('confirm with --yes, or run this command in a terminal');
   if ((await readAnswer('Type "recover" to continue: ')) !== 'recover')
     throw refused('the recovery was not confirmed');
-}
-
-async function readAnswer(question: string): Promise<string> {
-  process.stderr.write(question);
-  const lines = createInterface({ input: process.stdin, terminal: false });
-  const answer = await new Promise<string>((resolve) =>
-    lines.once('line', resolve).once('close', () => resolve('')),
-  );
-  lines.close();
-  return answer.trim();
 }
 
 function consequences({ own, peers, silent }: Survey): string {

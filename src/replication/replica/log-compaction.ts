@@ -113,6 +113,14 @@ export class LogCompaction {
     this.#cutShare = drawCutShare(prng);
   }
 
+  /** Frees the segments that the durable state covers, except those that a continuous backup would need after a restart. */
+  trim(): void {
+    const { node, store, machine } = this.#parts;
+    const archivedIndex = machine.archived?.index ?? -1;
+    const neededAfter = archivedIndex + 1 >= node.firstIndex ? archivedIndex : Infinity;
+    this.#freeSegments(Math.min(store.durablePosition.index, neededAfter));
+  }
+
   /** Compacts only the log on disk. The entries stay in memory, because a snapshot for a lagging follower would need far more space. */
   #freeSegments(index: number): void {
     const { node, store, wal } = this.#parts;

@@ -249,6 +249,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#reserve.level;
   }
 
+  /** See `LogCompaction.trim`. */
+  trimLog(): void {
+    this.#compaction.trim();
+  }
+
   status(): ReplicaStatus {
     const { identity, machine, store, space } = this.#parts;
     const node = this.#node;

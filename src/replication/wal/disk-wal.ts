@@ -202,6 +202,16 @@ export class DiskWal implements Wal {
     this.#pump();
   }
 
+  get isCompacting(): boolean {
+    const [oldest, next] = this.#segments;
+    const isUnsynced = next !== undefined && (oldest?.lastIndex ?? Infinity) <= this.#state.baseIndex;
+    return this.#cut !== null || isUnsynced || this.#obsolete.length > 0;
+  }
+
+  removeSpares(): void {
+    if (this.#failed === null && this.#closing === null) this.#reserver.removeSpares();
+  }
+
   conserveSpace(isOn: boolean): void {
     if (this.#failed === null && this.#closing === null) this.#reserver.conserveSpace(isOn);
   }

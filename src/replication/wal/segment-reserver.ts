@@ -100,10 +100,14 @@ export class SegmentReserver {
     return this.#conservesSpace;
   }
 
-  /** See `Wal.conserveSpace`. A spare file stays only if it will become the next segment. */
+  /** See `Wal.conserveSpace`. */
   conserveSpace(isOn: boolean): void {
     this.#conservesSpace = isOn;
-    if (!isOn) return;
+    if (isOn) this.removeSpares();
+  }
+
+  /** A spare file stays only if it will become the next segment. */
+  removeSpares(): void {
     // If a file cannot be removed, the next start finds it again.
     for (const path of this.#spares.splice(this.#ready === null && !this.#busy ? 1 : 0))
       this.#attempt(() => this.#vfs.remove(path));

@@ -61,6 +61,10 @@ export interface Wal {
   append(batch: WalBatch, done: () => void): void;
   /** Removes the segments that hold no entry above `index`. `term` is the term of the entry at `index`. */
   compact(index: number, term: number): void;
+  /** True until the segments that a compaction has freed are removed, or kept as spare files. */
+  readonly isCompacting: boolean;
+  /** Removes the spare files, except one that will become the next segment. */
+  removeSpares(): void;
   /** While this is on, the log keeps no spare files, and prefers reusing an old segment to creating another. */
   conserveSpace(isOn: boolean): void;
   /** While space is conserved, the index up to which a compaction would free all old segments. Null if none is needed. */

@@ -5,6 +5,7 @@ import type { Audit } from '../service/access/audit.ts';
 import type { AdminCaller } from '../service/admin.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
 import { randomPrng } from '../../base/random-prng.ts';
+import { LocalSpace, type SpaceParts } from '../space/local-space.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
 import { adminRequests, type AdminHost } from './requests.ts';
 
@@ -12,17 +13,28 @@ import { adminRequests, type AdminHost } from './requests.ts';
 const ANSWER_MS_MAX = 800;
 
 export type AdminParts = Omit<DiagnosticsParts, 'ask'> &
-  Omit<AdminHost, 'processId' | 'diagnostics' | 'ask' | 'addressOf'> & { readonly audit: Audit | null };
+  SpaceParts &
+  Omit<AdminHost, 'processId' | 'diagnostics' | 'space' | 'ask' | 'addressOf'> & {
+    readonly audit: Audit | null;
+  };
 
 type Rows = typeof adminRequests;
 type ClientRequestName = { [N in keyof Rows]: Rows[N]['needs'] extends 'secret' ? never : N }[keyof Rows];
 type RequestOf<N extends keyof Rows> = Parameters<Rows[N]['handle']>[1];
 type ResponseOf<N extends keyof Rows> = Awaited<ReturnType<Rows[N]['handle']>>;
 
+/** The requests that the command line sends to a client port. */
+const RPC_REQUESTS = [
+  'cluster-usage',
+  'cluster-disks',
+  'cluster-compact',
+] as const satisfies ClientRequestName[];
+
 /** Serves the administrative requests of one server. */
 export class Admin {
   readonly processId = randomHex(randomPrng(), 4);
   readonly diagnostics: Diagnostics;
+  readonly space: LocalSpace;
   readonly #host: AdminHost;
   readonly #audit: Audit | null;
   #onOpen = (): void => undefined;
@@ -37,7 +49,15 @@ export class Admin {
       return askAdmin({ ...address, timeoutMs: ANSWER_MS_MAX }, message);
     };
     this.diagnostics = new Diagnostics({ ...parts, ask });
-    this.#host = { ...parts, processId: this.processId, diagnostics: this.diagnostics, ask, addressOf };
+    this.space = new LocalSpace(parts);
+    this.#host = {
+      ...parts,
+      space: this.space,
+      processId: this.processId,
+      diagnostics: this.diagnostics,
+      ask,
+      addressOf,
+    };
     this.#audit = parts.audit;
   }
 
@@ -57,6 +77,14 @@ export class Admin {
     return answerPeer(adminRequests, this.#host, message, (entry) =>
       this.#audit?.record({ atMs: this.#host.clock.wallMs(), user: '', from, protocol: 'admin', ...entry }),
     );
+  }
+
+  /** Handles a request of the RPC protocol, whose name and fields have not been validated. Rejects only with a `KvraftError`. */
+  async requestByName(name: string, request: object, caller: AdminCaller): Promise<unknown> {
+    const known = RPC_REQUESTS.find((each) => each === name);
+    if (known !== undefined) return this.request(known, request, caller);
+    const message = `this server does not know the request ${JSON.stringify(name)}: upgrade it`;
+    throw new KvraftError('UNSUPPORTED_VERSION', message);
   }
 
   /** Handles a client's administrative request. Rejects only with a `KvraftError`. */

@@ -57,7 +57,12 @@ export interface ClientRow<Host, Request, Response> {
   readonly isChange?: (request: Request) => boolean;
   /** Builds the audit record of the permission check, or returns null to record nothing. */
   readonly audit?: (request: Request, allowed: boolean) => AuditedAction | null;
-  readonly handle: (host: Host, request: Request, principal: Principal) => Response | Promise<Response>;
+  readonly handle: (
+    host: Host,
+    request: Request,
+    principal: Principal,
+    caller: AdminCaller,
+  ) => Response | Promise<Response>;
 }
 
 /** A table of requests of any type. Client requests are not served at the LogPort. */
@@ -144,7 +149,7 @@ export async function answerClient<Host extends Member & { readonly service: KvS
           host.service.authorize(principal, access, deadlineMs, resolve),
         );
     if (refusal !== null) throw refusal;
-    return await row.handle(host, row.shape.read(request, 'the request'), principal);
+    return await row.handle(host, row.shape.read(request, 'the request'), principal, caller);
   } catch (error) {
     if (error instanceof KvraftError) throw error;
     principal.guard.fail(error);

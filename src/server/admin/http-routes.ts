@@ -20,6 +20,8 @@ import type { ClusterConfig } from '../config.ts';
 import { newEndpoints, movedEndpoints } from '../members/next-address.ts';
 import type { KnownAddress } from '../status.ts';
 import type { Admin } from './admin.ts';
+import { compactFields, USAGE_DEFAULTS } from '../space/requests.ts';
+import { bytes } from '../protocols/http/http-fields.ts';
 import { serverId } from './requests.ts';
 
 /** How long a response is cached: many consoles may poll the same page. */
@@ -94,6 +96,13 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       )
       .catch((error: unknown) => exchange.principal.guard.fail(error));
   const respond = (exchange: HttpExchange, run: Run): void => send(exchange, encode(exchange, run));
+  const respondLong = (exchange: HttpExchange, run: Run): void => {
+    const controller = new AbortController();
+    const abort = (): void => controller.abort();
+    exchange.takesLong();
+    exchange.whenOver(abort, abort);
+    respond(exchange, (caller) => run({ ...caller, signal: controller.signal }));
+  };
   const respondCached = (exchange: HttpExchange, run: Run): void => {
     const { path, query, principal } = exchange;
     const reader =
@@ -204,6 +213,69 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       },
       answer: (exchange, { query }) =>
         respondCached(exchange, (caller) => admin.request('cluster-holders', query, caller)),
+    }),
+    route({
+      name: 'readUsage',
+      method: 'GET',
+      path: '/v1/cluster/usage',
+      about:
+        'Measure the readable keys by prefix, as in kvraft du. This scans them, and works without a leader',
+      needs: 'name',
+      query: {
+        prefix: bytes('measure only keys with this prefix'),
+        database: number('measure only this Redis database; the prefix then applies to the names in it'),
+        depth: number(
+          `the number of levels, each of which ends at / or :; ${USAGE_DEFAULTS.depth} by default`,
+        ),
+        limit: number(`the number of rows in each list; ${USAGE_DEFAULTS.limit} by default`),
+        sinceMs: number('the period of the growth; an hour by default'),
+      },
+      answers: {
+        200: {
+          about: 'the largest prefixes and keys, those that grow, and those with the most history',
+          json: object({
+            total: { type: 'object' },
+            ...{ prefixes: objects, growing: objects, history: objects, largestKeys: objects },
+            ...{ growthMs: integer, recentMs: integer },
+          }),
+        },
+      },
+      answer: (exchange, { query }) =>
+        respondLong(exchange, (caller) => admin.request('cluster-usage', query, caller)),
+    }),
+    route({
+      name: 'readDisks',
+      method: 'GET',
+      path: '/v1/cluster/disks',
+      about: 'Get the live data, history, log and garbage on the disk of each server',
+      needs: 'name',
+      answers: {
+        200: {
+          about: 'the sizes for each server, and the servers that are missing, with the reason',
+          json: object({ servers: objects, silent: objects }),
+        },
+      },
+      answer: (exchange) => respond(exchange, (caller) => admin.request('cluster-disks', {}, caller)),
+    }),
+    route({
+      name: 'compact',
+      method: 'POST',
+      path: '/v1/cluster/compact',
+      about:
+        'Discard the history, except for the last keepMs or from a version on, and free the unused space of each server. With isTrial, only report the versions',
+      needs: 'manage',
+      body: { shape: record(compactFields), example: { keepMs: 600_000, isTrial: true } },
+      answers: {
+        200: {
+          about: 'the oldest version and the disk of each server, before and after',
+          json: object({
+            ...{ version: integer, oldestBefore: integer, oldestAfter: integer },
+            ...{ historyError: { type: ['string', 'null'] }, servers: objects, silent: objects },
+          }),
+        },
+      },
+      answer: (exchange, { body }) =>
+        respondLong(exchange, (caller) => admin.request('cluster-compact', body, caller)),
     }),
     route({
       name: 'changeMembers',

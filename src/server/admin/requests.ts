@@ -26,6 +26,9 @@ import { SERVER_ID_MAX } from '../config.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
+import { compact, readDisks, type CompactionHost } from '../space/compaction.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import { compactFields, usageFields, usageRequestOf } from '../space/requests.ts';
 import type { Survivor } from '../recovery/survivor.ts';
 import { visibleStatus, type ServerStatus } from '../status.ts';
 import { askLeader, type Ask, type FinishResponse } from './client.ts';
@@ -36,6 +39,8 @@ import { clientActions } from '../service/redis/clients.ts';
 /** The parts of a server that the handlers use. */
 export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly replica: Member['replica'];
+  readonly machine: CompactionHost['machine'];
+  readonly directory: CompactionHost['directory'];
   readonly clock: Member['clock'];
   readonly service: KvService;
   readonly serverId: number;
@@ -43,6 +48,7 @@ export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly processId: string;
   readonly status: () => ServerStatus;
   readonly diagnostics: Diagnostics;
+  readonly space: LocalSpace;
   readonly survivor: () => Survivor;
   /** Restarts this server as the only member of a new cluster. */
   readonly onRecover: () => void;
@@ -189,6 +195,20 @@ export const adminRequests = {
   }),
   series: peer({ needs: 'secret', shape: none, handle: ({ diagnostics }: AdminHost) => diagnostics.hour }),
   integrity: peer({ needs: 'secret', shape: none, handle: ({ integrity }: AdminHost) => integrity.report() }),
+  disk: peer({ needs: 'secret', shape: none, handle: ({ space }: AdminHost) => space.describe() }),
+  'seal-history': peer({
+    needs: 'secret',
+    shape: none,
+    handle({ machine }: AdminHost) {
+      machine.space.sealHistory();
+      return {};
+    },
+  }),
+  reclaim: peer({
+    needs: 'secret',
+    shape: fields({ name: text, oldest: integer }),
+    handle: ({ space }: AdminHost, { name, oldest }) => ({ outcome: space.reclaim(name, oldest) }),
+  }),
   presence: peer({
     needs: 'secret',
     shape: fields({
@@ -250,6 +270,25 @@ export const adminRequests = {
     needs: 'login',
     shape: fields({ what: oneOf(...kindsOfHolding), after: text }),
     handle: ({ diagnostics }, { what, after }, principal) => diagnostics.holders.page(what, after, principal),
+  }),
+  /** Includes all acknowledged writes if there is a quorum, and otherwise uses what this server has applied. */
+  'cluster-usage': client({
+    needs: 'login',
+    shape: fields(usageFields),
+    async handle(host, request, principal, { signal }) {
+      await passesBarrier(host, CONFIRM_MS_MAX);
+      const usage = await host.service.usage.measure(principal, usageRequestOf(request), signal);
+      return { answeredBy: host.serverId, ...usage };
+    },
+  }),
+  'cluster-disks': client({ needs: 'login', shape: none, handle: readDisks }),
+  /** As for etcd's Defragment, the local permissions decide, because full disks can cost the quorum. The log checks them for the history. */
+  'cluster-compact': client({
+    needs: 'manage',
+    shape: fields(compactFields),
+    audit: ({ isTrial }, allowed) =>
+      isTrial === true && allowed ? null : { action: 'defragment', target: '' },
+    handle: (host, request, _, caller) => compact(host, request, caller),
   }),
   /**
    * Plans a change and, unless it is a dry run, retries until the leader has committed it. Returns its effects as text.

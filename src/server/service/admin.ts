@@ -8,4 +8,6 @@ export interface AdminCaller {
   readonly principal: Principal;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
+  /** Aborts when the caller leaves or the server stops. Only long requests need it. */
+  readonly signal?: AbortSignal;
 }

@@ -35,6 +35,8 @@ export interface ReadSource {
   readonly policy: Policy;
   readonly gate: Gate;
   readonly counts: RangeCounts;
+  /** The version of each open scan that reads a fixed one. */
+  readonly held: Map<Scan, number>;
   readonly clock: Clock;
   readonly originOf: (principal: Principal) => RequestOrigin;
   /** See `Replica.runLong`. */
@@ -282,10 +284,17 @@ export class Scan {
     const pin = machine.pin();
     const timer = clock.setTimer(pinMsMax, () => pin.end(`it was held for ${pinMsMax / 1_000} s`));
     this.#pinned = { pin, timer };
+    this.hold(pin.version);
+  }
+
+  /** Asks `kvraft compact` to keep the history from this version on, until `unpin`. */
+  hold(version: number): void {
+    this.#source.held.set(this, version);
   }
 
   /** Idempotent. */
   unpin(): void {
+    this.#source.held.delete(this);
     this.#pinned?.timer.cancel();
     this.#pinned?.pin.end('it was closed');
     this.#pinned = null;

@@ -29,6 +29,7 @@ import { RequestRates } from './access/request-rates.ts';
 import { archivePage, archiveSnapshot, type ArchiveSnapshot } from './archive-source.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
 import { PendingRenewals } from './pending-renewals.ts';
+import { UsageScans } from './usage-scans.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
 import { RedisService, type WriteAlone } from './redis/redis-service.ts';
@@ -93,6 +94,8 @@ export class Service {
   readonly watch: Watches;
   /** The Redis clients of this server. */
   readonly redis: RedisService;
+  /** Measures the keys by prefix. */
+  readonly usage: UsageScans;
   /** Lets a protocol end its streams when this server has had no leader for too long. */
   readonly leader: LeaderView;
   /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
@@ -142,9 +145,17 @@ export class Service {
       gate,
       clock,
       counts: new RangeCounts(machine),
+      held: new Map(),
       originOf: this.#originOf,
       runLong: (read, isLarge) => replica.runLong(read, isLarge),
     };
+    this.usage = new UsageScans({
+      machine,
+      clock,
+      logTimeMs: () => this.logTimeMs,
+      check: (principal, request) => this.check(principal, request),
+      refusal: () => replica.damage?.refusal ?? this.#incompleteRestore(),
+    });
     this.#renewals = new PendingRenewals(clock, {
       leaseTtlMs: (lease) => this.leaseTtlMs(lease),
       repeat: (call) => this.#repeat(call),
@@ -383,6 +394,13 @@ export class Service {
     >
   > {
     return this.#machine;
+  }
+
+  /** The oldest version that an open scan reads, or null. */
+  get oldestHeldVersion(): number | null {
+    let oldest: number | null = null;
+    for (const version of this.#source.held.values()) oldest = Math.min(oldest ?? version, version);
+    return oldest;
   }
 
   /** The cluster's time, as far as this server knows it. */

@@ -117,6 +117,11 @@ export class HistoryLog {
     return this.#sealedBytes + (this.#segments.at(-1)?.bytes ?? 0);
   }
 
+  /** The part of `bytes` that is in value files. */
+  get retainedBytes(): number {
+    return this.#segments.reduce((sum, { retainedBytes }) => sum + retainedBytes, 0);
+  }
+
   /**
    * The position at which the uncompacted entries start, and their size without the values in value files. The `LateRemovals` of a
    * compacted deletion are left out; `removedValueBytes` is the size of their values in value files.
@@ -150,6 +155,16 @@ export class HistoryLog {
     )
       this.#append(entryType.mark, '', encodeMark(marks));
     this.#append(type, key, before ?? null);
+  }
+
+  /** Begins a new segment, unless the last one is empty. */
+  seal(): void {
+    const segment = this.#segments.at(-1);
+    if (segment === undefined || segment.bytes === 0) return;
+    segment.seal();
+    this.#sealedBytes += segment.bytes;
+    this.#beginSegment();
+    this.dropCompacted();
   }
 
   /** Notes that the change with this version may have hidden records. */
@@ -342,13 +357,8 @@ export class HistoryLog {
   }
 
   #append(type: number, key: StateKey, value: Uint8Array | null): void {
-    let segment = this.#at(this.#segments.length - 1);
-    if (segment.bytes >= this.sizes.segmentBytes) {
-      segment.seal();
-      this.#sealedBytes += segment.bytes;
-      segment = this.#beginSegment();
-      this.dropCompacted();
-    }
+    if (this.#at(this.#segments.length - 1).bytes >= this.sizes.segmentBytes) this.seal();
+    const segment = this.#at(this.#segments.length - 1);
     const { position } = this.#now;
     const { retainedBytes } = segment;
     segment.append(type, key, value, this.#now);

@@ -325,7 +325,8 @@ export const addedBytes = (changes: readonly RecordChange[]): number =>
 const ifCounted = ({ countsFrom }: Quota, record: Uint8Array | undefined): Uint8Array | undefined =>
   countsFrom !== undefined && record !== undefined && recordVersion(record) < countsFrom ? undefined : record;
 
-const sizeOf = (key: string, record: Uint8Array | undefined): number =>
+/** The size of a key as quotas and `kvraft du` count it. */
+export const sizeOf = (key: string, record: Uint8Array | undefined): number =>
   record === undefined ? 0 : key.length + contentBytes(record);
 
 const keyOf = (prefix: string): StateKey => namespaces.quota + prefix;

@@ -167,6 +167,9 @@ const examples: Record<PeerRequestName, object> = {
   slow: {},
   series: {},
   integrity: {},
+  disk: {},
+  'seal-history': {},
+  reclaim: { name: 'a', oldest: 0 },
   presence: { keys: ['a'], leases: [1], sessions: [1] },
   clients: { after: 0, limit: 9 },
 };

@@ -30,6 +30,12 @@ import {
   type Verdict,
 } from './entry.ts';
 
+const admin = (name: string, fields: object): RpcRequest => ({
+  type: 'admin',
+  name,
+  json: JSON.stringify(fields),
+});
+
 type Terms = Partial<Pick<BatchRequest, 'atomic' | 'fence' | 'bringsBack'>>;
 
 /** Sends single requests without the retries and checks of the typed client. */
@@ -225,6 +231,9 @@ const entries: Readonly<
   'end-session': request('login', [], (_, session) => ({ type: 'end-session', session })),
   status: request('login', ['totals'], () => ({ type: 'status' })),
   describe: request('login', ['totals'], () => ({ type: 'describe' })),
+  admin: request('login', ['totals'], () => admin('cluster-disks', {})),
+  'admin, usage': request('login', [...LISTS, 'totals'], ({ prefix }) => admin('cluster-usage', { prefix })),
+  'admin, compact': request('admin', ['alone', 'totals'], () => admin('cluster-compact', { version: 0 })),
   get: request('read', READS, ({ key }) => ({ type: 'get', stale: false, keys: [key] })),
   'get, past': request('read', READS, ({ key, version }) => ({
     type: 'get',

@@ -1,6 +1,7 @@
 import type { KvraftError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Admission } from '../../listeners/admission.ts';
+import type { AdminCaller } from '../../service/admin.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { RpcServerAddress } from '../../../api/rpc/rpc-handshake.ts';
 import type { Principal } from '../../service/access/principal.ts';
@@ -31,6 +32,8 @@ export interface RpcServiceOptions {
   readonly requestTimeoutMs: number;
   /** Builds the reply to `describe`, which the CLI uses. */
   readonly describe?: (principal: Principal) => object;
+  /** Handles an `admin` request. Rejects only with a `KvraftError`. */
+  readonly admin?: (name: string, request: object, caller: AdminCaller) => Promise<unknown>;
 }
 
 /** The connection's side of request execution. */

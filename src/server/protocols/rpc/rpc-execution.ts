@@ -10,6 +10,7 @@ import { encodeReply, type RpcStatus } from '../../../api/rpc/rpc-replies.ts';
 import type { BatchRequest, RpcRequest, RpcRequestType } from '../../../api/rpc/rpc-requests.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
+import { RpcAdmin } from './rpc-admin.ts';
 import { RpcBackups } from './rpc-backups.ts';
 import { RpcReads } from './rpc-reads.ts';
 import { restore } from './rpc-restores.ts';
@@ -50,6 +51,7 @@ const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   turn: false,
   status: false,
   describe: false,
+  admin: false,
   backup: false,
   'backup-next': false,
   'backup-close': true,
@@ -75,6 +77,7 @@ export class RpcExecution {
   readonly #reads: RpcReads;
   readonly #watches: RpcWatches;
   readonly #backups: RpcBackups;
+  readonly #admin: RpcAdmin;
   readonly #results: RpcResults;
   #inProgress = 0;
   #isStopped = false;
@@ -86,6 +89,7 @@ export class RpcExecution {
     this.#reads = new RpcReads(setup, host, this.principal);
     this.#watches = new RpcWatches(setup, host, this.principal);
     this.#backups = new RpcBackups(setup.service, host, this.principal);
+    this.#admin = new RpcAdmin(setup, this.principal);
     this.#results = new RpcResults(host);
   }
 
@@ -155,6 +159,8 @@ export class RpcExecution {
         return call.answer(
           encodeReply.describe(id, JSON.stringify(this.#setup.describe?.(this.principal) ?? {})),
         );
+      case 'admin':
+        return this.#admin.start(call, request);
       case 'backup':
         return this.#backups.start(call, request.stale);
       case 'backup-snapshot':
@@ -178,6 +184,7 @@ export class RpcExecution {
         this.#backups.close(id);
         this.#watches.cancel(id);
         this.#reads.cancel(id);
+        this.#admin.cancel(id);
         return call.answer(null);
     }
   }
@@ -212,6 +219,7 @@ export class RpcExecution {
     this.#isStopped = true;
     this.#watches.stop();
     this.#backups.stop();
+    this.#admin.stop();
     this.#reads.closeRanges();
   }
 

@@ -296,6 +296,7 @@ class RpcRanges {
     }
     const scan = view.scan({ start, end }, { action: 'range', isPartial: true });
     if (at === null) scan.pin();
+    else scan.hold(at);
     const range = { scan, at, reverse, keysOnly, stampMs: view.stampMs, start, end };
     this.#ranges.set(id, range);
     return this.#page(id, range, entriesMax);

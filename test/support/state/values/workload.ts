@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { promisify } from 'node:util';
 import { createPrng } from '#dist/base/prng.js';
-import { defragment } from '#dist/server/disk-usage.js';
+import { defragment } from '#dist/server/space/disk-usage.js';
 import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
 import { openReadOnly } from '#dist/replication/store/lmdb-read-only.js';
 import { at, realClock } from '../../replication/store/store.ts';

@@ -1,0 +1,150 @@
+import type { Command } from 'commander';
+import type { ClusterDisks, KeyUsage, PrefixUsage, UsageName } from '../../api/http/usage.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
+import { bytesText } from '../../base/input/parse-bytes.ts';
+import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
+import { AdminLink } from '../admin-link.ts';
+import type { ServerOptions } from '../client/servers.ts';
+import { basicExitCodes, withExitCodes } from '../help.ts';
+import { addClusterOptions, durationOption, parseCount } from '../options.ts';
+import { tableOf } from '../table.ts';
+import { lineText } from '../terminal.ts';
+import { diskTable, missingText } from './disk-table.ts';
+
+/** Compacting is worth a hint if it would free this much, and more than the live data takes. */
+const HINT_BYTES_MIN = 64 * 1024 * 1024;
+
+interface DuOptions extends ServerOptions {
+  readonly db?: number;
+  readonly depth: number;
+  readonly limit: number;
+  readonly since: number;
+}
+
+export function registerDu(program: Command): void {
+  addClusterOptions(withExitCodes(program.command('du'), { ...basicExitCodes, 4: 'no server responds' }))
+    .summary('show what fills the disk')
+    .description(
+      'show the size, growth and history of the keys by prefix, the largest keys, and the live data, history, log and garbage of each server',
+    )
+    .argument('[prefix]', 'measure only the keys with this prefix')
+    .option(
+      '--db <number>',
+      'measure only this Redis database; the prefix then applies to the names in it',
+      parseCount,
+    )
+    .option(
+      '-d, --depth <levels>',
+      'number of levels, each of which ends at / or :',
+      parseCount,
+      USAGE_DEFAULTS.depth,
+    )
+    .option('-n, --limit <count>', 'number of rows in each table', parseCount, USAGE_DEFAULTS.limit)
+    .addOption(
+      durationOption('--since <duration>', 'period of the growth, as far as the history reaches', '1h'),
+    )
+    .option('--json', 'print the result as JSON')
+    .action(du);
+}
+
+async function du(prefix = '', options: DuOptions): Promise<void> {
+  const { db: database, depth, limit, since, json } = options;
+  const request = { prefix: encodeUtf8(prefix), database, depth, limit, sinceMs: Math.round(since) };
+  const [usage, link] = await AdminLink.ask<KeyUsage>(options, 'cluster-usage', request);
+  using _ = link;
+  const disks = await link.request<ClusterDisks>('cluster-disks', {});
+  if (json) return console.log(JSON.stringify({ ...usage, ...disks }));
+  const sections = [
+    ...keySections(usage),
+    diskTable(disks.servers.map((disk) => [String(disk.server), disk])),
+  ];
+  const notes = [...keyNotes(usage), ...diskNotes(disks)].map((note) => `${note}\n`).join('');
+  console.log([...sections, notes].join('\n').trimEnd());
+}
+
+const countText = (count: number): string => count.toLocaleString('en-US');
+const signed = (amount: number, text: (amount: number) => string): string =>
+  amount === 0 ? '0' : `${amount < 0 ? '-' : '+'}${text(Math.abs(amount))}`;
+
+function periodText(ms: number): string {
+  const seconds = Math.max(1, Math.round(ms / 1_000));
+  if (seconds < 120) return `${seconds}s`;
+  return seconds < 7_200 ? `${Math.round(seconds / 60)}m` : `${Math.round(seconds / 3_600)}h`;
+}
+
+function nameText({ key, keyBase64, database, name }: UsageName): string {
+  const bytes = keyBase64 === undefined ? Buffer.from(key) : Buffer.from(keyBase64, 'base64');
+  const text = lineText(bytes.subarray(key.length - name.length));
+  return database === null ? text : `[db ${database}] ${text}`.trimEnd();
+}
+
+function keySections(usage: KeyUsage): string[] {
+  const { total, prefixes, growing, history, largestKeys, growthMs, recentMs } = usage;
+  const table = (header: string[], rows: string[][]): string[] =>
+    rows.length === 0 ? [] : [tableOf([header, ...rows], (column) => column > 0)];
+  const growth = `LAST ${periodText(growthMs)}`;
+  const sizes = (row: KeyUsage['total']): string[] => [
+    ...[
+      countText(row.keys),
+      bytesText(row.bytes),
+      signed(row.growthBytes, bytesText),
+      bytesText(row.historyBytes),
+    ],
+  ];
+  const rates = (row: PrefixUsage): string[] => [
+    ...[row.growthBytes, row.recentGrowthBytes].map((bytes) => signed(bytes, bytesText)),
+    signed(row.growthKeys, countText),
+  ];
+  return [
+    ...table(
+      ['PREFIX', 'KEYS', 'SIZE', growth, 'HISTORY'],
+      [
+        ...prefixes.map((row) => ['  '.repeat(row.level) + nameText(row), ...sizes(row)]),
+        ['total', ...sizes(total)],
+      ],
+    ),
+    ...table(
+      ['GROWING', growth, `LAST ${periodText(recentMs)}`, 'KEYS'],
+      growing.map((row) => [nameText(row), ...rates(row)]),
+    ),
+    ...table(
+      ['MOST HISTORY', 'HISTORY', 'SIZE'],
+      history.map((row) => [nameText(row), bytesText(row.historyBytes), bytesText(row.bytes)]),
+    ),
+    ...table(
+      ['LARGEST KEYS', 'SIZE', 'TYPE', 'ELEMENTS'],
+      largestKeys.map((row) => [
+        nameText(row),
+        bytesText(row.bytes),
+        row.type,
+        row.elements === null ? '' : countText(row.elements),
+      ]),
+    ),
+  ];
+}
+
+function keyNotes({ prefix, total, growthMs, isApproximate, isPartial }: KeyUsage): string[] {
+  const mayMeanRedis = total.keys === 0 && prefix.key !== '' && !prefix.key.startsWith(REDIS_PREFIX);
+  return [
+    ...(mayMeanRedis ? ['No keys match this prefix. For Redis keys, add --db 0.'] : []),
+    ...(isPartial ? ['Only the keys that you can read are counted.'] : []),
+    ...(growthMs === 0 && total.keys > 0 ? ['The history has no changes, so it shows no growth.'] : []),
+    ...(isApproximate
+      ? [
+          'The growth and the history of small prefixes are estimates: use a longer prefix or a lower --depth.',
+        ]
+      : []),
+  ];
+}
+
+function diskNotes({ servers, silent }: ClusterDisks): string[] {
+  const freed = Math.max(
+    0,
+    ...servers.map(({ historyBytes, garbageBytes, liveBytes }) =>
+      historyBytes + garbageBytes > liveBytes ? historyBytes + garbageBytes : 0,
+    ),
+  );
+  const hint = `kvraft compact can free up to ${bytesText(freed)} of history and garbage on a server.`;
+  return [...silent.map(missingText), ...(freed >= HINT_BYTES_MIN ? [hint] : [])];
+}

@@ -1,0 +1,216 @@
+/** Compacts the history, and then lets one server after the other free its space (docs/adr/0062-du-and-compact.md). */
+import type {
+  ClusterDisks,
+  CompactedServer,
+  Compaction,
+  CompactRequest,
+  MissingServer,
+  ServerDisk,
+} from '../../api/http/usage.ts';
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { randomPrng } from '../../base/random-prng.ts';
+import { supports } from '../../base/releases.ts';
+import { randomHex } from '../../replication/replica/members/identity.ts';
+import { timeBase } from '../../state/keys/records.ts';
+import { askAll } from '../admin/client.ts';
+import type { Directory } from '../directory.ts';
+import type { MeasuredParts } from '../metrics.ts';
+import type { AdminCaller } from '../service/admin.ts';
+import type { CommandOutcome, KvService } from '../service/kv-service.ts';
+import type { DiskAnswer, Reclaimed } from './local-space.ts';
+
+const POLL_MS = 100;
+/** Long enough for an election. */
+const QUORUM_MS_MAX = 5_000;
+/** How long to wait for the removal of deleted keys. An application that keeps deleting must not delay the compaction forever. */
+const REMOVAL_MS_MAX = 120_000;
+const SILENT_MS_MAX = 10_000;
+const RECLAIM_MS_MAX = 3_600_000;
+
+export interface CompactionHost extends Pick<MeasuredParts, 'machine'> {
+  readonly replica: Pick<MeasuredParts['replica'], 'readBarrier' | 'leaderServer'>;
+  readonly clock: Clock;
+  readonly service: Pick<KvService, 'submit' | 'logTimeMs'>;
+  readonly directory: Pick<Directory, 'servers'>;
+  readonly ask: (server: number, message: object) => Promise<unknown>;
+}
+
+type Survey = Awaited<ReturnType<typeof survey>>;
+
+const survey = ({ directory, ask }: CompactionHost) =>
+  askAll<DiskAnswer>(
+    directory.servers.map(({ id }) => id),
+    (server) => ask(server, { ask: 'disk' }),
+    'disk',
+  );
+
+export async function readDisks(host: CompactionHost): Promise<ClusterDisks> {
+  const { responses, silent } = await survey(host);
+  return { servers: responses.map(({ answer }) => answer.disk), silent };
+}
+
+/** Rejects with `INVALID_ARGUMENT`, and with `ABORTED` if the caller leaves. A server that has begun to free its space then finishes. */
+export const compact = (
+  host: CompactionHost,
+  request: CompactRequest,
+  caller: AdminCaller,
+): Promise<Compaction> => new CompactionRun(host, request, caller).run();
+
+class CompactionRun {
+  readonly #host: CompactionHost;
+  readonly #request: CompactRequest;
+  readonly #caller: AdminCaller;
+  readonly #notes: string[] = [];
+
+  constructor(host: CompactionHost, request: CompactRequest, caller: AdminCaller) {
+    this.#host = host;
+    this.#request = request;
+    this.#caller = caller;
+  }
+
+  async run(): Promise<Compaction> {
+    const { machine, replica } = this.#host;
+    const { keepMs, version, isTrial = false } = this.#request;
+    if (keepMs !== undefined && version !== undefined)
+      throw new KvraftError('INVALID_ARGUMENT', 'specify either a duration to keep or a version, not both');
+    let historyError = version === 0 ? null : await this.#catchUp();
+    if (historyError === null && version !== undefined && version > machine.version) {
+      const message = `version ${version} does not exist yet: the current version is ${machine.version}`;
+      throw new KvraftError('INVALID_ARGUMENT', message);
+    }
+    const first = await survey(this.#host);
+    const oldestBefore = machine.oldestVersionIn('main');
+    if (historyError === null && !isTrial) historyError = await this.#compactHistory(first, oldestBefore);
+    const planned = historyError === null && isTrial ? this.#target(first) : 0;
+    const oldestAfter = Math.max(planned, machine.oldestVersionIn('main'));
+    const servers: CompactedServer[] = [];
+    const silent: MissingServer[] = [...first.silent];
+    // The leader goes last, so that a problem shows on a follower first.
+    const leader = replica.leaderServer();
+    const disks = first.responses.map(({ answer }) => answer.disk);
+    for (const before of disks.toSorted(
+      (a, b) => Number(a.server === leader) - Number(b.server === leader),
+    )) {
+      const { server } = before;
+      const outcome = isTrial
+        ? { after: before, notes: [], isComplete: true }
+        : await this.#reclaim(before, oldestAfter);
+      if (typeof outcome === 'string') silent.push({ server, why: outcome });
+      else servers.push({ server, before, ...outcome });
+    }
+    servers.sort((a, b) => a.server - b.server);
+    return {
+      version: machine.version,
+      oldestBefore,
+      oldestAfter,
+      historyError,
+      notes: this.#notes,
+      servers,
+      silent,
+    };
+  }
+
+  /** Returns the reason for a failure, or null. */
+  async #compactHistory(first: Survey, oldest: number): Promise<string | null> {
+    const { service, clock, ask } = this.#host;
+    let latest = first;
+    if (this.#request.keepMs === undefined && this.#request.version === undefined) {
+      latest = await this.#afterRemovals(first);
+      // Only a file that has ended before the compaction can be removed.
+      await Promise.allSettled(latest.responses.map(({ server }) => ask(server, { ask: 'seal-history' })));
+      const error = await this.#catchUp();
+      if (error !== null) return error;
+    }
+    const version = this.#target(latest);
+    if (version <= oldest) return null;
+    this.#checkCaller();
+    const outcome = await new Promise<CommandOutcome>((resolve) =>
+      service.submit(
+        this.#caller.principal,
+        { command: 'compact', version },
+        clock.monotonicMs() + QUORUM_MS_MAX,
+        resolve,
+      ),
+    );
+    if (outcome.ok) return outcome.result.status === 'compacted' ? null : 'the cluster version is too old';
+    const { code, message } = outcome.error;
+    if (code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED') throw outcome.error;
+    return outcome.error.outcome === 'unknown' ? `${message}; it may still be compacted` : message;
+  }
+
+  /** A large deletion moves its records to the history in the background. They would survive a compaction that did not wait. */
+  async #afterRemovals(first: Survey): Promise<Survey> {
+    const { clock } = this.#host;
+    const endMs = clock.monotonicMs() + REMOVAL_MS_MAX;
+    let latest = first;
+    while (latest.responses.some(({ answer }) => answer.isRemoving)) {
+      if (clock.monotonicMs() >= endMs) {
+        this.#notes.push('Deleted keys are still being removed: run the command again for their space.');
+        break;
+      }
+      await this.#pause();
+      latest = await survey(this.#host);
+    }
+    return latest;
+  }
+
+  /** The oldest version that is to stay, or 0 for all. */
+  #target({ responses }: Survey): number {
+    const { machine, service } = this.#host;
+    const { keepMs, version } = this.#request;
+    if (!machine.hasHistory) return 0;
+    // Like etcd's Compact, this keeps a transaction whole.
+    const whole = (at: number): number => {
+      const state = machine.revisions.stateAt(at, 'main');
+      return typeof state === 'number' ? state : 0;
+    };
+    if (version !== undefined) return whole(version);
+    const wanted =
+      keepMs === undefined
+        ? machine.version + Number(supports(machine.release, 'fullCompaction'))
+        : whole(machine.versionAt(service.logTimeMs + machine.downtimeMs - keepMs, timeBase.elapsed) ?? 0);
+    const held = Math.min(...responses.map(({ answer }) => answer.heldVersion ?? Infinity));
+    if (held >= wanted) return wanted;
+    this.#notes.push(
+      `The history from version ${held} on stays, because an export or another scan is reading it.`,
+    );
+    return held;
+  }
+
+  /** Returns the outcome, or why there is none. */
+  async #reclaim({ server }: ServerDisk, oldest: number): Promise<Reclaimed | string> {
+    const { clock, ask } = this.#host;
+    const message = { ask: 'reclaim', name: randomHex(randomPrng(), 4), oldest };
+    const startMs = clock.monotonicMs();
+    for (let heardMs = startMs; ; await this.#pause()) {
+      this.#checkCaller();
+      const answer = (await ask(server, message).catch(() => null)) as { outcome?: Reclaimed | null } | null;
+      if (answer?.outcome != null) return answer.outcome;
+      const nowMs = clock.monotonicMs();
+      if (answer?.outcome === null) heardMs = nowMs;
+      if (nowMs - heardMs > SILENT_MS_MAX) return 'has stopped answering';
+      if (nowMs - startMs > RECLAIM_MS_MAX) return 'has not finished within an hour';
+    }
+  }
+
+  /** Waits for a read barrier. Returns the reason for a failure, or null. */
+  #catchUp(): Promise<string | null> {
+    const { replica, clock } = this.#host;
+    return new Promise((resolve) =>
+      replica.readBarrier(clock.monotonicMs() + QUORUM_MS_MAX, (outcome) =>
+        resolve(outcome.ok ? null : `there is no quorum (${outcome.error.message})`),
+      ),
+    );
+  }
+
+  async #pause(): Promise<void> {
+    await new Promise<void>((resolve) => this.#host.clock.setTimer(POLL_MS, resolve));
+    this.#checkCaller();
+  }
+
+  #checkCaller(): void {
+    if (this.#caller.signal?.aborted === true)
+      throw new KvraftError('ABORTED', 'the compaction was interrupted: repeat it to continue');
+  }
+}
