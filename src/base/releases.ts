@@ -63,6 +63,8 @@ const FEATURES = {
   liveImport: 4,
   /** The cluster records how far a continuous backup has stored the log, and servers keep the entries after that. */
   continuousBackups: 4,
+  /** The cluster records the interval of scheduled backups. */
+  backupSchedules: 4,
   /** The changes of Redis keys have their own share of the history, which is compacted separately. */
   historyShares: 4,
   /** The history keeps the pages of deleted Redis collections, and notes each edit of the others. */

@@ -88,6 +88,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
         fc.record({ command: fc.constant('restore-end' as const), backup, blocks: uint }),
         fc.constant({ command: 'restore-drop' as const }),
         fc.record({ command: fc.constant('note-backup' as const), takenAtMs: uint }),
+        fc.record({ command: fc.constant('note-backup' as const), takenAtMs: uint, everyMs: uint }),
         fc.record({ command: fc.constant('raise-versions' as const), above: uint }),
         fc.record({ command: fc.constant('compact' as const), version: uint }),
       ),

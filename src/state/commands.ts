@@ -55,8 +55,8 @@ export interface ArchiveProgress {
 
 export type ManagingCommand =
   | RestoreCommand
-  /** Records that a complete backup was taken at this wall-clock time. */
-  | (Managing & { readonly command: 'note-backup'; readonly takenAtMs: number })
+  /** Records that a complete backup was taken at this wall-clock time. `everyMs`, from release 4, is the interval of its schedule. */
+  | (Managing & { readonly command: 'note-backup'; readonly takenAtMs: number; readonly everyMs?: number })
   /** Records the progress of a continuous backup. From release 4. */
   | (Managing & ArchiveProgress & { readonly command: 'note-archive' })
   /**
@@ -120,6 +120,8 @@ const CODE = {
   /** Like `restoreBegin`, with `takenAtMs`. */
   restoreBeginAt: 21,
   noteArchive: 22,
+  /** Like `noteBackup`, with `everyMs`. */
+  noteScheduledBackup: 23,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -182,7 +184,9 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'restore-drop':
       return encodeManaging(command, CODE.restoreDrop);
     case 'note-backup':
-      return encodeManaging(command, CODE.noteBackup, command.takenAtMs);
+      return command.everyMs === undefined
+        ? encodeManaging(command, CODE.noteBackup, command.takenAtMs)
+        : encodeManaging(command, CODE.noteScheduledBackup, command.takenAtMs, command.everyMs);
     case 'note-archive':
       return encodeManaging(command, CODE.noteArchive, command.index, command.timeMs);
     case 'raise-versions':
@@ -245,6 +249,12 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
   if (command !== null && 'isNearlyFull' in command && !supports(clusterRelease, 'spaceReserve')) return null;
+  if (
+    command?.command === 'note-backup' &&
+    command.everyMs !== undefined &&
+    !supports(clusterRelease, 'backupSchedules')
+  )
+    return null;
   if (command?.command === 'note-archive' && !supports(clusterRelease, 'continuousBackups')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
@@ -292,6 +302,7 @@ function parseCommand(fields: readonly unknown[]): Command | null {
     case CODE.restoreEnd:
     case CODE.restoreDrop:
     case CODE.noteBackup:
+    case CODE.noteScheduledBackup:
     case CODE.noteArchive:
     case CODE.raiseVersions:
     case CODE.compact:
@@ -343,6 +354,7 @@ const managingFields: ReadonlyMap<unknown, number> = new Map([
   [CODE.restoreEnd, 2],
   [CODE.restoreDrop, 0],
   [CODE.noteBackup, 1],
+  [CODE.noteScheduledBackup, 2],
   [CODE.noteArchive, 2],
   [CODE.raiseVersions, 1],
   [CODE.compact, 1],
@@ -359,6 +371,10 @@ function parseManaging([code, ...fields]: readonly unknown[]): ManagingCommand |
 function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[]): ManagingCommand | null {
   if (code === CODE.restoreDrop) return { command: 'restore-drop' };
   if (code === CODE.noteBackup) return isUint(first) ? { command: 'note-backup', takenAtMs: first } : null;
+  if (code === CODE.noteScheduledBackup)
+    return isUint(first) && isUint(number)
+      ? { command: 'note-backup', takenAtMs: first, everyMs: number }
+      : null;
   if (code === CODE.noteArchive)
     return isUint(first) && isUint(number) ? { command: 'note-archive', index: first, timeMs: number } : null;
   if (code === CODE.raiseVersions) return isUint(first) ? { command: 'raise-versions', above: first } : null;

@@ -7,6 +7,7 @@ const names = [
   'alarms',
   'archived',
   'backup',
+  'backupSchedule',
   'clock',
   'expiryMigration',
   'nearlyFull',

@@ -31,7 +31,7 @@ export const feature = {
   clientNames: 32,
   /** A restore can name the time at which its backup was taken. */
   backupTime: 64,
-  /** The requests of a continuous backup are supported. */
+  /** The requests of a continuous backup are supported, and a backup can name its schedule. */
   continuousBackups: 128,
   /** Reads can name a clock time or the start of a deletion, and Redis reads an earlier version. */
   moments: 256,

@@ -158,7 +158,7 @@ export type RpcRequest =
   | { readonly type: 'backup-next'; readonly backup: number }
   | { readonly type: 'backup-close'; readonly backup: number }
   /** Records that a backup was taken at this wall clock time. */
-  | { readonly type: 'backup-taken'; readonly takenAtMs: number }
+  | { readonly type: 'backup-taken'; readonly takenAtMs: number; readonly everyMs?: number }
   /** Like `backup`, for a snapshot of the whole replicated state, from which the log can be replayed. */
   | { readonly type: 'backup-snapshot' }
   /** Reads the committed entries after this one. With null, returns only the end of the log. */
@@ -343,8 +343,15 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   'backup-taken': {
     code: 20,
-    encode: ({ takenAtMs }) => [takenAtMs],
-    decode: (fields) => ({ type: 'backup-taken', takenAtMs: fields.uint() }),
+    encode: ({ takenAtMs, everyMs }, features) => [
+      takenAtMs,
+      ...(everyMs !== undefined && (features & feature.continuousBackups) !== 0 ? [everyMs] : []),
+    ],
+    decode: (fields) => ({
+      type: 'backup-taken',
+      takenAtMs: fields.uint(),
+      ...(fields.hasMore && { everyMs: fields.uint() }),
+    }),
   },
   'backup-snapshot': { code: 29, encode: () => [], decode: () => ({ type: 'backup-snapshot' }) },
   'backup-log': {

@@ -89,7 +89,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
     .addOption(
       new Option(
         '--discontinue',
-        'stop reporting the lag of a continuous backup that has been retired',
+        'stop reporting the lag of a continuous or scheduled backup that has been retired',
       ).conflicts(['continuous', 'list', 'verify', 'deletions', 'every']),
     )
     .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')
@@ -238,18 +238,20 @@ async function take(target: BackupTarget, run: Run, progress: Progress): Promise
   const warning = stale ? null : warnOfImport(client, command, signal);
   const taken = await atSomeServer(servers, by, { client, command, signal, target });
   await warning;
-  if (!stale) await recordBackup(client, command, signal, taken);
+  if (!stale) await recordBackup(run, taken);
   return taken;
 }
 
 /** Records the backup time, which the servers export as a metric. A failure here does not affect the backup. */
 async function recordBackup(
-  client: Client,
-  command: Command,
-  signal: AbortSignal,
+  { client, command, signal, options: { every } }: Run,
   { head }: TakenBackup,
 ): Promise<void> {
-  const request = { type: 'backup-taken', takenAtMs: Date.parse(head.takenAt) } as const;
+  const request = {
+    type: 'backup-taken',
+    takenAtMs: Date.parse(head.takenAt),
+    ...(every !== undefined && { everyMs: Math.ceil(every) }),
+  } as const;
   try {
     await ask(client, signal, request, parseReply.done, NOTE_MS_MAX);
   } catch (error) {

@@ -357,6 +357,22 @@ test('the time of the newest backup is stored', () => {
   assert.equal(open({}, storage).machine.lastBackupMs, 9);
 });
 
+test('the last scheduled backup is stored from release 4, until it is discontinued', () => {
+  const scheduled = { command: 'note-backup', takenAtMs: 5, everyMs: 60 } as const;
+  const target = release2();
+  const { machine, storage } = target;
+  assert.deepEqual(run(machine, scheduled, 0), { status: 'malformed' });
+  machine.upgrade(4, 0);
+  run(machine, scheduled, 0);
+  run(machine, { command: 'note-backup', takenAtMs: 9 }, 0);
+  run(machine, { command: 'note-archive', index: 1, timeMs: 0 }, 0);
+  checkSaved(target);
+  assert.deepEqual(open({}, storage.copy()).machine.backupSchedule, { takenAtMs: 5, everyMs: 60 });
+  run(machine, { command: 'note-archive', index: 0, timeMs: 0 }, 0);
+  checkSaved(target);
+  assert.equal(open({}, storage).machine.backupSchedule, null);
+});
+
 test('raise-versions continues above the given version, and restarts watches and the history', () => {
   const opened = release2();
   const { machine, storage } = opened;

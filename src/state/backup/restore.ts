@@ -80,6 +80,12 @@ export interface Archived extends ArchiveProgress {
   readonly startedMs: number;
 }
 
+/** The last backup that a schedule has taken, and the interval of that schedule. */
+export interface BackupSchedule {
+  readonly takenAtMs: number;
+  readonly everyMs: number;
+}
+
 /** The parts of the state machine that a restore changes. */
 interface RestoredParts {
   readonly storage: StateStorage;
@@ -109,12 +115,18 @@ export class Restore {
   readonly #metadata: MetadataEntry<RestoreState>;
   readonly #lastBackup: MetadataEntry<{ readonly takenAtMs: number }>;
   readonly #archived: MetadataEntry<Archived | null>;
+  readonly #schedule: MetadataEntry<BackupSchedule | null>;
 
   constructor(parts: RestoredParts) {
     this.#parts = parts;
     this.#metadata = new MetadataEntry(parts.storage, parts.hash, NAME);
     this.#lastBackup = new MetadataEntry(parts.storage, parts.hash, 'backup');
     this.#archived = new MetadataEntry(parts.storage, parts.hash, 'archived');
+    this.#schedule = new MetadataEntry(parts.storage, parts.hash, 'backupSchedule');
+  }
+
+  get schedule(): BackupSchedule | null {
+    return this.#schedule.value;
   }
 
   get archived(): Archived | null {
@@ -142,6 +154,7 @@ export class Restore {
     this.#metadata.load();
     this.#lastBackup.load();
     this.#archived.load();
+    this.#schedule.load();
   }
 
   run(command: Exclude<ManagingCommand, { command: 'compact' }>, stampMs: number): Reply {
@@ -152,6 +165,8 @@ export class Restore {
         this.#lastBackup.value = {
           takenAtMs: Math.max(command.takenAtMs, this.#lastBackup.value?.takenAtMs ?? 0),
         };
+        if (command.everyMs !== undefined)
+          this.#schedule.value = { takenAtMs: command.takenAtMs, everyMs: command.everyMs };
         return { status: 'noted' };
       case 'note-archive':
         this.#noteArchive(command, stampMs + (keys.clock.epochMs ?? 0));
@@ -175,6 +190,8 @@ export class Restore {
     const { timeMs: earlierMs = 0, startedMs = nowMs } = this.archived ?? {};
     this.#archived.value =
       index === 0 ? null : { index, timeMs: Math.min(timeMs || earlierMs, nowMs), startedMs };
+    // Retiring also ends a schedule. One that is still running records itself again with its next backup.
+    if (index === 0 && this.schedule !== null) this.#schedule.value = null;
   }
 
   #begin(

@@ -36,8 +36,11 @@ export function restore(service: KvService, principal: Principal, call: RpcCall,
 
 function commandOf(request: Request, release: number): ManagingCommand {
   switch (request.type) {
-    case 'backup-taken':
-      return { command: 'note-backup', takenAtMs: request.takenAtMs };
+    case 'backup-taken': {
+      const { takenAtMs, everyMs } = request;
+      const hasSchedule = everyMs !== undefined && supports(release, 'backupSchedules');
+      return { command: 'note-backup', takenAtMs, ...(hasSchedule && { everyMs }) };
+    }
     case 'backup-progress':
       return { command: 'note-archive', index: request.index, timeMs: request.timeMs };
     case 'raise-versions':
