@@ -13,10 +13,10 @@ import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
 import { serverEnvironment } from './memory/allocator.ts';
 import { configOption, dialectOption, logLevelOption } from './options.ts';
+import { findProblems } from '../server/problems/problems.ts';
 import { configText, variablesText } from './printed-commands.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
 import { askStatus, leaderOf, type StatusRow } from './status-rows.ts';
-import { unlistedVoters } from './unlisted-voters.ts';
 
 const POLL_MS = 100;
 /** If there is no leader after this time, print diagnostics and keep waiting. */
@@ -188,11 +188,24 @@ class Cluster {
         patient = false;
         if (leader === undefined) {
           console.error('still waiting for a leader: check that the servers can reach each other');
-          for (const line of unlistedVoters(rows, configText(this.#options.config))) console.error(line);
+          for (const line of this.#unlistedVoters(rows)) console.error(line);
         }
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
+  }
+
+  #unlistedVoters(servers: readonly StatusRow[]): string[] {
+    const optionsText = configText(this.#options.config);
+    return findProblems({
+      engine: this.#config.engine,
+      servers,
+      monitors: [],
+      nowMs: Date.now(),
+      optionsText,
+    })
+      .filter(({ code }) => code === 'voter-unlisted')
+      .map(({ summary, nextStep }) => `${summary}: ${nextStep}`);
   }
 
   #greeting(rows: readonly StatusRow[], leaderId: number): string {
@@ -208,7 +221,7 @@ class Cluster {
     return [
       `kvraft is running ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} is the leader.`,
       ...lines,
-      ...unlistedVoters(rows, configText(this.#options.config)),
+      ...this.#unlistedVoters(rows),
       '',
       `You can connect to ${serving.length === servers.length ? 'any server' : 'the other servers'}. In another shell, try:`,
       `  ${this.#printed('status')}`,

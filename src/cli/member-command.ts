@@ -13,7 +13,8 @@ import type { ServerOptions } from './client/servers.ts';
 import { findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
 import { addClusterOptions, listenOption, parseServerId } from './options.ts';
 import { variablesText } from './printed-commands.ts';
-import { absenceOf, memberAddresses, type StatusRow } from './status-rows.ts';
+import { absenceOf } from '../server/status.ts';
+import { memberAddresses, type StatusRow } from './status-rows.ts';
 
 const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
 

@@ -7,19 +7,13 @@ import { monitorAddress, serverAddress } from '../server/addresses.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
 import { secretOfEnvironment } from '../server/config-security.ts';
 import { askAt, statusRow } from '../server/admin/client.ts';
+import { absenceOf } from '../server/status.ts';
 import { outgoingTls } from '../base/tls/tls-mode.ts';
 import { askDescription, type Described } from './ask-description.ts';
 import { findCredentials, tryLogin } from './client/credentials.ts';
 import { findCluster, findConfig, tlsOf, type ServerOptions } from './client/servers.ts';
 import { explainRefusal, refusalIn } from './refusals.ts';
-import {
-  absenceOf,
-  askMonitors,
-  askStatus,
-  replicatedServers,
-  type MonitorRow,
-  type StatusRow,
-} from './status-rows.ts';
+import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 type MemberAddress = Address & { readonly id: number };
 

@@ -1,93 +1,88 @@
 import type { Command } from 'commander';
+import type { Problem, Severity } from '../api/http/problems.ts';
+import type { ConnectionUsage } from '../server/listeners/tls-usage.ts';
+import { findProblems, type ProblemCode } from '../server/problems/problems.ts';
 import type { ServerStatus } from '../server/status.ts';
-import { ageText } from './backup/verify.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { exitCodes } from './exit-codes.ts';
-import { basicExitCodes, withExitCodes } from './help.ts';
-import { formatIntegrity, hasDamage } from './integrity-status.ts';
-import { formatLimits } from './limit-status.ts';
+import { withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import { clusterOptionsText } from './printed-commands.ts';
 import {
   absenceExitCode,
-  absenceOf,
   leaderOf,
   memberAddresses,
   type MonitorRow,
   type StatusRow,
 } from './status-rows.ts';
 import { tableOf } from './table.ts';
-import { formatTlsChange } from './tls-status.ts';
-import { programOf, releaseLine } from './upgrade-check.ts';
-import { unlistedLeader, unlistedVoters } from './unlisted-voters.ts';
+import { programOf } from './upgrade-check.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);
 
-/** A clock that is off by more than this is reported, as by the alert in deploy/alerts.yaml. */
-const CLOCK_SKEW_MS_MAX = 1_000;
-/** The same for the lag of a continuous backup. */
-const BACKUP_LAG_MS_MAX = 120_000;
-
 export function registerStatus(program: Command): void {
   addClusterOptions(
     withExitCodes(program.command('status'), {
-      ...basicExitCodes,
-      1: 'there is no leader',
+      0: 'no problem is critical',
+      1: 'there is no leader, or the cluster refuses requests for another reason',
       2: 'invalid usage or configuration, or the servers refused the connection',
-      3: 'a server is damaged',
+      3: "a server is damaged, or lacks the cluster's data",
       4: 'no server responds',
     }),
   )
-    .summary('show cluster status')
-    .description('show the status of every server and monitor')
-    .option('--json', 'print {"servers": […]} as JSON, with "monitors" if there are any')
+    .summary('show cluster status and problems')
+    .description('show the status of every server and monitor, and each problem with its next step')
+    .option('--json', 'print {"servers": […], "problems": […]} as JSON, with "monitors" if there are any')
     .action(async (options: ServerOptions & { readonly json?: true }) => {
       const { rows, monitors } = await (await findMembers(options)).ask();
+      const problems = findProblems({
+        engine: monitors.length > 0 ? 'primary-backup' : 'raft',
+        servers: rows,
+        monitors,
+        nowMs: Date.now(),
+        optionsText: clusterOptionsText(options),
+      });
       if (options.json)
-        console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }) }));
+        console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }), problems }));
       else
         console.log(
           [
             formatStatus(rows),
-            ...formatReasons('server', rows),
-            ...formatField(rows, 'refusal', 'rejects writes'),
-            ...formatIntegrity(rows),
-            ...formatLimits(rows),
-            ...formatClockSkew(rows),
-            ...formatBackupLag(rows),
-            ...releaseLine(rows),
-            // Under the primary-backup engine, the monitors report what the cluster is waiting for.
-            ...(monitors.length > 0
-              ? []
-              : [
-                  ...formatField(rows, 'waiting', 'is waiting'),
-                  ...formatLeaderless(rows),
-                  ...unlistedVoters(rows, clusterOptionsText(options)),
-                ]),
-            ...formatTlsChange(rows, monitors),
-            ...formatClusters(rows),
-            ...formatDifferences(rows),
+            ...formatRelease(rows),
+            ...formatTlsClients(rows),
             ...formatMonitors(monitors),
+            '',
+            ...(problems.length === 0 ? ['no problems found'] : problems.map(formatProblem)),
           ].join('\n'),
         );
-      if (!rows.some(({ up }) => up)) process.exitCode = absenceExitCode(rows);
-      else if (leaderOf(rows) === undefined) process.exitCode = exitCodes.failed;
-      else if (hasDamage(rows)) process.exitCode = exitCodes.damaged;
+      process.exitCode = exitCodeFor(rows, problems);
     });
 }
 
-/** Reports a missing leader, unless every running server already reports what it is waiting for. */
-const formatLeaderless = (rows: readonly StatusRow[]): string[] =>
-  leaderOf(rows) !== undefined ||
-  unlistedLeader(rows) !== null ||
-  !rows.some((row) => row.up && row.waiting === '')
-    ? []
-    : [
-        'no leader: reads and writes are unavailable until a majority of the servers is running and has elected one; if a majority is lost for good, see kvraft recover --help',
-      ];
+const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([
+  'data-damaged',
+  'states-differ',
+  'server-without-data',
+  'different-clusters',
+]);
+
+function exitCodeFor(rows: readonly StatusRow[], problems: readonly Problem[]): number {
+  if (!rows.some(({ up }) => up)) return absenceExitCode(rows);
+  if (leaderOf(rows) === undefined) return exitCodes.failed;
+  if (problems.some(({ code }) => DATA_PROBLEMS.has(code))) return exitCodes.damaged;
+  return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
+}
+
+const COLOURS = { critical: 'red', warning: 'yellow', notice: 'cyan' } as const satisfies Record<
+  Severity,
+  string
+>;
+
+const formatProblem = ({ code, severity, summary, nextStep }: Problem): string =>
+  `${coloured(process.stdout, COLOURS[severity], severity)} [${code}]\n  ${summary}\n  next: ${nextStep}`;
 
 const listens = ({ listeners }: ServerStatus): string =>
   listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
@@ -116,57 +111,25 @@ function formatStatus(rows: readonly StatusRow[]): string {
   return formatTable(table);
 }
 
-/** Returns a line for each unresponsive member whose reason is known. */
-const formatReasons = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
-  rows.flatMap((row) => (!row.up && row.reason !== undefined ? [absenceOf(what, row)] : []));
+function formatRelease(rows: readonly StatusRow[]): string[] {
+  const leader = leaderOf(rows);
+  return leader?.up === true ? [`the cluster version is ${leader.release ?? 1}`] : [];
+}
 
-/** A line for each server whose field is not empty. */
-const formatField = (rows: readonly StatusRow[], field: 'refusal' | 'waiting', verb: string): string[] =>
-  rows.flatMap((row) => (row.up && row[field] !== '' ? [`server ${row.id} ${verb}: ${row[field]}`] : []));
-
-/** Returns a warning for each server with a wrong clock. */
-const formatClockSkew = (rows: readonly StatusRow[]): string[] =>
+/** Shows how clients connect to the servers that accept both TLS and plaintext. */
+const formatTlsClients = (rows: readonly StatusRow[]): string[] =>
   rows.flatMap((row) => {
-    const skewMs = (row.up ? row.clockSkewMs : null) ?? 0;
-    if (Math.abs(skewMs) <= CLOCK_SKEW_MS_MAX) return [];
-    const skew = `${(Math.abs(skewMs) / 1_000).toFixed(1)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
-    return [
-      `warning: the clock of server ${row.id} is ${skew} the cluster's clock: synchronize it, for example with NTP`,
-    ];
+    const clients = row.up ? row.tls?.clients : undefined;
+    if (clients === undefined) return [];
+    return `clients of server ${row.id}: plaintext ${usageText(clients.plaintext)}; TLS ${usageText(clients.tls)}`;
   });
 
-function formatBackupLag(rows: readonly StatusRow[]): string[] {
-  const leader = leaderOf(rows);
-  const lagMs = (leader?.up ? leader.backupLagMs : null) ?? 0;
-  if (lagMs <= BACKUP_LAG_MS_MAX) return [];
-  return [
-    `warning: the continuous backup is ${ageText(lagMs)} behind: check the log of kvraft backup --continuous, or run kvraft backup --discontinue if it has been retired`,
-  ];
+function usageText({ open, last }: ConnectionUsage): string {
+  if (last === null) return 'none since the start';
+  const from = last.address === '' ? '' : ` from ${last.address}`;
+  return `${open} open, last connected ${Math.floor(last.agoMs / 1_000)} s ago${from}`;
 }
 
-/** Returns a warning if the servers belong to different clusters. */
-function formatClusters(rows: readonly StatusRow[]): string[] {
-  const clusters = new Map<string, number[]>();
-  for (const row of rows) {
-    if (row.up && row.clusterId !== '')
-      clusters.set(row.clusterId, [...(clusters.get(row.clusterId) ?? []), row.id]);
-  }
-  const parts = [...clusters].map(([clusterId, ids]) => `cluster ${clusterId}: ${ids.join(', ')}`);
-  return parts.length > 1 ? [`warning: these servers belong to different clusters! ${parts.join('; ')}`] : [];
-}
-
-/** Lists the servers that are running with an outdated configuration. */
-function formatDifferences(rows: readonly StatusRow[]): string[] {
-  const serversByText = new Map<string, number[]>();
-  for (const row of rows)
-    for (const text of row.up ? (row.differences ?? []) : [])
-      serversByText.set(text, [...(serversByText.get(text) ?? []), row.id]);
-  return [...serversByText].map(
-    ([text, ids]) => `${ids.length === 1 ? 'server' : 'servers'} ${ids.join(', ')}: ${text}`,
-  );
-}
-
-/** Formats the monitor table and what the leading monitor is waiting for. Returns nothing if there are no monitors. */
 function formatMonitors(rows: readonly MonitorRow[]): string[] {
   if (rows.length === 0) return [];
   const table = [
@@ -177,13 +140,7 @@ function formatMonitors(rows: readonly MonitorRow[]): string[] {
         : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', ''],
     ),
   ];
-  const waiting = rows.flatMap((row) => (row.up && row.waiting !== '' ? [row.waiting] : []));
-  return [
-    '',
-    formatTable(table),
-    ...formatReasons('monitor', rows),
-    ...waiting.map((reason) => `the view service is waiting: ${reason}`),
-  ];
+  return ['', formatTable(table)];
 }
 
 function formatTable(rows: readonly (readonly unknown[])[]): string {

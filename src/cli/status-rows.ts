@@ -2,11 +2,11 @@ import type { ClusterKeys } from '../replication/net/tcp-sockets.ts';
 import { monitorAddress, serverAddress } from '../server/addresses.ts';
 import { askAt, statusRow } from '../server/admin/client.ts';
 import type { Members } from '../server/description.ts';
-import type { KnownAddress, MonitorStatus, ServerStatus, StatusRow as Row } from '../server/status.ts';
+import type { MemberRow } from '../server/problems/facts.ts';
+import type { KnownAddress, MonitorStatus, ServerStatus } from '../server/status.ts';
 import { exitCodes } from './exit-codes.ts';
 
-/** `refused` marks a member that is running, but refused this command's certificate or secret. */
-export type StatusRow<Status = ServerStatus> = Row<Status> & { readonly refused?: true };
+export type StatusRow<Status = ServerStatus> = MemberRow<Status>;
 export type MonitorRow = StatusRow<MonitorStatus>;
 
 export const askStatus = (servers: Members['servers'], keys: ClusterKeys): Promise<StatusRow[]> =>
@@ -39,12 +39,6 @@ export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'
 /** Returns the server that reports itself as the leader. Followers may still name a leader that has failed. */
 export const leaderOf = (rows: readonly StatusRow[]): StatusRow | undefined =>
   rows.find((row) => row.up && row.leaderId === row.id);
-
-/** Describes why a member returned no status. `what` is `server` or `monitor`. */
-export function absenceOf(what: string, row: (StatusRow | MonitorRow) & { readonly up: false }): string {
-  const state = row.refused ? 'refused the connection' : 'is not responding';
-  return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
-}
 
 /** The exit code if no server returned its status. */
 export const absenceExitCode = (rows: readonly StatusRow[]): number =>

@@ -1,10 +1,8 @@
 import { RELEASE, versionFor } from '../base/releases.ts';
 import { programVersion } from '../server/program-version.ts';
-import { unlistedLeader } from './unlisted-voters.ts';
-import { absenceOf, leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
-
-/** The maximum number of entries by which a server may lag behind the leader before an upgrade. */
-const LAG_MAX = 10_000;
+import { unlistedLeader } from '../server/problems/availability.ts';
+import { absenceOf, LAG_USUAL } from '../server/status.ts';
+import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 /**
  * Returns one message for each problem that blocks a rolling upgrade to this version. While one server is
@@ -29,7 +27,7 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
     if (row.waiting !== '') blockers.push(`${name} is waiting: ${row.waiting}`);
     if (row.refusal !== '') blockers.push(`${name} rejects writes: ${row.refusal}`);
     const lag = leader?.up === true ? leader.commitIndex - row.lastApplied : 0;
-    if (lag > LAG_MAX) blockers.push(`${name} is ${lag} entries behind: wait until it has caught up`);
+    if (lag > LAG_USUAL) blockers.push(`${name} is ${lag} entries behind: wait until it has caught up`);
   }
   return blockers;
 }

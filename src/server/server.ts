@@ -44,7 +44,7 @@ import { AddressProbe } from './members/address-probe.ts';
 import { prepareRebuild, replacedIn, startOver } from './members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
-import { backupLagMs, visibleStatus, type ServerStatus } from './status.ts';
+import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from './status.ts';
 import { ProgressMarker } from './progress-mark.ts';
 import { Integrity, type IntegritySetup } from './integrity/integrity.ts';
 import { recordRepair } from './integrity/repair-log.ts';
@@ -250,6 +250,7 @@ class Server implements OpenServer {
   readonly #redis: Service['redis'];
   readonly #refusals: Service['gate']['refusals'];
   readonly #listeners: Listeners;
+  readonly #whyClosed: () => string;
   readonly #startedMs = nodeClock.monotonicMs();
   /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
@@ -290,6 +291,7 @@ class Server implements OpenServer {
       keepsAuthentication && !machine.access.isOn
         ? 'waiting for the leader to create the initial users: if this lasts, see its log'
         : (setup.whyClosed?.(machine.access.isOn) ?? '');
+    this.#whyClosed = whyClosed;
     const service = new Service({
       whyClosed,
       keepsAuthentication,
@@ -475,6 +477,9 @@ class Server implements OpenServer {
       alarms: machine.alarms.active,
       recentRefusals: this.#refusals.recent,
       integrity: this.#integrity.status(),
+      nearlyUsedQuotas: nearlyUsedQuotas(machine),
+      importedDatabases: machine.importedDatabases,
+      closed: this.#whyClosed(),
       uptimeMs: Math.round(nodeClock.monotonicMs() - this.#startedMs),
       refusal: status.refusal,
       waiting: this.waiting || status.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
@@ -485,10 +490,11 @@ class Server implements OpenServer {
       clockSkewMs: replica.clockSkewMs,
       lastBackupAt: machine.lastBackupMs,
       backupLagMs: backupLagMs(machine, replica.logTimeMs),
+      backupSchedule: machine.backupSchedule,
       places: this.#directory.addresses,
       arePlacesReplicated: this.#directory.isReplicated,
       differences: this.#directory.differences,
-      ...(tls && { tls: { mode: tls.mode, ...(clients && { clients }) } }),
+      ...(tls && { tls: { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) } }),
     };
   }
 

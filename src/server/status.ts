@@ -1,3 +1,4 @@
+import { databasePrefix } from '../api/redis/request.ts';
 import type { Alarm } from '../api/access-change.ts';
 import type { ConnectionUsage } from './listeners/tls-usage.ts';
 import type { ServerEntry } from '../replication/replica/envelope.ts';
@@ -5,7 +6,12 @@ import type { KvStateMachine } from '../state/machine.ts';
 import type { Principal } from './service/access/principal.ts';
 import type { RecentRefusal } from './service/refusals.ts';
 import type { SpaceLevel } from '../base/state-machine.ts';
+import type { Validity } from '../base/tls/key-files.ts';
+import type { BackupSchedule } from '../state/backup/restore.ts';
 import type { TlsMode } from '../base/tls/tls-mode.ts';
+
+/** The lag, in log entries, that is still normal in a cluster under load. */
+export const LAG_USUAL = 10_000;
 
 /** The status of one client port. */
 export interface ListenerStatus {
@@ -17,6 +23,8 @@ export interface ListenerStatus {
 
 export interface TlsStatus {
   readonly mode: TlsMode;
+  /** Absent before version 0.4.0. */
+  readonly certificates?: readonly Validity[];
   /** Present while the client ports accept both TLS and plaintext. */
   readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
 }
@@ -37,6 +45,14 @@ export interface IntegrityStatus {
   readonly confirmedIndex: number;
   /** An index at which another server has a different state hash and no majority agrees, or null. */
   readonly disputedIndex: number | null;
+}
+
+/** A limit of a storage quota that is more than 90% used. The prefix has one character per byte. */
+export interface NearlyUsedQuota {
+  readonly prefix: string;
+  readonly unit: 'keys' | 'bytes';
+  readonly used: number;
+  readonly limit: number;
 }
 
 /** A server's current address and the target of its pending addition or move. */
@@ -86,6 +102,12 @@ export interface ServerStatus {
   readonly recentRefusals?: readonly RecentRefusal[];
   /** Absent before version 0.4.0. */
   readonly integrity?: IntegrityStatus;
+  /** Absent before version 0.4.0. */
+  readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
+  /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
+  readonly importedDatabases?: readonly number[];
+  /** Why the server refuses clients until authentication is enabled, or empty. Absent before version 0.4.0. */
+  readonly closed?: string;
   readonly uptimeMs: number;
   /**
    * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
@@ -113,6 +135,8 @@ export interface ServerStatus {
   readonly lastBackupAt?: number | null;
   /** See `backupLagMs`. Absent before version 0.4.0. */
   readonly backupLagMs?: number | null;
+  /** The last backup that `kvraft backup --every` has taken, or null. Absent before version 0.4.0. */
+  readonly backupSchedule?: BackupSchedule | null;
   /** The addresses of all servers, as known to this server. */
   readonly places?: readonly KnownAddress[];
   /** True if all servers use the replicated addresses; false if each uses its own configuration. */
@@ -132,13 +156,42 @@ export const backupLagMs = (
     ? null
     : Math.max(0, logTimeMs + (epochMs ?? 0) - (archived.timeMs || archived.startedMs));
 
+/** A scheduled backup can be late by its interval, within these bounds, because it takes time and may be retried. */
+const BACKUP_DELAY_MS_MIN = 120_000;
+const BACKUP_DELAY_MS_MAX = 2 * 3_600_000;
+
+/** The wall-clock time after which the next scheduled backup is overdue. */
+export const backupDueAt = ({ takenAtMs, everyMs }: BackupSchedule): number =>
+  takenAtMs + everyMs + Math.min(Math.max(everyMs, BACKUP_DELAY_MS_MIN), BACKUP_DELAY_MS_MAX);
+
+/** The threshold of the alert in deploy/alerts.yaml. */
+const QUOTA_SHARE_MAX = 0.9;
+
+export const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): NearlyUsedQuota[] =>
+  [...quotas].flatMap(({ prefix, limits, used }) =>
+    (['keys', 'bytes'] as const).flatMap((unit) => {
+      const limit = limits[unit] ?? Infinity;
+      return used[unit] > QUOTA_SHARE_MAX * limit ? { prefix, unit, used: used[unit], limit } : [];
+    }),
+  );
+
 /** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
 export type StatusRow<Status = ServerStatus> =
   { readonly id: number; readonly up: false; readonly reason?: string } | ({ readonly up: true } & Status);
 
+/** Describes why a member returned no status. `what` is `server` or `monitor`. */
+export function absenceOf(
+  what: string,
+  row: { readonly id: number; readonly reason?: string; readonly refused?: true },
+): string {
+  const state = row.refused ? 'refused the connection' : 'is not responding';
+  return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
+}
+
 /**
  * Only administrators see the addresses of clients and the state hash. Comparing the hash before and after a write lets a user
- * test guesses of any key and value. The description of damage can name a key.
+ * test guesses of any key and value. The description of damage can name a key. Other users see only the quotas and databases
+ * of keys that they can read.
  */
 export const visibleStatus = <S extends ServerStatus>(
   status: S,
@@ -149,9 +202,19 @@ export const visibleStatus = <S extends ServerStatus>(
     : {
         ...status,
         stateHash: '',
-        ...(status.tls && { tls: { mode: status.tls.mode } }),
+        ...(status.tls && { tls: withoutClients(status.tls) }),
+        ...(status.nearlyUsedQuotas && {
+          nearlyUsedQuotas: status.nearlyUsedQuotas.filter(({ prefix }) => permissions.mayReadSome(prefix)),
+        }),
+        ...(status.importedDatabases && {
+          importedDatabases: status.importedDatabases.filter((index) =>
+            permissions.mayReadSome(databasePrefix(index)),
+          ),
+        }),
         ...(status.integrity && { integrity: withoutDetails(status.integrity) }),
       };
+
+const withoutClients = ({ mode, certificates = [] }: TlsStatus): TlsStatus => ({ mode, certificates });
 
 const HIDDEN_DAMAGE = 'only administrators see the details';
 

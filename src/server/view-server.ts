@@ -194,7 +194,7 @@ function running(
         program: programVersion,
         release,
         upgrade,
-        ...(tls && { tls: { mode: tls.mode } }),
+        ...(tls && { tls: { mode: tls.mode, certificates: tls.validities } }),
       };
     },
     stop: () => closeMember({ replica: viewServer, transport, wal, store, lock }),

@@ -4,7 +4,7 @@ import type { AccessView } from './access/access.ts';
 import type { Alarms } from './alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
-import type { Archived } from './backup/restore.ts';
+import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
 import {
   decodeCommand,
@@ -197,6 +197,15 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
   get lastBackupMs(): number | null {
     return this.#parts.restore.lastBackupMs;
+  }
+
+  get backupSchedule(): BackupSchedule | null {
+    return this.#parts.restore.schedule;
+  }
+
+  /** The Redis databases that a live import keeps read-only. */
+  get importedDatabases(): readonly number[] {
+    return this.#parts.liveImport.databases;
   }
 
   /** The progress of the continuous backup, or null if there has been none. */

@@ -42,3 +42,17 @@ test('every way of saving a PEM file gives the same blocks, or an error with the
   for (const [message, bytes] of refused)
     assert.throws(() => open(bytes), { code: 'INVALID_CONFIG', message });
 });
+
+test('the validities are those of the certificate and of its issuer among the CAs', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const files = await (await Authority.create(directory)).issue('server');
+  const validity = (file: 'cert' | 'ca'): object => {
+    const { validFrom, validTo } = new X509Certificate(readFileSync(files[file]));
+    return { file, validFromMs: Date.parse(validFrom), validToMs: Date.parse(validTo) };
+  };
+  const validities = (ca: string): unknown =>
+    new KeyFiles({ ...files, ca }, nodeClock, silentLogger).current().validities;
+  assert.deepEqual(validities(files.ca), [validity('cert'), validity('ca')]);
+  assert.deepEqual(validities(files.cert), [validity('cert')]);
+});

@@ -13,6 +13,15 @@ export interface Keys {
   readonly context: SecureContext;
   /** The local certificate, if there is one. */
   readonly certificate: X509Certificate | null;
+  /** Those of the local certificate, and of the CA certificate that has issued it. */
+  readonly validities: readonly Validity[];
+}
+
+/** The wall-clock times between which a certificate is valid. `file` is the setting that names its file. */
+export interface Validity {
+  readonly file: 'cert' | 'ca';
+  readonly validFromMs: number;
+  readonly validToMs: number;
 }
 
 type Pems = { readonly [Name in keyof TlsFiles]: Buffer };
@@ -83,7 +92,7 @@ export class KeyFiles {
 
   #load(pems: Pems): Keys {
     const certificate = check(this.#files, pems);
-    return { pems, context: contextOf(pems), certificate };
+    return { pems, context: contextOf(pems), certificate, validities: validitiesOf(pems) };
   }
 
   /** Warns once a day if the local certificate has expired or is about to. */
@@ -128,12 +137,28 @@ function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null
 /** Matches a PEM certificate, even a truncated one. */
 const pemCertificate = /-----BEGIN (?:\w+ )?CERTIFICATE-----[^-]*(?:-----END (?:\w+ )?CERTIFICATE-----)?/g;
 
+const certificatesIn = (pem: Buffer): X509Certificate[] =>
+  (pem.toString('latin1').match(pemCertificate) ?? ['']).map((text) => new X509Certificate(text));
+
+/** The files must have passed `check`. Of several issuers, as after the renewal of a CA, the one that lasts longest counts. */
+function validitiesOf({ ca, cert }: Pems): Validity[] {
+  const chain = cert === undefined ? [] : certificatesIn(cert);
+  const validity = (file: Validity['file'], { validFrom, validTo }: X509Certificate): Validity => ({
+    file,
+    validFromMs: msOf(validFrom),
+    validToMs: msOf(validTo),
+  });
+  const issuers = (ca === undefined ? [] : certificatesIn(ca))
+    .filter((issuer) => issuer.ca && chain.some((certificate) => certificate.checkIssued(issuer)))
+    .map((issuer) => validity('ca', issuer))
+    .toSorted((a, b) => b.validToMs - a.validToMs);
+  return [...chain.slice(0, 1).map((own) => validity('cert', own)), ...issuers.slice(0, 1)];
+}
+
 /** Returns the first certificate, but parses all of them, because OpenSSL silently skips truncated CA certificates. */
 function certificateIn(pem: Buffer, source: string): X509Certificate {
-  const texts = pem.toString('latin1').match(pemCertificate) ?? [''];
   try {
-    const [first] = texts.map((text) => new X509Certificate(text));
-    return first as X509Certificate;
+    return certificatesIn(pem)[0] as X509Certificate;
   } catch (cause) {
     throw invalid(`${source} contains no PEM certificate, or a truncated one`, cause);
   }

@@ -13,7 +13,7 @@ import {
 import type { Clock } from '../clock.ts';
 import type { Logger } from '../logger.ts';
 import { guardHandshakes, type Handshakes } from './handshakes.ts';
-import { KeyFiles, type Keys } from './key-files.ts';
+import { KeyFiles, type Keys, type Validity } from './key-files.ts';
 import { createMixedServer } from './mixed-server.ts';
 import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
 import type { TlsMode, TlsSettings } from './tls-mode.ts';
@@ -43,6 +43,10 @@ export class Tls {
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
   get expiresAtMs(): number | null {
     return this.#files.expiresAtMs;
+  }
+
+  get validities(): readonly Validity[] {
+    return this.#files.current().validities;
   }
 
   /** Checks the files for changes and logs the result. Other threads read the same files but do not log. */

@@ -1,8 +1,9 @@
 /** What a restore has changed, or would change in a dry run. */
+import { ageText } from '../../base/age-text.ts';
 import { counted } from '../counted.ts';
 import { lineText } from '../terminal.ts';
 import type { Comparison, Existing, KeyGroup } from './restore-prefix.ts';
-import { ageText, type VerifiedBackup } from './verify.ts';
+import type { VerifiedBackup } from './verify.ts';
 
 export interface RestoreReport {
   /** The number of keys written. */

@@ -2,6 +2,7 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { SETTINGS_KEY, type AccessSettings } from '../../state/access/access.ts';
 import { isSavedAccess } from '../../state/access/saved-access.ts';
 import { namespaces } from '../../state/namespaces.ts';
+import { ageText } from '../../base/age-text.ts';
 import { counted } from '../counted.ts';
 import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
 import type { BackupSource } from './source.ts';
@@ -62,15 +63,4 @@ export function bytesText(bytes: number): string {
   if (bytes < 1_000) return counted(bytes, 'byte');
   const power = Math.min(UNITS.length - 1, Math.floor(Math.log10(bytes) / 3));
   return `${(bytes / 1_000 ** power).toFixed(1)} ${UNITS[power]}`;
-}
-
-const MINUTE_MS = 60_000;
-
-/** Formats an age in minutes, hours or days. */
-export function ageText(ms: number): string {
-  const minutes = Math.round(ms / MINUTE_MS);
-  if (minutes < 1) return 'less than a minute';
-  if (minutes < 120) return counted(minutes, 'minute');
-  const hours = Math.round(minutes / 60);
-  return hours < 48 ? counted(hours, 'hour') : counted(Math.round(hours / 24), 'day');
 }

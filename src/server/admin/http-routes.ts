@@ -133,7 +133,7 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       answers: {
         200: {
           about:
-            'the status of each server (as in kvraft status --json) and what it is waiting for, the fault tolerance of the cluster, and pending additions and moves',
+            'the status of each server (as in kvraft status --json) and what it is waiting for, the fault tolerance of the cluster, pending additions and moves, and the problems with their next steps',
           json: object({
             at: integer,
             answeredBy: integer,
@@ -141,6 +141,7 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
             bears: { type: 'string' },
             servers: objects,
             expected: objects,
+            problems: objects,
           }),
         },
       },

@@ -23,6 +23,7 @@ import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.t
 import { pointsSince } from '../cluster/series.ts';
 import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
 import { SERVER_ID_MAX } from '../config.ts';
+import { visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
@@ -245,11 +246,7 @@ export const adminRequests = {
   cluster: client({
     needs: 'login',
     shape: none,
-    async handle({ diagnostics }, _, principal) {
-      const overview = await diagnostics.overview();
-      const servers = overview.servers.map((row) => (row.up ? visibleStatus(row, principal) : row));
-      return { ...overview, servers };
-    },
+    handle: async ({ diagnostics }, _, principal) => visibleOverview(await diagnostics.overview(), principal),
   }),
   'cluster-series': client({
     needs: 'login',

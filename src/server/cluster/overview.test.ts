@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServerStatus } from '../status.ts';
-import { readOverview, type Overview } from './overview.ts';
+import { readOverview, visibleOverview, type Overview } from './overview.ts';
 
 const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>
   ({
@@ -39,6 +39,10 @@ test('a running server that has lost its data counts as failed', async () => {
   const alone = await overviewOf(status(2, { leaderId: null }), [null, emptied(1)]);
   assert.match(alone.bears, /^1 of 3 voters is up, but a quorum needs 2: /);
   assert.match(alone.servers[2]?.waiting ?? '', /2 of 3 voters must be running, but only 1 is$/);
+  assert.deepEqual(
+    visibleOverview(alone, { enforcedPermissions: null }).problems?.map(({ code }) => code),
+    ['no-quorum', 'server-without-data', 'server-down'],
+  );
 });
 
 test('servers of a cluster that is not yet bootstrapped are not reported as having lost data', async () => {

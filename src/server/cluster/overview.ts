@@ -3,12 +3,12 @@ import type { Clock } from '../../base/clock.ts';
 import { statusRow } from '../admin/client.ts';
 import type { Directory } from '../directory.ts';
 import { remainingSteps } from '../members/plan.ts';
-import type { ServerStatus, StatusRow } from '../status.ts';
+import type { Observation } from '../problems/facts.ts';
+import { findProblems } from '../problems/problems.ts';
+import type { Principal } from '../service/access/principal.ts';
+import { LAG_USUAL, visibleStatus, type ServerStatus, type StatusRow } from '../status.ts';
 import { describeCurrentTolerance, newestFirst, isEmptied, majorityOf, votersNow } from './resilience.ts';
 import type { ClusterState, ExpectedServer } from '../../api/http/cluster.ts';
-
-/** The lag, in log entries, that is still normal in a cluster under load. */
-const LAG_USUAL = 10_000;
 
 export interface OverviewParts {
   readonly clock: Pick<Clock, 'wallMs'>;
@@ -37,6 +37,19 @@ export type ShownServer = StatusRow & {
 export interface Overview extends ClusterState {
   readonly servers: readonly ShownServer[];
   readonly expected: readonly ExpectedServer[];
+  /** The responses as the servers sent them. */
+  readonly observation: Observation;
+}
+
+/** The overview as a user is allowed to see it, with the problems that follow from that part of it. */
+export function visibleOverview(
+  { observation, ...overview }: Overview,
+  principal: Pick<Principal, 'enforcedPermissions'>,
+): ClusterState {
+  const visible = <Row extends StatusRow>(rows: readonly Row[]): Row[] =>
+    rows.map((row) => (row.up ? visibleStatus(row as Row & ServerStatus, principal) : row));
+  const problems = findProblems({ ...observation, servers: visible(observation.servers) });
+  return { ...overview, servers: visible(overview.servers), problems };
 }
 
 /** Builds the overview by asking all other servers for their status. This needs neither a leader nor a quorum. */
@@ -52,8 +65,10 @@ export async function readOverview({
   const found = await Promise.all(others.map(({ id }) => statusRow(id, (message) => ask(id, message))));
   const servers = [{ ...own, up: true as const }, ...found].toSorted((a, b) => a.id - b.id);
   const leaderId = newestFirst(servers).find((server) => server.id === server.leaderId)?.id ?? null;
+  const nowMs = clock.wallMs();
   return {
-    at: clock.wallMs(),
+    observation: { engine, servers, monitors: [], nowMs, optionsText: '' },
+    at: nowMs,
     answeredBy: own.id,
     leaderId,
     bears: describeCurrentTolerance(servers, engine),

@@ -52,6 +52,11 @@ export class LiveImport {
     this.#metadata.load();
   }
 
+  /** The databases that only the importer can write. */
+  get databases(): readonly number[] {
+    return this.#saved.following;
+  }
+
   get isActive(): boolean {
     return this.#saved.following.length > 0;
   }

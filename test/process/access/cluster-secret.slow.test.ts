@@ -61,7 +61,7 @@ async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
   const env = { KVRAFT_CLUSTER_SECRET: OLD, KVRAFT_CLUSTER_SECRET_REQUIRED: 'true' };
   const { stdout } = await kvraftIn({ env }, 'status', '--config', cluster.configFile);
   const lines = stdout.matchAll(
-    /^server (\d) refused the connection: .* does not have the required cluster secret/gm,
+    /^ +server (\d) refused the connection: .* does not have the required cluster secret/gm,
   );
   return [...lines].map(([, id]) => Number(id));
 }

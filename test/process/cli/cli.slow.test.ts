@@ -123,7 +123,11 @@ test('status reports every server, and only the ID of a server that is down', as
   await using cluster = await ProcessCluster.create(3);
   const unreachable = await kvraft('status', '--json', '--config', cluster.configFile);
   assert.equal(unreachable.code, 4);
-  assert.deepEqual(JSON.parse(unreachable.stdout), { servers: cluster.ids.map((id) => ({ id, up: false })) });
+  const { servers: absent } = JSON.parse(unreachable.stdout) as { servers: unknown };
+  assert.deepEqual(
+    absent,
+    cluster.ids.map((id) => ({ id, up: false })),
+  );
 
   cluster.start(0, 2);
   const { code, stdout, leader } = await until('status runs between two elections', async () => {
@@ -152,7 +156,7 @@ test('status reports every server, and only the ID of a server that is down', as
   await cluster.kill('SIGKILL', leader);
   await until('status reports that there is no leader', async () => {
     const left = await kvraft('status', '--config', cluster.configFile);
-    return left.code === 1 && /^no leader: /m.test(left.stdout);
+    return left.code === 1 && /^critical \[no-quorum\]\n +no leader: /m.test(left.stdout);
   });
 });
 

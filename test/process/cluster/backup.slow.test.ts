@@ -125,7 +125,9 @@ test('an interrupted restore blocks all clients, and resumes when it is run agai
   assert.equal(get.code, 4, get.stderr);
   assert.match(get.stderr, /a backup is only partly restored/);
   assert.notEqual(put.code, 0, put.stderr);
-  assert.match((await run(cluster, 'status')).stdout, /is waiting: a backup is only partly restored/);
+  const status = await run(cluster, 'status');
+  assert.equal(status.code, 1);
+  assert.match(status.stdout, /\[restore-incomplete\]\n +a backup is only partly restored/);
   assert.match(half.stderr, /backup is only partly restored/);
 
   const again = await run(cluster, 'restore', backup);

@@ -289,7 +289,7 @@ test('a damaged majority keeps its files, reports the damage, and returns after 
     await cluster.integrity(id, ({ repairObstacle }) => /found 1/.test(repairObstacle));
   const { code, stdout } = await cluster.command('status');
   assert.equal(code, 3);
-  assert.match(stdout, /is damaged and refuses requests: .*\n.*cannot repair itself yet/);
+  assert.match(stdout, /is damaged and refuses requests: .*; it cannot repair itself yet/);
   assert.match((await cluster.command('recover', String(sound), '--yes')).stderr, /#a-majority-is-damaged/);
 
   assert.deepEqual(await servers.kill('SIGTERM', ...damaged), [0, 0]);

@@ -115,7 +115,7 @@ test(
     const written = Math.max(1, await writeUntilRefused(cluster, 0, [disk]));
     await until('the full disk is logged', async () => saysFull(cluster));
     const { stdout } = await kvraft('status', '--config', cluster.configFile);
-    assert.match(stdout, /^server 0 rejects writes: .*the disk is full/m);
+    assert.match(stdout, /^ +server 0 rejects writes: .*the disk is full/m);
     await using client = await connect({ servers: [`127.0.0.1:${cluster.address(0).ClientPort}`] });
     await assert.rejects(client.put('key', 'value', { timeout: 1_000 }), {
       code: 'NO_SPACE',

@@ -54,7 +54,7 @@ test('a server joins when it is added to the configuration, and dead servers and
   const before = await kvraft('status', '--config', three);
   assert.match(
     before.stdout,
-    /^server 3 is a voter but is missing from the configuration: .*kvraft member remove 3/m,
+    /^ +server 3 is a voter but is missing from the configuration\n.*kvraft member remove 3/m,
   );
   const remove = (id: number): Promise<CommandResult> => kvraft('remove', String(id), '--config', three);
   const [unknown, ...twice] = await Promise.all([remove(9), remove(3), remove(3)]);

@@ -143,8 +143,8 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
   const status = async (): Promise<string> => (await kvraft('status', '--config', cluster.configFile)).stdout;
 
   await nearlyFill(cluster, 0, first);
-  assert.deepEqual((await status()).match(/^warning: .*/gm), [
-    'warning: the disk of server 0 is nearly full',
+  assert.deepEqual((await status()).match(/^\w+ \[.*\]\n[^(\n]*\w/gm), [
+    'warning [disk-low]\n  server 0 has a disk that is nearly full',
   ]);
   const lease = await client.lease({ ttl: 600_000 });
   await client.put('leased', 'v', { lease });
@@ -204,7 +204,7 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
   assert.match(metrics, /^kvraft_disk_space_low 0$/m, 'this server has space');
   assert.match(
     await status(),
-    /server 1 is nearly full\n.*refuses writes that add data.*\nserver \d last refused .* diskSpace/,
+    /refuses writes that add data[^]*server 1 has a disk that is nearly full[^]* last refused .* diskSpace/,
   );
   assert.match(await (await http('GET', 'cluster')).text(), /its disk is nearly full/);
   text.close();

@@ -1,0 +1,133 @@
+/** Rules about lost and damaged data, backups, restores and imports. */
+import { ageText } from '../../base/age-text.ts';
+import { halfRestored } from '../../state/backup/restore.ts';
+import { isEmptied } from '../cluster/resilience.ts';
+import { backupDueAt, type ServerStatus } from '../status.ts';
+import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
+
+/** These three thresholds are those of the alerts in deploy/alerts.yaml. */
+const REPAIR_SHOWN_MS = 24 * 3_600_000;
+const BACKUP_LAG_MS_MAX = 120_000;
+const BACKUP_AGE_MS_MAX = 26 * 3_600_000;
+
+export const isRestoring = ({ waiting }: ServerStatus): boolean => waiting === halfRestored().message;
+
+/** Whether a server's data directory is empty, an older copy, or that of a cluster which `kvraft recover` has replaced. */
+export const hasLostData = (server: ServerStatus, { servers }: Facts): boolean =>
+  isEmptied({ ...server, up: true }, servers) || server.waiting.startsWith('to be rebuilt');
+
+export const serverWithoutData = perServer((server, facts) => {
+  if (!hasLostData(server, facts)) return null;
+  const rebuild = `restart it with \`kvraft server ${server.id} --rebuild\``;
+  return {
+    severity: 'critical',
+    summary:
+      server.clusterId === ''
+        ? 'has no data and cannot vote: its data directory is empty or was replaced'
+        : `is waiting: ${server.waiting}`,
+    nextStep:
+      facts.leader === undefined
+        ? `start the servers that have data; once they have a leader, ${rebuild}`
+        : `${server.clusterId === '' ? 'check that the right disk is mounted; if the data is lost, ' : ''}${rebuild}`,
+  };
+});
+
+export const differentClusters: Rule = (facts) => {
+  const members = facts.running.filter((server) => server.clusterId !== '' && !hasLostData(server, facts));
+  const clusters = groupBy(members, ({ clusterId }) => [clusterId]);
+  if (clusters.length < 2) return [];
+  const parts = clusters.map(([clusterId, servers]) => `cluster ${clusterId}: ${idsOf(servers).join(', ')}`);
+  return [
+    {
+      severity: 'critical',
+      servers: idsOf(members),
+      summary: `these servers belong to different clusters! ${parts.join('; ')}`,
+      nextStep:
+        'after `kvraft recover`, rebuild the old servers; otherwise stop the newer cluster now, and see docs/recovery.md',
+    },
+  ];
+};
+
+export const dataDamaged = perServer(({ integrity }) => {
+  if (integrity === undefined || integrity.damage === '') return null;
+  const { damage, isQuarantined, repairObstacle } = integrity;
+  const obstacle = repairObstacle === '' ? '' : `; it cannot repair itself yet: ${repairObstacle}`;
+  return {
+    severity: 'critical',
+    summary: `is damaged${isQuarantined ? ' and refuses requests' : ''}: ${damage}${obstacle}`,
+    nextStep:
+      repairObstacle === ''
+        ? 'wait until it has copied the data of the other servers, then check its disk'
+        : 'start the servers that are down; take a backup before you restart this one, because it may not start again',
+  };
+});
+
+export const statesDiffer = perServer(({ integrity }) => {
+  const index = integrity?.disputedIndex ?? null;
+  if (index === null) return null;
+  return {
+    severity: 'critical',
+    summary: `has a different state than another server at index ${index}, and no majority agrees`,
+    nextStep: 'start the servers that are down, so that a majority can decide',
+  };
+});
+
+export const dataRepaired = perServer(({ integrity }, { nowMs }) => {
+  const repair = integrity?.lastRepair ?? null;
+  if (repair === null || nowMs - repair.at >= REPAIR_SHOWN_MS) return null;
+  return {
+    severity: 'notice',
+    summary: `replaced its damaged data ${ageText(nowMs - repair.at)} ago`,
+    nextStep: 'check its disk and memory; repairs.json in its data directory describes the damage',
+  };
+});
+
+export const restoreIncomplete = perCluster((newest, { command }) =>
+  isRestoring(newest)
+    ? {
+        severity: 'critical',
+        summary: 'a backup is only partly restored, so the cluster refuses reads and writes',
+        nextStep: `if \`kvraft restore\` is no longer running, run it again to resume, or run ${command('restore --discard')}`,
+      }
+    : null,
+);
+
+export const importActive = perCluster(({ importedDatabases = [] }) =>
+  importedDatabases.length === 0
+    ? null
+    : {
+        severity: 'notice',
+        summary: `an import from Redis keeps ${listed('database', importedDatabases)} read-only`,
+        nextStep:
+          'complete `kvraft import redis --follow`, running it again if it has stopped, or end it with `--detach`',
+      },
+);
+
+export const backupLagging = perCluster(({ backupLagMs }, { command }) => {
+  if ((backupLagMs ?? 0) <= BACKUP_LAG_MS_MAX) return null;
+  return {
+    severity: 'warning',
+    summary: `the continuous backup is ${ageText(backupLagMs ?? 0)} behind, so newer writes cannot be restored`,
+    nextStep: `check that \`kvraft backup --continuous\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
+  };
+});
+
+export const backupOverdue = perCluster(({ backupSchedule: schedule }, { nowMs, command }) => {
+  if (schedule == null || nowMs <= backupDueAt(schedule)) return null;
+  return {
+    severity: 'warning',
+    summary: `the last scheduled backup is ${ageText(nowMs - schedule.takenAtMs)} old, but their interval is ${ageText(schedule.everyMs)}`,
+    nextStep: `check that \`kvraft backup --every\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
+  };
+});
+
+/** The cluster does not know the schedule of a cron job, nor whether there is one. */
+export const backupOld = perCluster(({ lastBackupAt, backupLagMs, backupSchedule }, { nowMs }) => {
+  const ageMs = nowMs - (lastBackupAt ?? nowMs);
+  if (backupLagMs != null || backupSchedule != null || ageMs <= BACKUP_AGE_MS_MAX) return null;
+  return {
+    severity: 'notice',
+    summary: `the last backup is ${ageText(ageMs)} old`,
+    nextStep: 'check the job that runs `kvraft backup`, or schedule backups with `--every` or `--continuous`',
+  };
+});

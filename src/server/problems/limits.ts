@@ -1,0 +1,76 @@
+/** Rules about disk space, quotas and the other limits. */
+import { bytesText } from '../../base/input/parse-bytes.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
+
+const freeSpace = ({ command }: Facts): string =>
+  `${command('du')} shows what uses the space: delete keys and run ${command('compact')}`;
+
+export const diskUnwritable = perServer(({ id, refusal }, { leader }) =>
+  refusal === ''
+    ? null
+    : {
+        severity: id === leader?.id ? 'critical' : 'warning',
+        summary: `rejects writes: ${refusal}`,
+        nextStep:
+          'free space on its disk, but delete nothing in the data directory; the server recovers automatically',
+      },
+);
+
+export const diskLow = perServer(({ diskSpace = 'ample', diskFreeBytes }, facts) => {
+  if (diskSpace === 'ample') return null;
+  const free = diskFreeBytes == null ? '' : ` (${bytesText(diskFreeBytes)} free)`;
+  return {
+    severity: 'warning',
+    summary: `has a disk that is ${diskSpace === 'short' ? 'low on space' : 'nearly full'}${free}`,
+    nextStep: `${freeSpace(facts)}, or add disk space`,
+  };
+});
+
+export const clusterFull = perCluster(({ refusesNewData }, facts) =>
+  refusesNewData === true
+    ? {
+        severity: 'critical',
+        summary: 'the cluster refuses writes that add data, because its disks are nearly full',
+        nextStep: `${freeSpace(facts)}, or add disk space; writes resume automatically`,
+      }
+    : null,
+);
+
+export const etcdAlarm: Rule = ({ newest }) =>
+  [...new Set(newest?.alarms?.map(({ type }) => type))].map((type) => ({
+    severity: 'critical',
+    servers: [],
+    summary: `the cluster refuses writes because of the etcd alarm ${type}`,
+    nextStep: 'find out why an administrator has activated it, then clear it with `etcdctl alarm disarm`',
+  }));
+
+export const quotaNearlyUsed: Rule = (facts) =>
+  (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit }) => {
+    const scope = prefix === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(prefix))}`;
+    const usage = unit === 'keys' ? `${used} of ${limit} keys` : `${bytesText(used)} of ${bytesText(limit)}`;
+    return {
+      severity: 'warning',
+      servers: [],
+      summary: `the storage quota for ${scope} is ${used < limit ? 'nearly ' : ''}used up: ${usage}`,
+      nextStep: `${facts.command('du')} shows what uses it: delete keys, or raise it with \`kvraft quota set\``,
+    };
+  });
+
+/** The commands in a remedy, which is plain text because servers also log it. */
+const COMMAND = /kvraft (?:status|quota set(?: --\w+)?|settings set \w+)/g;
+
+export const requestsRefused: Rule = ({ running, command }) => {
+  const refusals = running.flatMap(({ id, recentRefusals = [] }) =>
+    recentRefusals.map((refusal) => ({ ...refusal, id })),
+  );
+  return groupBy(refusals, ({ limit }) => [limit]).map(([limit, group]) => {
+    const ageS = Math.round(Math.min(...group.map(({ ageMs }) => ageMs)) / 1_000);
+    return {
+      severity: 'warning',
+      servers: idsOf(group),
+      summary: `${listed('server', idsOf(group))} last refused a request ${ageS} s ago because of the limit ${limit}`,
+      nextStep: `${command('top')} names the client; ${group[0]?.remedy.replaceAll(COMMAND, '`$&`')}`,
+    };
+  });
+};

@@ -1,0 +1,313 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Problem } from '../../api/http/problems.ts';
+import type { TlsMode } from '../../base/tls/tls-mode.ts';
+import { Permissions } from '../../state/access/permissions.ts';
+import { halfRestored } from '../../state/backup/restore.ts';
+import { visibleStatus, type IntegrityStatus, type MonitorStatus, type ServerStatus } from '../status.ts';
+import type { MemberRow, Observation } from './facts.ts';
+import { findProblems, RULES, type ProblemCode } from './problems.ts';
+
+const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
+const NOW = 1_000 * DAY;
+
+/** How a member differs from a healthy one of a cluster that server 0 leads. */
+type Change<Status = ServerStatus> = Partial<Status> | 'down' | 'refused';
+
+function rowOf<Status>(id: number, change: Change<Status>, healthy: object): MemberRow<Status> {
+  if (change === 'down') return { id, up: false };
+  if (change === 'refused') return { id, up: false, refused: true, reason: 'wrong secret' };
+  const common = { term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '', program: '0.4.0' };
+  return { id, up: true, ...common, ...healthy, ...change };
+}
+
+function cluster(...changes: Change[]): Observation {
+  const healthy = { lastApplied: 50_000, voters: changes.map((_, id) => id), learners: [], refusal: '' };
+  const servers = changes.map((change, id) => rowOf(id, change, healthy));
+  return { engine: 'raft', servers, monitors: [], nowMs: NOW, optionsText: '' };
+}
+
+const primaryBackup = (changes: Change[], ...monitors: Change<MonitorStatus>[]): Observation => ({
+  ...cluster(...changes),
+  engine: 'primary-backup',
+  monitors: monitors.map((change, id) => rowOf(id, change, { inSync: true })),
+});
+
+const integrity = (change: Partial<IntegrityStatus>): Change => ({
+  integrity: {
+    ...{ damage: '', isQuarantined: false, repairObstacle: '', lastRepair: null, disputedIndex: null },
+    ...{ lastScrubAt: null, scrubbedBytes: 0, confirmedIndex: 0 },
+    ...change,
+  },
+});
+
+const certificate = (leftMs: number, lifetimeMs: number, file: 'cert' | 'ca' = 'cert'): Change => ({
+  tls: {
+    mode: 'require',
+    certificates: [{ file, validFromMs: NOW + leftMs - lifetimeMs, validToMs: NOW + leftMs }],
+  },
+});
+
+const schedule = (ageMs: number, everyMs: number): Change => ({
+  lastBackupAt: NOW - ageMs,
+  backupSchedule: { takenAtMs: NOW - ageMs, everyMs },
+});
+
+const refused = (ageMs: number): Change => ({
+  recentRefusals: [{ limit: 'rateQuota', ageMs, remedy: 'raise the quota with kvraft quota set --requests' }],
+});
+
+const mode = (mode: TlsMode): { tls: { mode: TlsMode } } => ({ tls: { mode } });
+const leaderless = { leaderId: null };
+const empty = {
+  ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },
+  waiting: 'for the log entries of cluster c',
+};
+const restoring = { waiting: halfRestored().message };
+const place = { host: 'new', logPort: 1, clients: [] };
+
+const textOf = ({ severity, servers, summary, nextStep }: Problem): string =>
+  `${severity} [${servers.join()}] ${summary} => ${nextStep}`;
+const codesOf = (observation: Observation): string[] => findProblems(observation).map(({ code }) => code);
+
+/** A cluster, the problem that it has, and the codes of the other problems that it must also have. */
+type Case = readonly [Observation, RegExp, ...ProblemCode[]];
+
+const CASES: Record<ProblemCode, readonly Case[]> = {
+  'connection-refused': [
+    [cluster('refused'), /^critical \[0\] server 0 refused the connection: wrong secret/],
+    [cluster({}, {}, 'refused'), /^warning \[2\] server 2 refused/],
+  ],
+  'no-quorum': [
+    [
+      cluster(leaderless, 'down', 'down'),
+      /^critical \[\] no leader: 1 of 3 voters is up, but a quorum needs 2.*kvraft recover/,
+      'server-down',
+      'server-down',
+    ],
+    [cluster('down'), /no server is responding/, 'server-down'],
+    [cluster(leaderless, empty, 'down'), /1 of 3 voters is up/, 'server-without-data', 'server-down'],
+  ],
+  'no-leader': [
+    [cluster(leaderless, leaderless, leaderless), /^critical \[\] no leader: .*peer ports/],
+    // The followers still name the leader that has failed.
+    [cluster('down', {}, {}), /^critical/, 'server-down'],
+    [
+      primaryBackup(['down', { ...leaderless, waiting: 'only server 0' }], { waiting: 'only server 0' }),
+      /the view service is waiting: only server 0/,
+      'server-down',
+    ],
+  ],
+  'different-clusters': [
+    [cluster({}, {}, { clusterId: 'd', ...leaderless }), /^critical .* cluster c: 0, 1; cluster d: 2/],
+  ],
+  'server-without-data': [
+    [cluster({}, {}, empty), /^critical \[2\] server 2 has no data .*`kvraft server 2 --rebuild`$/],
+    [
+      cluster({}, { waiting: 'to be rebuilt from the others: …' }),
+      /\[1\] server 1 is waiting: to be rebuilt/,
+    ],
+    [cluster({}, { clusterId: 'old', waiting: 'to be rebuilt with --rebuild' }), /^critical \[1\]/],
+  ],
+  'data-damaged': [
+    [cluster({}, integrity({ damage: 'page 7' })), /^critical \[1\] server 1 is damaged: page 7 => wait/],
+    [
+      cluster(integrity({ damage: 'page 7', isQuarantined: true, repairObstacle: 'no quorum' })),
+      /and refuses requests: page 7; it cannot repair itself yet: no quorum => .*take a backup/,
+    ],
+  ],
+  'states-differ': [[cluster(integrity({ disputedIndex: 9 })), /^critical \[0\] .* at index 9/]],
+  'restore-incomplete': [[cluster(restoring, restoring), /^critical \[\] .*`kvraft restore --discard`/]],
+  'server-closed': [
+    [cluster({ closed: 'no users' }), /^critical \[0\] server 0 refuses all clients: no users/],
+    [cluster({}, { closed: 'no users' }), /^warning \[1\]/],
+  ],
+  'server-down': [
+    [
+      cluster({}, 'down', {}),
+      /^warning \[1\] server 1 is not responding; 2 of 3 voters are up, so the cluster tolerates no failure/,
+    ],
+  ],
+  'monitor-down': [
+    [primaryBackup([{}, {}], {}, {}, 'down'), /^warning \[\] monitor 2 is not responding =>/],
+    [primaryBackup([{}, {}], 'down'), /there is no failover/],
+  ],
+  'single-copy': [
+    [primaryBackup([{}, {}], { inSync: false }), /^warning \[\] no backup server is in sync/],
+    [primaryBackup([{ voters: [0] }, 'down']), /only the primary/, 'server-down'],
+  ],
+  'server-waiting': [
+    [
+      cluster(
+        {},
+        { ...leaderless, lastApplied: 0, waiting: "for the leader to send it the cluster's state" },
+      ),
+      /^warning \[1\] server 1 is waiting: for the leader .* => wait until/,
+    ],
+  ],
+  'server-isolated': [
+    [cluster({}, {}, leaderless), /^warning \[2\] server 2 has no contact with the leader/],
+  ],
+  'server-lagging': [
+    [cluster({}, { lastApplied: 39_999 }), /^warning \[1\] server 1 is 10001 log entries behind/],
+  ],
+  'voter-unlisted': [
+    [
+      { ...cluster({ voters: [0, 1, 3] }, {}), optionsText: ' --config c.json' },
+      /^warning \[3\] server 3 is a voter .*`kvraft member remove 3 --config c.json`/,
+    ],
+    [cluster({ leaderId: 3, voters: [0, 3] }), /server 3 is the leader but .* => add it back$/],
+  ],
+  'disk-unwritable': [
+    [cluster({ refusal: 'the disk is full' }), /^critical \[0\] server 0 rejects writes: the disk is full/],
+    [cluster({}, { refusal: 'the disk is full' }), /^warning \[1\]/],
+  ],
+  'disk-low': [
+    [
+      cluster({ diskSpace: 'short', diskFreeBytes: 2 ** 30 }),
+      /low on space \(1 GiB free\).*kvraft du.*kvraft compact/,
+    ],
+    [cluster({}, { diskSpace: 'nearly-full' }), /^warning \[1\] .* nearly full =>/],
+  ],
+  'cluster-full': [[cluster({ refusesNewData: true }), /^critical \[\] .*kvraft du.*kvraft compact/]],
+  'etcd-alarm': [
+    [
+      cluster({ alarms: [1, 2].map((member) => ({ type: 'NOSPACE', member })) }),
+      /^critical \[\] .* alarm NOSPACE/,
+    ],
+  ],
+  'quota-nearly-used': [
+    [
+      cluster({ nearlyUsedQuotas: [{ prefix: 'caf\xc3\xa9\n', unit: 'keys', used: 95, limit: 100 }] }),
+      /^warning \[\] .* prefix "café\\n" is nearly used up: 95 of 100 keys => `kvraft du`/,
+    ],
+    [
+      cluster({ nearlyUsedQuotas: [{ prefix: '', unit: 'bytes', used: 2_048, limit: 2_048 }] }),
+      /for all keys is used up: 2 KiB of 2 KiB/,
+    ],
+  ],
+  'requests-refused': [
+    [
+      cluster(refused(90_000), {}, refused(4_000)),
+      /^warning \[0,2\] servers 0, 2 last refused a request 4 s ago .* rateQuota => `kvraft top`.*`kvraft quota set --requests`$/,
+    ],
+  ],
+  'backup-lagging': [
+    [cluster({ backupLagMs: 3 * DAY, lastBackupAt: NOW - 3 * DAY }), /^warning \[\] .* is 3 days behind/],
+  ],
+  'backup-overdue': [
+    [cluster(schedule(3 * HOUR, HOUR)), /^warning \[\] .* 3 hours old, but their interval is 60 minutes/],
+    [cluster(schedule(27 * HOUR, DAY)), /27 hours old/],
+  ],
+  'backup-old': [
+    [cluster({ lastBackupAt: NOW - 27 * HOUR }), /^notice \[\] the last backup is 27 hours old/],
+  ],
+  'clock-skew': [[cluster({}, { clockSkewMs: -1_500 }), /^warning \[1\] .* 1\.5 s behind/]],
+  'certificate-expiring': [
+    [
+      cluster(certificate(29 * DAY, 365 * DAY)),
+      /^warning \[0\] the certificate of server 0 expires in 29 days/,
+    ],
+    [cluster(certificate(-HOUR, DAY)), /^critical .* expired 60 minutes ago/],
+    [cluster(certificate(2 * DAY, 365 * DAY, 'ca')), /the CA certificate of server 0 .* => add a new CA/],
+  ],
+  'tls-optional': [
+    [primaryBackup([mode('allow')], mode('allow')), /allow on all members => .*set tls\.mode to "prefer"/],
+    [cluster(mode('prefer'), mode('prefer')), /remove tls\.mode once/],
+    [cluster(mode('allow'), mode('prefer')), /do not take the next step/],
+    [
+      primaryBackup([mode('allow'), mode('allow'), 'down'], {}),
+      /allow on server 0, server 1; unknown on server 2; off on monitor 0 => do not take the next step/,
+      'server-down',
+    ],
+  ],
+  'data-repaired': [
+    [cluster(integrity({ lastRepair: { at: NOW - 3 * HOUR, damage: '' } })), /^notice \[0\] .* 3 hours ago/],
+  ],
+  'import-active': [
+    [cluster({ importedDatabases: [0, 2] }), /^notice \[\] .* keeps databases 0, 2 read-only/],
+  ],
+  'upgrade-unfinished': [
+    [cluster({ program: '0.3.0', upgrade: '' }, {}), /^notice .* 0\.3\.0 on server 0; 0\.4\.0 on server 1/],
+    [cluster({ upgrade: 'kvraft upgrade --finish' }), /is waiting for kvraft upgrade --finish/],
+    [cluster({ migrating: true }), /still being migrated/],
+  ],
+  'member-pending': [
+    [
+      cluster({ voters: [0], places: [{ id: 1, at: null, to: place }] }, 'down'),
+      /^notice \[1\] server 1 is expected at new.*`kvraft member remove 1`/,
+    ],
+  ],
+  'config-outdated': [
+    [cluster({ differences: ['moved'] }, { differences: ['moved'] }), /^notice \[0,1\] servers 0, 1: moved/],
+    [cluster({ voters: [0, 1] }, {}, 'down'), /^notice \[2\] server 2 is in the configuration, but/],
+  ],
+};
+
+for (const code of Object.keys(RULES) as ProblemCode[])
+  test(`${code} is found, and causes no other problem`, () => {
+    for (const [observation, wanted, ...others] of CASES[code]) {
+      assert.deepEqual(codesOf(observation).toSorted(), [code, ...others].toSorted());
+      const problem = findProblems(observation).find((each) => each.code === code);
+      assert.match(textOf(problem as Problem), wanted);
+    }
+  });
+
+test('a healthy cluster has no problems', () => {
+  for (const observation of [
+    cluster({}),
+    cluster({}, { lastApplied: 40_000, clockSkewMs: 1_000 }, { clockSkewMs: null }),
+    cluster({ voters: [0], learners: [1] }, {}),
+    cluster({ lastBackupAt: null, backupLagMs: null, backupSchedule: null, diskSpace: 'ample' }),
+    cluster({ backupLagMs: 2 * MINUTE }),
+    cluster({ lastBackupAt: NOW - 26 * HOUR }),
+    cluster(schedule(7 * DAY + HOUR, 7 * DAY)),
+    cluster(schedule(MINUTE, 1_000)),
+    cluster(certificate(31 * DAY, 3_650 * DAY)),
+    cluster(certificate(8 * HOUR, DAY)),
+    cluster(integrity({ lastRepair: { at: NOW - DAY, damage: '' } })),
+    // Only the leader knows the current state.
+    cluster({}, { ...restoring, refusesNewData: true, backupLagMs: DAY, importedDatabases: [0] }),
+    primaryBackup([{}], { inSync: false }),
+    primaryBackup([{ voters: [0, 1] }, {}, { lastApplied: 0 }], {}),
+  ])
+    assert.deepEqual(findProblems(observation), []);
+});
+
+test('servers that are about to bootstrap a cluster have not lost their data', () => {
+  const founder = { ...empty, waiting: 'for server 2 to connect, to bootstrap a new cluster' };
+  assert.deepEqual(codesOf(cluster(founder, founder, 'down')), [
+    'no-leader',
+    'server-down',
+    'server-waiting',
+    'server-waiting',
+  ]);
+});
+
+test('without a leader, the most up-to-date server speaks for the cluster', () => {
+  const behind = { ...leaderless, commitIndex: 5, voters: [0, 1, 2, 3] };
+  const observation = cluster(behind, { ...leaderless, backupLagMs: DAY }, leaderless);
+  assert.deepEqual(codesOf(observation), ['no-leader', 'backup-lagging']);
+});
+
+test('the most severe problems come first', () => {
+  const observation = cluster({ lastBackupAt: 0, refusesNewData: true, clockSkewMs: 5_000 }, {}, 'down');
+  assert.deepEqual(codesOf(observation), ['cluster-full', 'server-down', 'clock-skew', 'backup-old']);
+});
+
+test('a user sees only the quotas and imports of keys that the user can read, and no details of damage', () => {
+  const observation = cluster({
+    ...(integrity({ damage: 'the key secret/1' }) as object),
+    nearlyUsedQuotas: ['own/', 'secret/'].map((prefix) => ({ prefix, unit: 'keys', used: 1, limit: 1 })),
+    importedDatabases: [1, 7],
+  });
+  const enforcedPermissions = new Permissions([{ read: ['own/', 'redis/1/'], write: [], manage: [] }]);
+  const servers = observation.servers.map((row) =>
+    row.up ? visibleStatus(row, { enforcedPermissions }) : row,
+  );
+  const text = findProblems({ ...observation, servers })
+    .map(textOf)
+    .join('\n');
+  assert.match(text, /is damaged[^]*"own\/"[^]*database 1 read-only/);
+  assert.doesNotMatch(text, /secret/);
+});

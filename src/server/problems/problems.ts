@@ -1,0 +1,60 @@
+/** Finds the problems of a cluster in the status of its members. The rules do no I/O, so they need no quorum. */
+import type { Problem, Severity } from '../../api/http/problems.ts';
+import * as availability from './availability.ts';
+import * as data from './data.ts';
+import { factsOf, type Observation, type Rule } from './facts.ts';
+import * as limits from './limits.ts';
+import * as maintenance from './maintenance.ts';
+
+/** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
+export const RULES = {
+  'connection-refused': maintenance.connectionRefused,
+  'no-quorum': availability.noQuorum,
+  'no-leader': availability.noLeader,
+  'different-clusters': data.differentClusters,
+  'server-without-data': data.serverWithoutData,
+  'data-damaged': data.dataDamaged,
+  'states-differ': data.statesDiffer,
+  'restore-incomplete': data.restoreIncomplete,
+  'server-closed': availability.serverClosed,
+  'server-down': availability.serverDown,
+  'monitor-down': availability.monitorDown,
+  'single-copy': availability.singleCopy,
+  'server-waiting': availability.serverWaiting,
+  'server-isolated': availability.serverIsolated,
+  'server-lagging': availability.serverLagging,
+  'voter-unlisted': availability.voterUnlisted,
+  'disk-unwritable': limits.diskUnwritable,
+  'disk-low': limits.diskLow,
+  'cluster-full': limits.clusterFull,
+  'etcd-alarm': limits.etcdAlarm,
+  'quota-nearly-used': limits.quotaNearlyUsed,
+  'requests-refused': limits.requestsRefused,
+  'backup-lagging': data.backupLagging,
+  'backup-overdue': data.backupOverdue,
+  'backup-old': data.backupOld,
+  'clock-skew': maintenance.clockSkew,
+  'certificate-expiring': maintenance.certificateExpiring,
+  'tls-optional': maintenance.tlsOptional,
+  'data-repaired': data.dataRepaired,
+  'import-active': data.importActive,
+  'upgrade-unfinished': maintenance.upgradeUnfinished,
+  'member-pending': availability.memberPending,
+  'config-outdated': availability.configOutdated,
+} satisfies Record<string, Rule>;
+
+export type ProblemCode = keyof typeof RULES;
+
+const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'notice'];
+
+/** Returns the most severe problems first, and none for a healthy cluster. */
+export function findProblems(observation: Observation): Problem[] {
+  const facts = factsOf(observation);
+  return Object.entries(RULES)
+    .flatMap(([code, rule]) =>
+      rule(facts).map(({ severity, servers, summary, nextStep }) => {
+        return { code, severity, servers, summary, nextStep };
+      }),
+    )
+    .toSorted((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+}
