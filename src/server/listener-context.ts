@@ -39,6 +39,8 @@ export interface ListenerContext {
   readonly status: () => ServerStatus;
   /** Empty unless the readiness check must fail although the server can serve requests. */
   readonly whyNotReady: () => string;
+  /** See `ServerSetup`. */
+  readonly isDraining?: (() => boolean) | undefined;
   /** Called with the result of each readiness check. */
   readonly onReadiness: (isReady: boolean) => void;
   readonly admin: Admin;

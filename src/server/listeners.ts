@@ -53,6 +53,7 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
     return new HttpListener({
       ...options,
       redisValueBytesMax: config.redisValueBytesMax,
+      isDraining: context.isDraining,
       cookie: new LoginCookie(() => replicator.status().clusterId),
       hosts: new HttpHosts(() => namesOf(config, directory)),
       routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],

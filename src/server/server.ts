@@ -69,6 +69,8 @@ export interface ServerSetup {
   readonly joins?: NewIncarnation;
   /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
   readonly whyClosed?: (isAuthenticationOn: boolean) => string;
+  /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
+  readonly isDraining?: () => boolean;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
   readonly onFatal: (error: Error) => void;
 }
@@ -358,6 +360,7 @@ class Server implements OpenServer {
       measured: () => this.#measured,
       status: () => this.status(),
       whyNotReady: whyClosed,
+      isDraining: setup.isDraining,
       onReadiness: (isReady) => progress.checked(isReady),
       admin: this.admin,
       tls,
@@ -495,6 +498,7 @@ class Server implements OpenServer {
       arePlacesReplicated: this.#directory.isReplicated,
       differences: this.#directory.differences,
       ...(tls && { tls: { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) } }),
+      ...(this.#setup.isDraining?.() === true && { isDraining: true }),
     };
   }
 

@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memberId } from '../../replication/raft/types.ts';
-import { foundersDisagree, planRecovery, planRemovals, type ClusterView, type Volume } from './decisions.ts';
+import {
+  foundersDisagree,
+  standingOf,
+  planRecovery,
+  planRemovals,
+  type ClusterView,
+  type Volume,
+  type VoterView,
+} from './decisions.ts';
 
 const at = (host: string) => ({ host, logPort: 9_000, clients: [] });
 const isPod = (id: number, host: string): boolean => host === `kv-${id}`;
@@ -86,4 +94,27 @@ test('a founder waits for founders with another list, unless a cluster exists', 
   assert.equal(foundersDisagree([0, 1, 2], [founder(0, 1, 2)]), false);
   assert.equal(foundersDisagree([0, 1, 2], [founder(0, 1, 2), founder(0, 1, 2, 3, 4)]), true);
   assert.equal(foundersDisagree([0, 1, 2], [cluster([0]), founder(0, 1, 2, 3, 4)]), false);
+});
+
+test('a draining pod keeps running only while the others depend on it for their quorum', () => {
+  const voter = (id: number, more: Partial<VoterView> = {}): VoterView => ({
+    ...{ id, clusterId: 'c1', leaderId: 0, lastApplied: 9, voters: [0, 1, 2], waiting: '' },
+    ...more,
+  });
+  const beside = (...others: VoterView[]): string => standingOf(voter(1), others, 9);
+  const draining = { isDraining: true };
+  assert.equal(beside(voter(0), voter(2)), 'spare');
+  assert.equal(beside(voter(0)), 'needed', 'a voter is down');
+  for (const unfit of [{ lastApplied: 8 }, { leaderId: null }, { clusterId: '' }, { waiting: 'to join' }])
+    assert.equal(beside(voter(0), voter(2, unfit)), 'needed', JSON.stringify(unfit));
+  assert.equal(beside(voter(0), voter(3)), 'needed', 'a learner does not count');
+  assert.equal(beside(voter(0), voter(2, draining)), 'needed', 'the higher ordinal stops first');
+  assert.equal(beside(voter(0, draining), voter(2)), 'spare', 'the lower ordinal waits');
+  assert.equal(beside(voter(0, draining), voter(2, draining)), 'idle', 'the cluster is being stopped');
+  assert.equal(beside(voter(0, { leaderId: null })), 'idle');
+  assert.equal(beside(), 'idle', 'silence is no permission to stop');
+  assert.equal(standingOf(voter(3), [], 9), 'spare', 'a learner');
+  const four = voter(1, { voters: [0, 1, 2, 3] });
+  assert.equal(standingOf(four, [voter(0), voter(2)], 9), 'needed');
+  assert.equal(standingOf(four, [voter(0), voter(2), voter(3)], 9), 'spare');
 });

@@ -64,6 +64,34 @@ export function planRecovery(volume: Volume, others: readonly ClusterView[], isP
 /** Whether the StatefulSet was scaled down below this pod. Scaling to zero only stops the cluster. */
 export const isSurplus = (ordinal: number, replicas: number): boolean => replicas > 0 && ordinal >= replicas;
 
+export type VoterView = Pick<
+  ServerStatus,
+  'id' | 'clusterId' | 'leaderId' | 'lastApplied' | 'voters' | 'waiting' | 'isDraining'
+>;
+
+/**
+ * What a draining pod is to the cluster. `spare`: the others have a quorum without it. `needed`: they have one only
+ * with it. `idle`: no pod that stays seems to serve, which a single late response can also cause.
+ */
+export type Standing = 'spare' | 'needed' | 'idle';
+
+/**
+ * Another voter counts towards the quorum once it has applied `commitIndex`. Of several draining pods, the one
+ * with the highest ordinal stops first, so it counts the others.
+ */
+export function standingOf(own: VoterView, others: readonly VoterView[], commitIndex: number): Standing {
+  if (!own.voters.includes(own.id)) return 'spare';
+  const serving = others.filter(
+    ({ id, clusterId, leaderId, waiting }) =>
+      own.voters.includes(id) && clusterId === own.clusterId && leaderId !== null && waiting === '',
+  );
+  const remaining = serving.filter(
+    ({ id, lastApplied, isDraining }) => lastApplied >= commitIndex && (isDraining !== true || id < own.id),
+  );
+  if (remaining.length > own.voters.length / 2) return 'spare';
+  return serving.some(({ isDraining }) => isDraining !== true) ? 'needed' : 'idle';
+}
+
 /** The ids of the members that are pods. */
 export const podMembers = (cluster: ClusterView, isPod: IsPod): number[] =>
   inOrder([...cluster.voters, ...cluster.learners]).filter((id) => isPod(id, hostOf(cluster, id)));

@@ -32,7 +32,9 @@ import {
   planRecovery,
   planRemovals,
   podMembers,
+  standingOf,
   type IsPod,
+  type Standing,
   type Volume,
 } from './decisions.ts';
 import type { PodConfig } from './pod-config.ts';
@@ -43,6 +45,12 @@ const CHECK_EVERY_MS = 1_000;
 const SLOWDOWN = 5;
 /** A reason to restart the server must hold for this many checks, because it can also appear during an election or a join. */
 const CHECKS_BEFORE_RESTART = 3;
+/** Kubernetes removes a pod from its Service while it sends SIGTERM, so new connections arrive for a few seconds more. */
+const DRAIN_CHECKS = 5;
+/** How often in a row a draining pod tries to reach the Kubernetes API, or a pod that stays, before it gives up on them. */
+const PATIENCE_CHECKS = 30;
+const WHY_NEEDED =
+  'the other pods have no quorum without this one; repair or delete those that are not ready';
 
 const ORDINALS = Array.from({ length: limits.serversMax }, (_, ordinal) => ordinal);
 
@@ -78,6 +86,7 @@ export class Pod {
   readonly #awaitsUsersFile: string;
   /** As of the last check, so that requests do not read the password files. */
   #lacksPassword = false;
+  #isDraining = false;
   #isStopped = false;
 
   /** Starts the server in the background. Failures of the server are reported to `onFatal`. */
@@ -98,28 +107,58 @@ export class Pod {
   }
 
   /**
-   * Call this before `stop`. If the StatefulSet was scaled down below this pod, resolves only when the server
-   * is no longer a member, because the remaining pods may have no quorum without it.
+   * Call this before `stop`. Keeps serving until the Service has stopped routing to this pod, and then until
+   * the cluster can do without it: a pod that was scaled away leaves the cluster, and any other waits while
+   * the quorum depends on it. Only the pod's grace period limits those waits.
    */
   async leave(): Promise<void> {
     const { serverId, statefulSet, logger } = this.#setup;
-    let mustLeave = false;
-    while (!this.#isStopped && this.#server !== null && this.#hasJoined) {
-      await this.#attempt('read the number of replicas', async () => {
-        mustLeave = isSurplus(serverId, await statefulSet.replicas());
+    if (!this.#hasJoined) return;
+    this.#isDraining = true;
+    if (this.#server !== null) await this.#pause(DRAIN_CHECKS);
+    const commitIndex = this.#server?.status().commitIndex ?? 0;
+    let replicas: number | null = null;
+    let [unanswered, idle] = [0, 0];
+    for (; !this.#isStopped; await this.#pause(1)) {
+      const isAnswered = await this.#attempt('read the number of replicas', async () => {
+        replicas = await statefulSet.replicas();
       });
-      if (!mustLeave) return;
-      const hasLeft = await this.#attempt('leave the cluster', async () => {
-        await this.#change({ kind: 'remove', server: serverId }).catch((error: unknown) => {
-          // A refusal is final, for example because this server never became a member.
-          if (error instanceof KvraftError && error.code === 'INVALID_ARGUMENT') mustLeave = false;
-          throw error;
-        });
-        logger.info({}, 'left the cluster, because the StatefulSet was scaled down');
-      });
-      if (hasLeft || !mustLeave) return;
-      await this.#pause(1);
+      unanswered = isAnswered ? 0 : unanswered + 1;
+      // After an uninstallation, the API never answers again. The quorum alone then decides.
+      if (unanswered >= PATIENCE_CHECKS) replicas = null;
+      if (replicas !== null && isSurplus(serverId, replicas)) {
+        if (await this.#removeSelf()) return;
+        continue;
+      }
+      // Fewer than three servers never have a quorum to spare.
+      if (replicas !== null && replicas < 3) return;
+      const standing = await this.#standing(commitIndex);
+      idle = standing === 'idle' ? idle + 1 : 0;
+      if (replicas === null && unanswered < PATIENCE_CHECKS) continue;
+      if (standing === 'spare' || idle >= PATIENCE_CHECKS) return;
+      if (this.#reasons.shouldLog('stop', WHY_NEEDED)) logger.warn({}, `cannot stop yet: ${WHY_NEEDED}`);
     }
+  }
+
+  /** Returns false if the removal must be repeated. */
+  async #removeSelf(): Promise<boolean> {
+    const { serverId, logger } = this.#setup;
+    let isRefused = false;
+    const hasLeft = await this.#attempt('leave the cluster', async () => {
+      await this.#change({ kind: 'remove', server: serverId }).catch((error: unknown) => {
+        // A refusal is final, for example because this server never became a member.
+        isRefused = error instanceof KvraftError && error.code === 'INVALID_ARGUMENT';
+        throw error;
+      });
+      logger.info({}, 'left the cluster, because the StatefulSet was scaled down');
+    });
+    return hasLeft || isRefused;
+  }
+
+  async #standing(commitIndex: number): Promise<Standing> {
+    const status = this.#server?.status();
+    if (status === undefined) return 'spare';
+    return standingOf(status, await this.#statusesOf(podMembers(status, this.#isPod)), commitIndex);
   }
 
   async stop(): Promise<void> {
@@ -238,7 +277,8 @@ export class Pod {
     if (this.#isStopped) return;
     this.#configured = ids;
     const setup = { config: config.with(ids), serverId, logger, onFatal, rebuild };
-    this.#transition = startServer({ ...setup, whyClosed: this.#whyClosed }).then(
+    const isDraining = (): boolean => this.#isDraining;
+    this.#transition = startServer({ ...setup, whyClosed: this.#whyClosed, isDraining }).then(
       (server) => void (this.#server = server),
       (error: unknown) => {
         // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
@@ -326,8 +366,11 @@ export class Pod {
     }
   }
 
+  get #checkEveryMs(): number {
+    return this.#setup.checkEveryMs ?? CHECK_EVERY_MS;
+  }
+
   #pause(checks: number): Promise<void> {
-    const { checkEveryMs = CHECK_EVERY_MS } = this.#setup;
-    return new Promise((resolve) => nodeClock.setTimer(checks * checkEveryMs, resolve));
+    return new Promise((resolve) => nodeClock.setTimer(checks * this.#checkEveryMs, resolve));
   }
 }

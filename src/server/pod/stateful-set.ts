@@ -4,9 +4,16 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../base/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 
 const ANSWER_MS_MAX = 10_000;
+/** Limits the `Retry-After` of a busy API server, so that a draining pod can still ask several times. */
+const RETRY_AFTER_MS_MAX = 5_000;
+/** A new pod needs the answers for up to eight claims together, which a busy API server would rarely give without retries. */
+const CLAIM_RETRIES = 4;
+const RETRY_MS = 250;
 /** The name of the StatefulSet's volume claim template. */
 const CLAIM = 'data';
 
@@ -32,12 +39,15 @@ export interface StatefulSetLocation {
 interface ApiObject {
   readonly kind?: unknown;
   readonly message?: unknown;
+  readonly details?: { readonly name?: unknown };
   readonly spec?: { readonly replicas?: unknown; readonly volumeName?: unknown };
 }
 
 /** Reads a StatefulSet from the Kubernetes API. A `GET` without a resource version is never served from a cache. */
 export class ApiStatefulSet implements StatefulSet {
   readonly #location: StatefulSetLocation;
+  /** No request is sent before this monotonic time. */
+  #retryAtMs = 0;
 
   constructor(location: StatefulSetLocation) {
     this.#location = location;
@@ -57,7 +67,11 @@ export class ApiStatefulSet implements StatefulSet {
   async hasVolume(ordinal: number): Promise<boolean> {
     const { name, namespace } = this.#location;
     const path = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${CLAIM}-${name}-${ordinal}`;
-    const claim = await this.#get(path, 'PersistentVolumeClaim');
+    const read = (): Promise<ApiObject | null> => this.#get(path, 'PersistentVolumeClaim');
+    let reading = read();
+    for (let retry = 0; retry < CLAIM_RETRIES; retry++)
+      reading = reading.catch(() => sleep(RETRY_MS).then(read));
+    const claim = await reading;
     // A claim that was never bound, such as that of a pod which could not be scheduled, holds no data.
     return claim?.spec?.volumeName !== undefined;
   }
@@ -68,12 +82,15 @@ export class ApiStatefulSet implements StatefulSet {
       throw failure(path, messageOf(error));
     });
     if (status === 200 && body.kind === kind) return body;
-    if (status === 404 && body.kind === 'Status') return null;
+    // A 404 that names no object comes from a proxy, or from an API server that does not serve the path yet.
+    if (status === 404 && body.kind === 'Status' && typeof body.details?.name === 'string') return null;
     throw failure(path, typeof body.message === 'string' ? body.message : `unexpected response (${status})`);
   }
 
   async #send(path: string): Promise<{ readonly status: number; readonly body: ApiObject }> {
     const { host, port, credentials } = this.#location;
+    const waitMs = this.#retryAtMs - nodeClock.monotonicMs();
+    if (waitMs > 0) await sleep(waitMs);
     // The kubelet replaces the token before it expires.
     const token = await readFile(join(credentials, 'token'), 'utf8');
     const request = get({
@@ -85,7 +102,15 @@ export class ApiStatefulSet implements StatefulSet {
     const [response] = (await once(request, 'response')) as [IncomingMessage];
     // Later errors are also reported through the response.
     request.on('error', () => undefined);
-    return { status: response.statusCode ?? 0, body: Object(await json(response)) as ApiObject };
+    const retryAfterMs = Number(response.headers['retry-after']) * 1_000;
+    if (retryAfterMs > 0)
+      this.#retryAtMs = nodeClock.monotonicMs() + Math.min(retryAfterMs, RETRY_AFTER_MS_MAX);
+    const status = response.statusCode ?? 0;
+    // The API server's own 429, like the errors of a load balancer, is plain text.
+    const body = await json(response).catch((error: unknown) => {
+      if (status === 200) throw error;
+    });
+    return { status, body: Object(body) as ApiObject };
   }
 }
 

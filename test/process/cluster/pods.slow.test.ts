@@ -111,6 +111,10 @@ class Pods {
     );
   }
 
+  async logged(start: string): Promise<void> {
+    await this.until(`a pod logs ${start}`, () => this.#log.some((line) => line.startsWith(start)));
+  }
+
   /** Waits until these pods have made enough checks to act, several times over. */
   async checked(...ids: number[]): Promise<void> {
     this.#checks.clear();
@@ -180,6 +184,36 @@ describe('pods', { concurrency: 3 }, () => {
     // Server 2 cannot leave before server 1 is removed: servers 0 and 1 would have no quorum.
     await pods.scale(1);
     await pods.settled();
+  });
+
+  test('keep the quorum through a scale-down during which the Kubernetes API is down for long', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    await pods.settled();
+    pods.isApiDown = true;
+    const scaled = pods.scale(1);
+    await pods.logged('1: cannot stop yet');
+    await pods.readiness(0, READY);
+    pods.isApiDown = false;
+    await scaled;
+    await pods.settled();
+  });
+
+  test('stop one after the other, and all after an uninstallation', async () => {
+    await using pods = await Pods.create();
+    await pods.scale(3);
+    await pods.settled();
+    const first = pods.terminate(1);
+    await pods.terminate(2);
+    await pods.logged('1: cannot stop yet');
+    await pods.readiness(0, READY);
+    pods.start(2);
+    await first;
+    pods.start(1);
+    await pods.settled();
+    // An uninstallation also deletes the service account.
+    pods.isApiDown = true;
+    await pods.terminate(0, 1, 2);
   });
 
   test('stay members through restarts, scaling to zero, and an outage of the Kubernetes API', async () => {

@@ -12,6 +12,8 @@ export interface HttpConnectionSetup {
   readonly cookie: LoginCookie;
   readonly admission: Admission;
   readonly clock: Clock;
+  /** While true, each response closes its connection, so that no client reuses one just as the server stops. */
+  readonly isDraining?: (() => boolean) | undefined;
 }
 
 /**
@@ -28,6 +30,7 @@ export class HttpConnection implements AdmittedConnection {
   readonly #admission: Admission;
   readonly #clock: Clock;
   readonly #held: HeldBytes;
+  readonly #isDraining: HttpConnectionSetup['isDraining'];
   /** True if no request is in progress. */
   #isIdle = true;
   /** Ends a long-running response when the server stops. */
@@ -47,6 +50,7 @@ export class HttpConnection implements AdmittedConnection {
     this.#stream = stream;
     this.#admission = admission;
     this.#clock = clock;
+    this.#isDraining = setup.isDraining;
     this.#held = new HeldBytes(admission);
     this.isAdmitted = admission.join(this);
   }
@@ -62,7 +66,7 @@ export class HttpConnection implements AdmittedConnection {
 
   /** True if the connection closes after the current response. */
   get endsNow(): boolean {
-    return this.#isStopping || !this.isAdmitted;
+    return this.#isStopping || !this.isAdmitted || this.#isDraining?.() === true;
   }
 
   /** Starts the next request. */
