@@ -7,9 +7,13 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: kvraft-backups
-  labels: { app: kvraft-backup }
-  # Uninstalling the chart must not delete the backups.
-  annotations: { helm.sh/resource-policy: keep }
+  # The resource policy keeps the backups when the chart is uninstalled.
+  labels:
+    app: kvraft-backup
+    app.kubernetes.io/instance: kvraft
+    app.kubernetes.io/name: kvraft-backup
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: 50Gi } }
@@ -18,7 +22,10 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: kvraft-backup
-  labels: { app: kvraft-backup }
+  labels:
+    app: kvraft-backup
+    app.kubernetes.io/instance: kvraft
+    app.kubernetes.io/name: kvraft-backup
 spec:
   replicas: 1
   # Only one node can mount the volume.
@@ -26,7 +33,10 @@ spec:
   selector: { matchLabels: { app: kvraft-backup } }
   template:
     metadata:
-      labels: { app: kvraft-backup }
+      labels:
+        app: kvraft-backup
+        app.kubernetes.io/instance: kvraft
+        app.kubernetes.io/name: kvraft-backup
     spec:
       automountServiceAccountToken: false
       # The service link variables would start with KVRAFT_ and could be mistaken for kvraft settings.
@@ -45,8 +55,10 @@ spec:
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
             readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           args:
             - backup
             - --every=24h

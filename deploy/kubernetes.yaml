@@ -10,9 +10,9 @@ kind: NetworkPolicy
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
 spec:
   podSelector: { matchLabels: { app: 'kvraft' } }
   policyTypes: [Ingress]
@@ -32,11 +32,13 @@ kind: PodDisruptionBudget
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
 spec:
   maxUnavailable: 1
+  # Otherwise, pods that are not ready block the drain of their node while the budget is exceeded.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector: { matchLabels: { app: 'kvraft' } }
 
 ---
@@ -45,9 +47,9 @@ kind: ServiceAccount
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
 ---
 # The servers read the number of replicas to add and remove members. Before they bootstrap a cluster, they
 # check that no former pod has left a volume.
@@ -56,9 +58,9 @@ kind: Role
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -83,9 +85,9 @@ kind: RoleBinding
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: 'kvraft' }
 subjects:
   - { kind: ServiceAccount, name: 'kvraft' }
@@ -97,10 +99,10 @@ kind: Service
 metadata:
   name: kvraft-servers
   labels:
-    app: 'kvraft'
-    app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
+    app: kvraft
     app.kubernetes.io/component: servers
+    app.kubernetes.io/instance: kvraft
+    app.kubernetes.io/name: kvraft
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -116,9 +118,9 @@ kind: Service
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
 spec:
   type: ClusterIP
   selector: { app: 'kvraft' }
@@ -132,16 +134,19 @@ kind: StatefulSet
 metadata:
   name: 'kvraft'
   labels:
-    app: 'kvraft'
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
-    app.kubernetes.io/instance: 'kvraft'
+  annotations:
+    kvraft/chart: kvraft
 spec:
   serviceName: kvraft-servers
   replicas: 3
   # Start all pods at once: no server becomes ready until the others are running.
   podManagementPolicy: Parallel
   minReadySeconds: 10
-  updateStrategy: { type: RollingUpdate }
+  # With an explicit partition, a pod that is deleted during an update returns with the new version.
+  updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: 0 } }
   selector: { matchLabels: { app: 'kvraft' } }
   template:
     metadata:
@@ -167,8 +172,9 @@ spec:
           }
     spec:
       serviceAccountName: 'kvraft'
-      # After a scale-down, a pod keeps running until it has left the cluster. Other pods stop within seconds.
-      terminationGracePeriodSeconds: 120
+      # A pod usually stops within seconds. It keeps running while the quorum depends on it, and after a scale-down
+      # until it has left the cluster.
+      terminationGracePeriodSeconds: 1800
       automountServiceAccountToken: false
       # The service link variables would start with KVRAFT_ and could be mistaken for kvraft settings.
       enableServiceLinks: false
@@ -183,21 +189,27 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector: { matchLabels: { app: 'kvraft' } }
+            - labelSelector:
+                matchLabels:
+                  app: kvraft
+              topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
+        - labelSelector:
+            matchLabels:
+              app: kvraft
           maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector: { matchLabels: { app: 'kvraft' } }
       containers:
         - name: kvraft
           image: 'kvraft:0.4.0'
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
             readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           args:
             - pod
             - $(POD_NAME).kvraft-servers.$(POD_NAMESPACE).svc
@@ -229,6 +241,7 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 5
+            terminationGracePeriodSeconds: 30
           resources:
             limits:
               memory: 2Gi
@@ -255,7 +268,9 @@ spec:
                   name: kube-root-ca.crt
                   items: [{ key: ca.crt, path: kubernetes/ca.crt }]
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

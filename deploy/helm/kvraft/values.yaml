@@ -1,18 +1,30 @@
 # See docs/kubernetes.md. values.schema.json checks these values.
 
+# The name of the objects. The default is the name of the release, followed by nameOverride if that is set, or else
+# by the chart's name or alias if it is a dependency. Another name is another cluster, with other volumes.
+fullnameOverride: ''
+nameOverride: ''
+
+# Added to all objects.
+commonLabels: {}
+commonAnnotations: {}
+
 image:
   # Build deploy/Dockerfile and push it to your registry.
   repository: kvraft
   # The default is the chart's appVersion.
   tag: ''
+  # sha256:..., which takes precedence over the tag.
+  digest: ''
   pullPolicy: IfNotPresent
+  # Names of Secrets. imagePullSecrets and global.imagePullSecrets are added to them.
   pullSecrets: []
 
 # The number of servers: 1, 3, 5, 7 or 9. Changing it adds or removes members.
 replicas: 3
 
 # The Secret with the key cluster-secret, with which the servers authenticate one another.
-# The default is the name of the release.
+# The default is the name of the objects.
 clusterSecretName: ''
 
 # The volume of each server. Kubernetes does not allow changing these values after the installation.
@@ -21,6 +33,7 @@ storage:
   # Prefer local SSDs. The default is the cluster's default storage class.
   className: ''
 
+# A server needs at least 512Mi of memory.
 resources:
   requests: { cpu: 500m, memory: 2Gi }
   limits: { memory: 2Gi }
@@ -38,7 +51,13 @@ ports:
 # The Service for clients.
 service:
   type: ClusterIP
+  labels: {}
   annotations: {}
+  loadBalancerSourceRanges: []
+  loadBalancerClass: ''
+  externalTrafficPolicy: ''
+  # By the name of the port, such as redis: 30379.
+  nodePorts: {}
 
 # Further settings of docs/configuration.md, such as historyMsMax: 24h.
 config: {}
@@ -48,7 +67,7 @@ logLevel: info
 tls:
   enabled: false
   # A Secret with tls.crt, tls.key and ca.crt. The certificate must be valid for
-  # *.<release>-servers.<namespace>.svc and <release>.<namespace>.svc.
+  # *.<name>-servers.<namespace>.svc and <name>.<namespace>.svc.
   secretName: ''
   # To enable TLS on a running cluster, roll out allow, then prefer, then require.
   mode: require
@@ -74,11 +93,33 @@ spread:
   nodes: required
   zones: preferred
 
+# Added to the rules of spread. A constraint selects the servers unless it has a labelSelector, and one for zones
+# replaces spread.zones.
+affinity: {}
+topologySpreadConstraints: []
+
 nodeSelector: {}
 tolerations: []
 priorityClassName: ''
 podAnnotations: {}
 podLabels: {}
+statefulSetAnnotations: {}
+serviceAccount:
+  annotations: {}
+
+# How long a pod that was told to stop can keep running while the quorum depends on it.
+terminationGracePeriodSeconds: 1800
+
+# Added to the pods of the servers, in the format of a pod's spec.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+extraInitContainers: []
+extraContainers: []
+
+# Replaces fields of the containers' security context, which has a read-only root file system and no capabilities.
+securityContext: {}
 
 podSecurityContext:
   runAsNonRoot: true
@@ -127,6 +168,9 @@ backup:
     secretName: ''
   # An existing service account, to use its IAM role instead of access keys.
   serviceAccountName: ''
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
   storage:
     size: 50Gi
     className: ''

@@ -11,18 +11,30 @@ import { chart, helm, valueArguments } from '../../support/helm.ts';
 import { programFile, whyWithout } from '../../support/programs.ts';
 import { root } from '../../support/root.ts';
 
+type Strings = Readonly<Record<string, string>>;
+type Container = Readonly<Record<'env' | 'volumeMounts', readonly object[]>>;
+
 interface Manifest {
   readonly kind: string;
+  readonly metadata: { readonly name: string; readonly labels: Strings; readonly annotations: Strings };
   readonly spec: {
-    readonly template: { readonly metadata: { readonly annotations: Readonly<Record<string, string>> } };
+    readonly template: {
+      readonly metadata: { readonly annotations: Strings };
+      readonly spec: { readonly containers: readonly Container[]; readonly volumes: readonly object[] };
+    };
+    readonly volumeClaimTemplates: readonly object[];
     readonly ingress: readonly object[];
     readonly endpoints: readonly object[];
   };
 }
 
-async function render(values: object, release = 'db'): Promise<(kind: string) => Manifest['spec']> {
+async function manifestsOf(values: object, release = 'db'): Promise<Manifest[]> {
   const text = await helm(['template', release, chart, '--namespace=shop', ...valueArguments(values)]);
-  const manifests = parseAllDocuments(text).map((document) => document.toJS() as Manifest);
+  return parseAllDocuments(text).map((document) => document.toJS() as Manifest);
+}
+
+async function render(values: object, release?: string): Promise<(kind: string) => Manifest['spec']> {
+  const manifests = await manifestsOf(values, release);
   return (kind) => manifests.find((each) => each.kind === kind)?.spec ?? assert.fail(`no ${kind}`);
 }
 
@@ -110,6 +122,17 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       [{ config: { auditLog: { file: '/var/log/audit.log' } } }, /config\/auditLog\/file/],
       [{ podDisruptionBudget: { maxUnavailable: 2 } }, /must be at most 1.*quorum of 3 servers/],
       [{ podLabels: { app: 'web' } }, /cannot set the label app/],
+      [{ commonLabels: { app: 'web' } }, /commonLabels cannot set the label app/],
+      [{ fullnameOverride: 'db.prod' }, /the name db.prod must start with a letter/],
+      [{ image: { digest: 'abc' } }, /image\/digest/],
+      [{ resources: { limits: { memory: '256Mi' } } }, /memory is 256Mi, but a server needs at least 512Mi/],
+      [{ resources: { limits: { memory: '0.5G' } } }, /needs at least 512Mi/],
+      [{ resources: { limits: { memory: '1Gi' } } }, /requests.memory \(2Gi\) must not exceed/],
+      [{ config: { heartbeatIntervalMs: 200 } }, /\(500\) must be at least four times.*\(200\)/],
+      [{ extraEnv: [{ name: 'KVRAFT_PATH', value: '/tmp' }] }, /extraEnv cannot set KVRAFT_PATH/],
+      [{ extraVolumes: [{ name: 'data', emptyDir: {} }] }, /extraVolumes cannot have the name data/],
+      [{ service: { loadBalancerSourceRanges: ['10.0.0.0/8'] } }, /require service.type LoadBalancer/],
+      [{ service: { type: 'NodePort', nodePorts: { redis: 30379 } } }, /nodePorts.redis is not an enabled/],
       [{ networkPolicy: { clients: [{ matchLabels: {} }] } }, /networkPolicy\/clients\/0/],
       [{ tls: { enabled: true } }, /requires tls.secretName/],
       [{ tls: { clientCertAuth: true } }, /no effect without tls.enabled/],
@@ -159,6 +182,127 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       const { history } = await configOf({ config: Object.fromEntries(settings) as object });
       assert.equal(history.msMax, 86_400_000);
     }
+  });
+
+  test('accepts the same durations as a server', async () => {
+    const ranges = {
+      heartbeatIntervalMs: [10, 60_000],
+      electionTimeoutMs: [50, 600_000],
+      diskStallMsMax: [100, 600_000],
+      requestTimeoutMs: [1, 3_600_000],
+      historyMsMax: [1_000, 365 * 86_400_000],
+      scrubIntervalMs: [0, 365 * 86_400_000],
+    } as const;
+    const base = { heartbeatIntervalMs: 10, electionTimeoutMs: '10m' };
+    const configs = [
+      ...Object.entries(ranges).flatMap(([name, [min, max]]) =>
+        [min - 1, min, max, max + 1].map((value) => ({ ...base, [name]: value })),
+      ),
+      ...[125, 126].map((heartbeatIntervalMs) => ({ heartbeatIntervalMs })),
+      ...['1m0.5s', '1m499ms'].map((electionTimeoutMs) => ({
+        heartbeatIntervalMs: '15.125s',
+        electionTimeoutMs,
+      })),
+      ...['52w1d', '52w25h'].map((historyMsMax) => ({ historyMsMax })),
+    ];
+    const accepts = (check: () => unknown): Promise<boolean> =>
+      Promise.resolve()
+        .then(check)
+        .then(
+          () => true,
+          () => false,
+        );
+    for (const config of configs) {
+      const text = JSON.stringify({
+        ...config,
+        servers: [{ Id: 0, Hostname: 'a', ClientPort: 1, LogPort: 2 }],
+      });
+      assert.equal(
+        await accepts(() => render({ config })),
+        await accepts(() => parseConfig(text, 'c')),
+        text,
+      );
+    }
+  });
+
+  test('passes the usual values to the pods and the Service', async () => {
+    const digest = `sha256:${'a'.repeat(64)}`;
+    const avoided = { topologyKey: 'rack', labelSelector: { matchLabels: { app: 'web' } } };
+    const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [] };
+    const zones = {
+      topologyKey: 'topology.kubernetes.io/zone',
+      maxSkew: 2,
+      whenUnsatisfiable: 'DoNotSchedule',
+    };
+    const [variable, source] = [{ name: 'TZ', value: 'UTC' }, { configMapRef: { name: 'settings' } }];
+    const [volume, mount] = [
+      { name: 'scratch', emptyDir: {} },
+      { name: 'scratch', mountPath: '/scratch' },
+    ];
+    const sidecar = { name: 'sidecar', image: 'sidecar' };
+    const service = {
+      type: 'LoadBalancer',
+      loadBalancerSourceRanges: ['10.0.0.0/8'],
+      loadBalancerClass: 'a/b',
+    };
+    const values = {
+      ...{ fullnameOverride: 'store', nameOverride: 'kv', service, backup: { enabled: true } },
+      ...{ commonLabels: { team: 'web' }, commonAnnotations: { owner: 'ada' } },
+      ...{ image: { digest, pullSecrets: ['a'] }, imagePullSecrets: [{ name: 'b' }] },
+      ...{ global: { imagePullSecrets: ['c'] }, securityContext: { readOnlyRootFilesystem: false } },
+      ...{ extraEnv: [variable], extraEnvFrom: [source], extraVolumes: [volume], extraVolumeMounts: [mount] },
+      ...{ extraContainers: [sidecar], extraInitContainers: [sidecar], topologySpreadConstraints: [zones] },
+      affinity: {
+        nodeAffinity,
+        podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [avoided] },
+      },
+      resources: { requests: { memory: '512Mi' }, limits: { memory: '0.5Gi' } },
+    };
+    const manifests = await manifestsOf(values);
+    for (const { metadata } of manifests) {
+      assert.match(metadata.name, /^store\b/);
+      assert.deepEqual(
+        [metadata.labels['team'], metadata.annotations['owner']],
+        ['web', 'ada'],
+        metadata.name,
+      );
+    }
+    const specOf = (kind: string): Manifest['spec'] =>
+      manifests.findLast((each) => each.kind === kind)?.spec ?? assert.fail(`no ${kind}`);
+    assert.deepEqual(specOf('Service'), { ...specOf('Service'), ...service });
+    const { spec } = specOf('StatefulSet').template;
+    const [server, other] = spec.containers;
+    const labelSelector = { matchLabels: { app: 'store' } };
+    const required = [{ topologyKey: 'kubernetes.io/hostname', labelSelector }, avoided];
+    assert.deepEqual(spec, {
+      ...spec,
+      affinity: {
+        nodeAffinity,
+        podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: required },
+      },
+      topologySpreadConstraints: [{ ...zones, labelSelector }],
+      imagePullSecrets: ['a', 'b', 'c'].map((name) => ({ name })),
+      initContainers: [sidecar],
+    });
+    assert.deepEqual(server, {
+      ...server,
+      image: `kvraft:${programVersion}@${digest}`,
+      envFrom: [source],
+      securityContext: {
+        allowPrivilegeEscalation: false,
+        readOnlyRootFilesystem: false,
+        capabilities: { drop: ['ALL'] },
+      },
+    });
+    assert.deepEqual(
+      [server.env.at(-1), server.volumeMounts.at(-1), spec.volumes.at(-1), other],
+      [variable, mount, volume, sidecar],
+    );
+  });
+
+  test('gives the volume template the type that the API server reports, so that Argo CD sees no difference', async () => {
+    const [claim] = (await render({}))('StatefulSet').volumeClaimTemplates;
+    assert.deepEqual(claim, { ...claim, apiVersion: 'v1', kind: 'PersistentVolumeClaim' });
   });
 
   test('passes each TLS mode to the servers', async () => {

@@ -1,12 +1,47 @@
+{{/* After helm upgrade --reuse-values, the values that were added since 0.3.0 are missing. No template relies on them. */}}
+
+{{/*
+The name of the StatefulSet, from which all other names derive. A dependency adds its chart name or alias to the name
+of the release, which belongs to its parent. Version 0.3.0 did not, so a dependency keeps a StatefulSet of that time.
+*/}}
+{{- define "kvraft.fullname" -}}
+{{- if .Values.fullnameOverride }}
+{{- .Values.fullnameOverride }}
+{{- else if and (not .Values.nameOverride) (or .Chart.IsRoot (eq (include "kvraft.ownerOfReleaseName" .) .Chart.Name)) }}
+{{- .Release.Name }}
+{{- else }}
+{{- printf "%s-%s" .Release.Name (.Values.nameOverride | default .Chart.Name) | lower | replace "_" "-" }}
+{{- end }}
+{{- end }}
+
+{{/* The chart name or alias that runs servers under the name of the release, or nothing. Version 0.3.0 did not record it. */}}
+{{- define "kvraft.ownerOfReleaseName" -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | default dict }}
+{{- $isInRelease := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) .Release.Name }}
+{{- if and $isInRelease (dig "spec" "template" "metadata" "annotations" "kvraft/template" "" $existing) }}
+{{- dig "metadata" "annotations" "kvraft/chart" "kvraft" $existing }}
+{{- end }}
+{{- end }}
+
 {{/* The labels of an object. Selectors use only "app", because they are immutable and 0.2.0 had no other. */}}
 {{- define "kvraft.labels" -}}
-app: {{ .Release.Name | quote }}
-app.kubernetes.io/name: kvraft
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- $labels := dict "app" (include "kvraft.fullname" .) "app.kubernetes.io/instance" .Release.Name }}
+{{- $_ := set $labels "app.kubernetes.io/name" (.Values.nameOverride | default "kvraft") }}
+{{- merge $labels (.Values.commonLabels | default dict) | toYaml }}
+{{- end }}
+
+{{/* The labels and annotations of an object. Takes the chart's context as "root", and the object's own "labels" and "annotations". */}}
+{{- define "kvraft.metadata" -}}
+labels:
+  {{- merge (dict) (.labels | default dict) (include "kvraft.labels" .root | fromYaml) | toYaml | nindent 2 }}
+{{- with merge (dict) (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- define "kvraft.selector" -}}
-{ matchLabels: { app: {{ .Release.Name | quote }} } }
+{ matchLabels: { app: {{ include "kvraft.fullname" . | quote }} } }
 {{- end }}
 
 {{/* The enabled ports for clients, by name, as JSON. */}}
@@ -60,10 +95,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 automountServiceAccountToken: false
 # The service link variables would start with KVRAFT_ and could be mistaken for kvraft settings.
 enableServiceLinks: false
-{{- with .Values.image.pullSecrets }}
+{{- $pullSecrets := concat .Values.image.pullSecrets (.Values.imagePullSecrets | default list) ((.Values.global).imagePullSecrets | default list) }}
+{{- with $pullSecrets }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ quote . }}
+  - name: {{ if kindIs "string" . }}{{ quote . }}{{ else }}{{ quote .name }}{{ end }}
   {{- end }}
 {{- end }}
 {{- with pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
@@ -81,12 +117,67 @@ securityContext:
 
 {{/* The container settings that the servers and the backups share. */}}
 {{- define "kvraft.containerSettings" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+image: {{ list $image .Values.image.digest | compact | join "@" | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- range $name, $value := .Values.securityContext }}
+{{- $_ := set $context $name $value }}
+{{- end }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+  {{- toYaml $context | nindent 2 }}
+{{- end }}
+
+{{/* The affinity and the topology spread of the servers: the rules of "spread", and the user's. */}}
+{{- define "kvraft.placement" -}}
+{{- $selector := include "kvraft.selector" . | fromYaml }}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- if ne .Values.spread.nodes "none" }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- if eq .Values.spread.nodes "preferred" }}{{ $term = dict "weight" 100 "podAffinityTerm" $term }}{{ end }}
+{{- $rules := $affinity.podAntiAffinity | default dict }}
+{{- $kind := print .Values.spread.nodes "DuringSchedulingIgnoredDuringExecution" }}
+{{- $_ := set $affinity "podAntiAffinity" (set $rules $kind (prepend (get $rules $kind | default list) $term)) }}
+{{- end }}
+{{- $constraints := list }}
+{{- $zone := "topology.kubernetes.io/zone" }}
+{{- $addsZones := ne .Values.spread.zones "none" }}
+{{- range .Values.topologySpreadConstraints }}
+{{- $constraints = append $constraints (hasKey . "labelSelector" | ternary . (merge (dict "labelSelector" $selector) .)) }}
+{{- if eq .topologyKey $zone }}{{ $addsZones = false }}{{ end }}
+{{- end }}
+{{- if $addsZones }}
+{{- $otherwise := eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+{{- $constraints = append $constraints (dict "topologyKey" $zone "maxSkew" 1 "whenUnsatisfiable" $otherwise "labelSelector" $selector) }}
+{{- end }}
+{{- with $affinity }}
+affinity:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $constraints }}
+topologySpreadConstraints:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* A duration in milliseconds, given a number of milliseconds or a string such as 1m30s. */}}
+{{- define "kvraft.milliseconds" -}}
+{{- if kindIs "string" . }}
+{{- $units := dict "ms" 1 "s" 1000 "m" 60000 "h" 3600000 "d" 86400000 "w" 604800000 }}
+{{- $sum := 0 }}
+{{- range regexFindAll "[0-9.]+[a-z]+" . -1 }}
+{{- $sum = addf $sum (mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[a-z]+" .))) }}
+{{- end }}
+{{- round $sum 0 | int64 }}
+{{- else }}
+{{- int64 . }}
+{{- end }}
+{{- end }}
+
+{{/* A size such as 1.5Gi in bytes. */}}
+{{- define "kvraft.bytes" -}}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[A-Za-z]+" .)) | int64 }}
 {{- end }}
 
 {{/* The spec of a volume claim, given its storage values. */}}

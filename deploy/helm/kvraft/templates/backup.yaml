@@ -1,5 +1,8 @@
 {{- if .Values.backup.enabled }}
-{{- $name := print .Release.Name "-backup" }}
+{{- $fullname := include "kvraft.fullname" . }}
+{{- $name := print $fullname "-backup" }}
+{{- /* The pod must not match a selector of the servers' labels. */}}
+{{- $labels := dict "app" $name "app.kubernetes.io/name" (print (.Values.nameOverride | default "kvraft") "-backup") }}
 {{- $usesTls := include "kvraft.clientsUseTls" . }}
 {{- $tls := .Values.tls }}
 {{- $s3 := .Values.backup.s3 | default dict }}
@@ -9,10 +12,9 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ .Release.Name }}-backups
-  labels: { app: {{ $name }} }
-  # Uninstalling the chart must not delete the backups.
-  annotations: { helm.sh/resource-policy: keep }
+  name: {{ $fullname }}-backups
+  # The resource policy keeps the backups when the chart is uninstalled.
+  {{- include "kvraft.metadata" (dict "root" . "labels" $labels "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 spec:
   {{- include "kvraft.claim" .Values.backup.storage | nindent 2 }}
 ---
@@ -21,7 +23,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  labels: { app: {{ $name }} }
+  {{- include "kvraft.metadata" (dict "root" . "labels" $labels) | nindent 2 }}
 spec:
   replicas: 1
   # Only one node can mount the volume.
@@ -29,9 +31,12 @@ spec:
   selector: { matchLabels: { app: {{ $name }} } }
   template:
     metadata:
-      labels: { app: {{ $name }} }
+      {{- include "kvraft.metadata" (dict "root" . "labels" (merge (dict) $labels (.Values.backup.podLabels | default dict)) "annotations" .Values.backup.podAnnotations) | nindent 6 }}
     spec:
       {{- include "kvraft.podSettings" . | nindent 6 }}
+      {{- with (.Values.affinity).nodeAffinity }}
+      affinity: { nodeAffinity: {{ toJson . }} }
+      {{- end }}
       {{- with .Values.backup.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
@@ -71,7 +76,7 @@ spec:
             - { name: KVRAFT_BACKUP_RECIPIENTS, value: {{ join "," . | quote }} }
             {{- end }}
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            - { name: KVRAFT_SERVERS, value: '{{ .Release.Name }}.$(POD_NAMESPACE).svc:{{ int .Values.ports.client }}' }
+            - { name: KVRAFT_SERVERS, value: '{{ $fullname }}.$(POD_NAMESPACE).svc:{{ int .Values.ports.client }}' }
             {{- if $usesTls }}
             - { name: KVRAFT_CA, value: /etc/kvraft/ca.crt }
             {{- if $tls.clientCertAuth }}
@@ -83,6 +88,9 @@ spec:
             - { name: KVRAFT_USER, value: {{ quote $user }} }
             - name: KVRAFT_PASSWORD
               valueFrom: { secretKeyRef: { name: {{ .Values.auth.secretName | quote }}, key: {{ quote $user }} } }
+            {{- end }}
+            {{- with .Values.backup.extraEnv }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- with .Values.backup.resources }}
           resources:
@@ -106,7 +114,7 @@ spec:
         {{- end }}
         {{- if not $s3.url }}
         - name: backups
-          persistentVolumeClaim: { claimName: {{ .Release.Name }}-backups }
+          persistentVolumeClaim: { claimName: {{ $fullname }}-backups }
         {{- end }}
         {{- if $usesTls }}
         - name: tls

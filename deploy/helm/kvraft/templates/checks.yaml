@@ -1,6 +1,70 @@
 {{- /* The checks that involve several values, which values.schema.json cannot explain. */ -}}
-{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,43}[a-z0-9])?$" .Release.Name) }}
-{{- fail "the release name must start with a letter, and have at most 45 lowercase letters, digits and hyphens" }}
+{{- $fullname := include "kvraft.fullname" . }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,43}[a-z0-9])?$" $fullname) }}
+{{- fail (printf "the name %s must start with a letter, and have at most 45 lowercase letters, digits and hyphens: change the release name, or set fullnameOverride" $fullname) }}
+{{- end }}
+
+{{- /* An alias cannot know whether a StatefulSet of 0.3.0 is its own. */}}
+{{- $owner := include "kvraft.ownerOfReleaseName" . }}
+{{- if and $owner (ne $fullname .Release.Name) }}
+{{- if eq $owner .Chart.Name }}
+{{- fail (printf "the name %s would replace the StatefulSet %s with an empty cluster: set fullnameOverride to %s" $fullname .Release.Name .Release.Name) }}
+{{- else if and (eq $owner "kvraft") (not .Values.fullnameOverride) }}
+{{- fail (printf "set %s.fullnameOverride to %s to keep the existing servers, or to %s for a new cluster" .Chart.Name .Release.Name $fullname) }}
+{{- end }}
+{{- end }}
+
+{{- $config := .Values.config | default dict }}
+{{- $year := 31536000000 }}
+{{- $ranges := dict "heartbeatIntervalMs" (list 10 60000) "electionTimeoutMs" (list 50 600000) "diskStallMsMax" (list 100 600000) "requestTimeoutMs" (list 1 3600000) "historyMsMax" (list 1000 $year) "scrubIntervalMs" (list 0 $year) }}
+{{- range $name, $range := $ranges }}
+{{- if hasKey $config $name }}
+{{- $ms := include "kvraft.milliseconds" (get $config $name) | int64 }}
+{{- if or (lt $ms (first $range)) (gt $ms (last $range)) }}
+{{- fail (printf "config.%s must be between %d and %d milliseconds, got %d" $name (first $range) (last $range) $ms) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $heartbeat := include "kvraft.milliseconds" ($config.heartbeatIntervalMs | default 50) | int64 }}
+{{- $election := include "kvraft.milliseconds" ($config.electionTimeoutMs | default 500) | int64 }}
+{{- if lt $election (mul 4 $heartbeat) }}
+{{- fail (printf "config.electionTimeoutMs (%d) must be at least four times config.heartbeatIntervalMs (%d)" $election $heartbeat) }}
+{{- end }}
+
+{{- with ((.Values.resources).limits).memory }}
+{{- $limit := include "kvraft.bytes" . | int64 }}
+{{- if lt $limit (include "kvraft.bytes" "512Mi" | int64) }}
+{{- fail (printf "resources.limits.memory is %s, but a server needs at least 512Mi" .) }}
+{{- end }}
+{{- $request := ($.Values.resources.requests).memory | default . }}
+{{- if gt (include "kvraft.bytes" $request | int64) $limit }}
+{{- fail (printf "resources.requests.memory (%s) must not exceed resources.limits.memory (%s)" $request .) }}
+{{- end }}
+{{- end }}
+
+{{- range .Values.extraEnv }}
+{{- if has .name (list "POD_NAME" "POD_NAMESPACE" "KVRAFT_PATH" "KVRAFT_CONFIG" "KVRAFT_LOG_LEVEL" "KVRAFT_HTTP_HOSTS") }}
+{{- fail (printf "extraEnv cannot set %s, which the chart sets" .name) }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "config" "passwords" "data") }}
+{{- fail (printf "extraVolumes cannot have the name %s, which the chart uses" .name) }}
+{{- end }}
+{{- end }}
+
+{{- with .Values.service }}
+{{- if and (or .loadBalancerSourceRanges .loadBalancerClass) (ne .type "LoadBalancer") }}
+{{- fail "service.loadBalancerSourceRanges and service.loadBalancerClass require service.type LoadBalancer" }}
+{{- end }}
+{{- if and (or .nodePorts .externalTrafficPolicy) (eq .type "ClusterIP") }}
+{{- fail "service.nodePorts and service.externalTrafficPolicy require service.type NodePort or LoadBalancer" }}
+{{- end }}
+{{- range $name, $_ := .nodePorts }}
+{{- if not (hasKey (include "kvraft.clientPorts" $ | fromJson) $name) }}
+{{- fail (printf "service.nodePorts.%s is not an enabled client port" $name) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- $used := dict }}
@@ -21,8 +85,10 @@
 {{- fail "ports.sentinel requires ports.redis" }}
 {{- end }}
 
-{{- if hasKey (.Values.podLabels | default dict) "app" }}
-{{- fail "podLabels cannot set the label app, which selects the servers" }}
+{{- range $name, $labels := pick .Values "podLabels" "commonLabels" }}
+{{- if hasKey ($labels | default dict) "app" }}
+{{- fail (printf "%s cannot set the label app, which selects the servers" $name) }}
+{{- end }}
 {{- end }}
 
 {{- if and (include "kvraft.backupIsContinuous" .) (not .Values.backup.enabled) }}

@@ -1,11 +1,11 @@
 {{- if .Values.networkPolicy.enabled }}
+{{- $fullname := include "kvraft.fullname" . }}
 # Only servers may connect to the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
+  name: {{ $fullname | quote }}
+  {{- include "kvraft.metadata" (dict "root" .) | nindent 2 }}
 spec:
   podSelector: {{ include "kvraft.selector" . }}
   policyTypes: [Ingress]
@@ -17,7 +17,7 @@ spec:
       {{- with .Values.networkPolicy.clients }}
       from:
         - podSelector: {{ include "kvraft.selector" $ }}
-        - podSelector: { matchLabels: { app: {{ $.Release.Name }}-backup } }
+        - podSelector: { matchLabels: { app: {{ $fullname }}-backup } }
         {{- toYaml . | nindent 8 }}
       {{- end }}
     - ports:

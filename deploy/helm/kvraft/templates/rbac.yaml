@@ -1,37 +1,35 @@
+{{- $fullname := include "kvraft.fullname" . -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
+  name: {{ $fullname | quote }}
+  {{- include "kvraft.metadata" (dict "root" . "annotations" (.Values.serviceAccount).annotations) | nindent 2 }}
 ---
 # The servers read the number of replicas to add and remove members. Before they bootstrap a cluster, they
 # check that no former pod has left a volume.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
+  name: {{ $fullname | quote }}
+  {{- include "kvraft.metadata" (dict "root" .) | nindent 2 }}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
-    resourceNames: [{{ .Release.Name | quote }}]
+    resourceNames: [{{ $fullname | quote }}]
     verbs: [get]
   - apiGroups: ['']
     resources: [persistentvolumeclaims]
     resourceNames:
       {{- range until 9 }}
-      - data-{{ $.Release.Name }}-{{ . }}
+      - data-{{ $fullname }}-{{ . }}
       {{- end }}
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name | quote }} }
+  name: {{ $fullname | quote }}
+  {{- include "kvraft.metadata" (dict "root" .) | nindent 2 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $fullname | quote }} }
 subjects:
-  - { kind: ServiceAccount, name: {{ .Release.Name | quote }} }
+  - { kind: ServiceAccount, name: {{ $fullname | quote }} }

@@ -1,13 +1,13 @@
 {{- if .Values.serviceMonitor.enabled }}
+{{- $fullname := include "kvraft.fullname" . }}
 {{- $tls := .Values.tls }}
 {{- if .Values.auth.enabled }}
 # A ServiceMonitor can take a user name only from a Secret.
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}-prometheus
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
+  name: {{ $fullname }}-prometheus
+  {{- include "kvraft.metadata" (dict "root" .) | nindent 2 }}
 data:
   username: {{ b64enc "prometheus" }}
 ---
@@ -15,14 +15,13 @@ data:
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    {{- merge (include "kvraft.labels" . | fromYaml) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+  name: {{ $fullname | quote }}
+  {{- include "kvraft.metadata" (dict "root" . "labels" (omit .Values.serviceMonitor.labels "app")) | nindent 2 }}
 spec:
-  # The job has the name of the release.
+  # The job has the name of the StatefulSet.
   jobLabel: app
   selector:
-    matchLabels: { app: {{ .Release.Name | quote }}, app.kubernetes.io/component: servers }
+    matchLabels: { app: {{ $fullname | quote }}, app.kubernetes.io/component: servers }
   endpoints:
     - port: http
       path: /metrics
@@ -30,7 +29,7 @@ spec:
       {{- if include "kvraft.clientsUseTls" . }}
       scheme: https
       tlsConfig:
-        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ $fullname }}.{{ .Release.Namespace }}.svc
         ca: { secret: { name: {{ $tls.secretName | quote }}, key: ca.crt } }
         {{- if $tls.clientCertAuth }}
         {{- $client := $tls.clientSecretName | default $tls.secretName | quote }}
@@ -40,7 +39,7 @@ spec:
       {{- end }}
       {{- if .Values.auth.enabled }}
       basicAuth:
-        username: { name: {{ .Release.Name }}-prometheus, key: username }
+        username: { name: {{ $fullname }}-prometheus, key: username }
         password: { name: {{ .Values.auth.secretName | quote }}, key: prometheus }
       {{- end }}
 {{- end }}

@@ -1,15 +1,14 @@
+{{- $fullname := include "kvraft.fullname" . -}}
 # Gives each server a DNS name, which must also resolve while its pod is starting or leaving.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-servers
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
-    app.kubernetes.io/component: servers
+  name: {{ $fullname }}-servers
+  {{- include "kvraft.metadata" (dict "root" . "labels" (dict "app.kubernetes.io/component" "servers")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { app: {{ .Release.Name | quote }} }
+  selector: { app: {{ $fullname | quote }} }
   ports:
     {{- range $name, $port := include "kvraft.clientPorts" . | fromJson }}
     - { name: {{ $name }}, port: {{ int $port }} }
@@ -20,17 +19,17 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
-  {{- with .Values.service.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  name: {{ $fullname | quote }}
+  {{- include "kvraft.metadata" (dict "root" . "labels" .Values.service.labels "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
-  selector: { app: {{ .Release.Name | quote }} }
+  {{- range $name, $value := pick .Values.service "loadBalancerSourceRanges" "loadBalancerClass" "externalTrafficPolicy" }}
+  {{- if $value }}
+  {{ $name }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
+  selector: { app: {{ $fullname | quote }} }
   ports:
     {{- range $name, $port := include "kvraft.clientPorts" . | fromJson }}
-    - { name: {{ $name }}, port: {{ int $port }}, targetPort: {{ $name }} }
+    - { name: {{ $name }}, port: {{ int $port }}, targetPort: {{ $name }}{{ with get ($.Values.service.nodePorts | default dict) $name }}, nodePort: {{ int . }}{{ end }} }
     {{- end }}

@@ -1,25 +1,25 @@
-{{- $name := .Release.Name }}
+{{- $name := include "kvraft.fullname" . }}
 {{- $hosts := list (print $name ".$(POD_NAMESPACE)") (print $name ".$(POD_NAMESPACE).svc") }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name | quote }}
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
+  {{- include "kvraft.metadata" (dict "root" . "annotations" (merge (dict "kvraft/chart" .Chart.Name) (.Values.statefulSetAnnotations | default dict))) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-servers
   replicas: {{ int .Values.replicas }}
   # Start all pods at once: no server becomes ready until the others are running.
   podManagementPolicy: Parallel
   minReadySeconds: 10
-  updateStrategy: { type: RollingUpdate }
+  # With an explicit partition, a pod that is deleted during an update returns with the new version.
+  updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: 0 } }
   selector: {{ include "kvraft.selector" . }}
   template:
     metadata:
       labels:
         {{- merge (include "kvraft.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
-        {{- with .Values.podAnnotations }}
+        {{- with merge (dict) (.Values.podAnnotations | default dict) (.Values.commonAnnotations | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
         # The configuration. Unlike a ConfigMap, an annotation changes only when its pod is replaced, so the
@@ -28,30 +28,16 @@ spec:
           {{- include "kvraft.template" . | nindent 10 }}
     spec:
       serviceAccountName: {{ $name | quote }}
-      # After a scale-down, a pod keeps running until it has left the cluster. Other pods stop within seconds.
-      terminationGracePeriodSeconds: 120
+      # A pod usually stops within seconds. It keeps running while the quorum depends on it, and after a scale-down
+      # until it has left the cluster.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 1800 | int }}
       {{- include "kvraft.podSettings" . | nindent 6 }}
-      {{- if eq .Values.spread.nodes "required" }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector: {{ include "kvraft.selector" . }}
-      {{- else if eq .Values.spread.nodes "preferred" }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector: {{ include "kvraft.selector" . }}
+      {{- with include "kvraft.placement" . | trim }}
+      {{- . | nindent 6 }}
       {{- end }}
-      {{- if ne .Values.spread.zones "none" }}
-      topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
-          labelSelector: {{ include "kvraft.selector" . }}
+      {{- with .Values.extraInitContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
       {{- end }}
       containers:
         - name: kvraft
@@ -73,6 +59,13 @@ spec:
             - { name: KVRAFT_LOG_LEVEL, value: {{ .Values.logLevel | default "info" }} }
             - name: KVRAFT_HTTP_HOSTS
               value: {{ concat $hosts (dig "httpHosts" list (.Values.config | default dict)) | join "," | quote }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             {{- range $protocol, $port := include "kvraft.clientPorts" . | fromJson }}
             - { name: {{ $protocol }}, containerPort: {{ int $port }} }
@@ -91,6 +84,7 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 5
+            terminationGracePeriodSeconds: 30
           {{- with .Values.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
@@ -101,6 +95,12 @@ spec:
             - { name: passwords, mountPath: /etc/kvraft-passwords, readOnly: true }
             {{- end }}
             - { name: data, mountPath: /var/lib/kvraft }
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
         - name: config
           projected:
@@ -133,8 +133,13 @@ spec:
             sources:
               - secret: { name: {{ .Values.auth.secretName | quote }} }
               {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         {{- include "kvraft.claim" .Values.storage | nindent 8 }}

@@ -1,4 +1,5 @@
 {{- if .Values.auth.enabled }}
+{{- $fullname := include "kvraft.fullname" . }}
 {{- $declared := dict "admin" (dict "roles" (list "admin")) }}
 {{- if .Values.serviceMonitor.enabled }}
 {{- $_ := set $declared "prometheus" (dict "roles" list) }}
@@ -38,9 +39,8 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-users
-  labels:
-    {{- include "kvraft.labels" . | nindent 4 }}
+  name: {{ $fullname }}-users
+  {{- include "kvraft.metadata" (dict "root" .) | nindent 2 }}
 data:
   users.json: |
     {{- dict "required" .Values.auth.required "roles" $roles "users" $users | toPrettyJson | nindent 4 }}
