@@ -24,6 +24,7 @@ interface Metadata {
   readonly namespace: string;
   readonly uid: string;
   readonly deletionTimestamp?: string;
+  readonly deletionGracePeriodSeconds?: number;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations?: Readonly<Record<string, string>>;
 }
@@ -78,6 +79,7 @@ interface PodObject {
 /** A pod on the node. */
 export interface RunningPod {
   readonly metadata: Metadata;
+  readonly spec: PodObject['spec'];
   readonly container: Container;
   readonly ip: string;
   /** The directory behind each mount path. */
@@ -85,8 +87,12 @@ export interface RunningPod {
   readonly env: Record<string, string>;
   process: ChildProcess | null;
   log: string;
+  /** The output of the last readiness probe that failed, or why the volumes cannot be mounted. */
+  event: string;
   isReady: boolean;
   isDeleted: boolean;
+  /** `crashed` pods are not restarted. The node of a `lost` pod does nothing, and its process does not respond. */
+  fault: 'crashed' | 'lost' | null;
 }
 
 /** The environment variables that the image sets. */
@@ -98,6 +104,8 @@ export const imageVariables: Readonly<Record<string, string>> = Object.fromEntri
 
 export class Kubelet {
   readonly #api: KubernetesApi;
+  /** The port at which pods reach the API. */
+  readonly #apiPort: number;
   /** The build directory of each image. */
   readonly #images: Readonly<Record<string, string>>;
   readonly #directory = mkdtempSync(join(tmpdir(), 'kvraft-kubelet-'));
@@ -107,8 +115,9 @@ export class Kubelet {
   readonly #pods = new Map<string, RunningPod>();
   #failure: unknown = null;
 
-  constructor(api: KubernetesApi, images: Readonly<Record<string, string>>) {
+  constructor(api: KubernetesApi, images: Readonly<Record<string, string>>, apiPort = api.port) {
     this.#api = api;
+    this.#apiPort = apiPort;
     this.#images = images;
     this.#watch().catch(this.#fail);
   }
@@ -118,6 +127,12 @@ export class Kubelet {
     return [...this.#pods.values()]
       .filter(({ metadata, isDeleted }) => metadata.namespace === namespace && !isDeleted)
       .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name));
+  }
+
+  /** How many pods have had this name. */
+  countOf(namespace: string, name: string): number {
+    const all = [...this.#pods.values()];
+    return all.filter(({ metadata }) => metadata.namespace === namespace && metadata.name === name).length;
   }
 
   /** Like `until`, but fails if the kubelet has failed, and shows the logs of the pods. */
@@ -148,6 +163,28 @@ export class Kubelet {
     return { code, output };
   }
 
+  /** A shell command that runs its arguments in a pod. Mount paths must be rewritten with `mounted`. */
+  shellOf(pod: RunningPod): string {
+    const bin = join(this.#directory, `${pod.metadata.uid}-bin`);
+    mkdirSync(bin, { recursive: true });
+    const script = `#!/bin/sh\nexec '${process.execPath}' '${this.#executableOf(pod)}' "$@"\n`;
+    writeFileSync(join(bin, 'kvraft'), script, { mode: 0o755 });
+    const variables = Object.entries({ ...environmentOf(pod), PATH: `${bin}:/usr/bin:/bin` });
+    return `env -i ${variables.map(([name, value]) => `'${name}=${value}'`).join(' ')}`;
+  }
+
+  /** Takes a pod down until it is deleted, and reports it as not ready. */
+  async break(pod: RunningPod, fault: 'crashed' | 'lost'): Promise<void> {
+    pod.fault = fault;
+    pod.process?.kill(fault === 'lost' ? 'SIGSTOP' : 'SIGKILL');
+    await this.#report(pod, false);
+  }
+
+  /** Updates the files of a pod's Secrets and ConfigMaps, which a kubelet does every minute. */
+  refresh(pod: RunningPod): Promise<void> {
+    return this.#mount(pod);
+  }
+
   /** Kills the pods of a namespace, and leaves their objects as they are. */
   async shutDown(namespace: string): Promise<void> {
     const pods = [...this.#pods.values()].filter(({ metadata }) => metadata.namespace === namespace);
@@ -172,18 +209,17 @@ export class Kubelet {
         !pod.isDeleted &&
         (event.type === 'DELETED' || object.metadata.deletionTimestamp !== undefined)
       )
-        this.#terminate(pod).catch(this.#fail);
+        this.#terminate(pod, object.metadata.deletionGracePeriodSeconds ?? 0).catch(this.#fail);
     }
   }
 
-  async #run(object: PodObject): Promise<void> {
-    const { metadata, spec } = object;
+  async #run({ metadata, spec }: PodObject): Promise<void> {
     const [container] = spec.containers;
     const ip = `127.0.1.${this.#pods.size + 1}`;
-    const state = { process: null, log: '', isReady: false, isDeleted: false };
-    const pod: RunningPod = { metadata, container, ip, mounts: new Map(), env: {}, ...state };
+    const state = { process: null, log: '', event: '', isReady: false, isDeleted: false, fault: null };
+    const pod: RunningPod = { metadata, spec, container, ip, mounts: new Map(), env: {}, ...state };
     this.#pods.set(metadata.uid, pod);
-    await this.#mount(pod, object);
+    await this.#mount(pod);
     const binding = { metadata: { name: metadata.name }, target: { kind: 'Node', name: 'node' } };
     await this.#api.call('POST', `${pathOf(metadata)}/binding`, binding);
     await this.#setVariables(pod);
@@ -197,14 +233,15 @@ export class Kubelet {
   }
 
   async #keepRunning(pod: RunningPod): Promise<void> {
-    while (!pod.isDeleted) {
+    const shouldRun = (): boolean => !pod.isDeleted && pod.fault === null;
+    while (shouldRun()) {
       const args = pod.container.args.map((text) => expand(text, pod.env));
       pod.process = this.#spawn(pod, args);
       pod.process.stdout?.resume();
       pod.process.stderr?.on('data', (chunk) => (pod.log += String(chunk)));
       await once(pod.process, 'close');
       // A backup exits if it starts before its user exists. A server has no reason to exit.
-      if (!pod.isDeleted && pod.container.readinessProbe !== undefined)
+      if (shouldRun() && pod.container.readinessProbe !== undefined)
         throw new Error(`${pod.metadata.name} has exited`);
       await sleep(RETRY_MS);
     }
@@ -214,30 +251,44 @@ export class Kubelet {
   async #probe(pod: RunningPod): Promise<void> {
     const { readinessProbe } = pod.container;
     if (readinessProbe === undefined) return;
-    const isReady = async (): Promise<boolean> =>
-      /"leader":\d/.test(pod.log) && (await this.exec(pod, ...readinessProbe.exec.command)).code === 0;
+    const isReady = async (): Promise<boolean> => {
+      if (!/"leader":\d/.test(pod.log)) return false;
+      const { code, output } = await this.exec(pod, ...readinessProbe.exec.command);
+      pod.event = code === 0 ? '' : output;
+      return code === 0;
+    };
     while (!pod.isDeleted && !(await isReady())) await sleep(RETRY_MS);
-    if (pod.isDeleted) return;
-    // Backdate the condition, so that a rolling update does not wait for `minReadySeconds`.
-    const lastTransitionTime = new Date(Date.now() - 60_000).toISOString();
-    const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] };
-    await this.#api.ask('PATCH', `${pathOf(pod.metadata)}/status`, { status });
-    pod.isReady = true;
+    if (!pod.isDeleted) await this.#report(pod, true);
   }
 
-  async #terminate(pod: RunningPod): Promise<void> {
+  async #report(pod: RunningPod, isReady: boolean): Promise<void> {
+    // Backdate the condition, so that a rolling update does not wait for `minReadySeconds`.
+    const lastTransitionTime = new Date(Date.now() - 60_000).toISOString();
+    const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False', lastTransitionTime }];
+    await this.#api.ask('PATCH', `${pathOf(pod.metadata)}/status`, {
+      status: { phase: 'Running', conditions },
+    });
+    pod.isReady = isReady;
+  }
+
+  async #terminate(pod: RunningPod, graceSeconds: number): Promise<void> {
+    pod.isDeleted = true;
+    if (pod.fault === 'lost') return;
+    const killer = setTimeout(() => pod.process?.kill('SIGKILL'), graceSeconds * 1_000);
     await stop(pod, 'SIGTERM');
+    clearTimeout(killer);
     const options = { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } };
     await this.#api.ask('DELETE', pathOf(pod.metadata), options);
   }
 
+  #executableOf({ container: { image } }: RunningPod): string {
+    return executableOf(this.#images[image] ?? assert.fail(`unknown image ${image}`));
+  }
+
   #spawn(pod: RunningPod, args: readonly string[]): ChildProcess {
-    const build = this.#images[pod.container.image];
-    assert.ok(build !== undefined, `unknown image ${pod.container.image}`);
-    const env = Object.entries(pod.env).map(([name, value]) => [name, mounted(pod, value)]);
-    return spawn(process.execPath, [executableOf(build), ...args.map((text) => mounted(pod, text))], {
+    return spawn(process.execPath, [this.#executableOf(pod), ...args.map((text) => mounted(pod, text))], {
       cwd: '/',
-      env: Object.fromEntries(env) as Record<string, string>,
+      env: environmentOf(pod),
       stdio: ['ignore', 'pipe', 'pipe'],
     });
   }
@@ -251,7 +302,7 @@ export class Kubelet {
   async #setVariables({ env, container, metadata, ip }: RunningPod): Promise<void> {
     this.#publish('localhost', '127.0.0.1');
     Object.assign(env, imageVariables, {
-      ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(this.#api.port) },
+      ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(this.#apiPort) },
       ...{ HOSTNAME: metadata.name, HOME: this.#directory, KVRAFT_BIND: ip },
       NODE_OPTIONS: `--import=${pathToFileURL(join(import.meta.dirname, 'pod-network.js')).href}`,
       ...{ POD_HOSTS: this.#hostsFile, POD_DOMAIN: `${metadata.namespace}.svc` },
@@ -264,22 +315,22 @@ export class Kubelet {
     }
   }
 
-  async #mount(pod: RunningPod, object: PodObject): Promise<void> {
+  async #mount(pod: RunningPod): Promise<void> {
     const files = new Map<string, string>();
     for (const { name, mountPath } of pod.container.volumeMounts) {
-      const volume = object.spec.volumes.find((each) => each.name === name);
+      const volume = pod.spec.volumes.find((each) => each.name === name);
       const claim = volume?.persistentVolumeClaim?.claimName;
       const id = claim === undefined ? `${pod.metadata.uid}-${name}` : await this.#bind(pod.metadata, claim);
       const directory = join(this.#directory, id);
       mkdirSync(directory, { recursive: true });
       pod.mounts.set(mountPath, directory);
       for (const source of volume?.projected?.sources ?? [])
-        for (const [path, text] of await this.#filesOf(source, object))
-          files.set(join(directory, path), text);
+        for (const [path, text] of await this.#filesOf(source, pod)) files.set(join(directory, path), text);
     }
     for (const [file, text] of files) {
       mkdirSync(dirname(file), { recursive: true });
-      writeFileSync(file, mounted(pod, text), { mode: 0o440 });
+      writeFileSync(`${file}.new`, mounted(pod, text), { mode: 0o440 });
+      renameSync(`${file}.new`, file);
     }
   }
 
@@ -291,7 +342,8 @@ export class Kubelet {
     return `volume-${uid}`;
   }
 
-  async #filesOf(source: Source, { metadata, spec }: PodObject): Promise<(readonly [string, string])[]> {
+  async #filesOf(source: Source, pod: RunningPod): Promise<(readonly [string, string])[]> {
+    const { metadata, spec } = pod;
     const { secret, configMap, serviceAccountToken, downwardAPI } = source;
     if (downwardAPI !== undefined)
       return downwardAPI.items.map(({ path, fieldRef }) => [path, fieldOf(metadata, fieldRef)]);
@@ -304,7 +356,9 @@ export class Kubelet {
       return [[serviceAccountToken.path, status.token]];
     }
     const { name, items } = secret ?? configMap ?? assert.fail('unknown kind of volume source');
+    pod.event = `waiting for ${name}`;
     const data = await this.#dataOf(metadata, secret === undefined ? 'configmaps' : 'secrets', name);
+    pod.event = '';
     return items?.map(({ key, path }) => [path, valueOf(data, key)]) ?? Object.entries(data);
   }
 
@@ -336,10 +390,13 @@ async function stop(pod: RunningPod, signal: NodeJS.Signals): Promise<void> {
 
 const pathOf = ({ namespace, name }: Metadata): string => `/api/v1/namespaces/${namespace}/pods/${name}`;
 
-/** Replaces the mount paths in a text with the pod's directories. */
-const mounted = ({ mounts }: RunningPod, text: string): string =>
+const environmentOf = (pod: RunningPod): Record<string, string> =>
+  Object.fromEntries(Object.entries(pod.env).map(([name, value]) => [name, mounted(pod, value)]));
+
+/** Replaces the mount paths in a text with the pod's directories. The test's own files in `/tmp` stay where they are. */
+export const mounted = ({ mounts }: RunningPod, text: string): string =>
   text.replaceAll(
-    new RegExp(`(?<=^|[="])(${[...mounts.keys()].join('|')})(?=$|[/"])`, 'g'),
+    new RegExp(`(?<=^|[=" ])(?!/tmp/kvraft-)(${[...mounts.keys()].join('|')})(?=$|[/"'\\s])`, 'g'),
     (path) => mounts.get(path) ?? path,
   );
 

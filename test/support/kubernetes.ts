@@ -2,9 +2,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ApiProxy } from './api-proxy.ts';
 import { helm } from './helm.ts';
 import { KubernetesApi } from './kubernetes-api.ts';
 import { freePorts } from './ports.ts';
@@ -17,6 +18,7 @@ export class Kubernetes {
   readonly #folder = mkdtempSync(join(tmpdir(), 'kvraft-kubernetes-'));
   readonly #config = join(this.#folder, 'config');
   readonly #children: ChildProcess[] = [];
+  #proxy: ApiProxy | null = null;
   #logs = '';
 
   private constructor(port: number) {
@@ -56,6 +58,20 @@ export class Kubernetes {
     return answer?.status === 200;
   }
 
+  /** Puts a proxy in front of the API server for `kubectl`, Helm and the controllers that start from now on. */
+  async startProxy(): Promise<ApiProxy> {
+    const key = readFileSync(this.caFile.replace(/crt$/, 'key'));
+    this.#proxy = await ApiProxy.start(this.api.port, { cert: readFileSync(this.caFile), key });
+    const config = readFileSync(this.#config, 'utf8');
+    writeFileSync(this.#config, config.replace(`:${this.api.port}"`, `:${this.#proxy.port}"`));
+    return this.#proxy;
+  }
+
+  /** The variables with which `kubectl` and Helm find this cluster and no other. */
+  get environment(): Readonly<Record<string, string>> {
+    return { HOME: this.#folder, KUBECONFIG: this.#config };
+  }
+
   /** Starts the controller manager, which creates the pods of deployments and deletes namespaces. */
   startControllers(options: Readonly<Record<string, string>> = {}): void {
     this.#run('kube-controller-manager', {
@@ -88,7 +104,7 @@ export class Kubernetes {
 
   /** Runs a Helm command that must succeed, and returns its output. */
   helm(...args: readonly string[]): Promise<string> {
-    return helm(args, { HOME: this.#folder, KUBECONFIG: this.#config });
+    return helm(args, this.environment);
   }
 
   /** Applies a manifest as a user would, with all of `kubectl`'s checks. Fails on a warning too. */
@@ -113,6 +129,7 @@ export class Kubernetes {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#proxy?.close();
     for (const child of this.#children) {
       const exit = once(child, 'exit');
       if (child.kill('SIGKILL')) await exit;

@@ -15,7 +15,7 @@ export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
 /** The commit of release 2, version 0.2.0. */
 export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 /** The commit of release 3, version 0.3.0. */
-const RELEASE_3 = '9266c9b9e255957700542f84e1d2e1af544550b5';
+export const RELEASE_3 = '9266c9b9e255957700542f84e1d2e1af544550b5';
 
 export interface Released {
   readonly release: number;

@@ -3,7 +3,6 @@
  * (see `kubelet.ts`). The control plane stores its own objects in two kvraft clusters.
  */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
@@ -16,12 +15,13 @@ import { Redis } from 'ioredis';
 import { connect } from 'kvraft';
 import { ApiStatefulSet } from '#dist/server/pod/stateful-set.js';
 import { programVersion } from '#dist/server/program-version.js';
-import type { StatusRow } from '#dist/server/status.js';
+import { faults } from '../../support/api-proxy.ts';
 import { Authority } from '../../support/base/tls/authority.ts';
 import { startKvraft, type EtcdCluster } from '../../support/etcd.ts';
 import { chart, valueArguments } from '../../support/helm.ts';
 import { Kubelet, type RunningPod } from '../../support/kubelet.ts';
 import { Kubernetes } from '../../support/kubernetes.ts';
+import { chartControllers, clusterSecret, Namespace } from '../../support/namespace.ts';
 import { freePorts } from '../../support/ports.ts';
 import { whyWithout } from '../../support/programs.ts';
 import { RELEASE_2, releasedBuild, whyNotBuildable } from '../../support/released.ts';
@@ -36,56 +36,6 @@ let busy: EtcdCluster;
 let kubernetes: Kubernetes;
 let kubelet: Kubelet;
 
-/** Creates a namespace that admits only pods which meet the strictest Pod Security Standard. */
-async function createNamespace(name: string, secrets: Record<string, Record<string, string>>): Promise<void> {
-  const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
-  await kubernetes.api.call('POST', '/api/v1/namespaces', { metadata: { name, labels } });
-  for (const [secret, stringData] of Object.entries(secrets)) {
-    const body = { metadata: { name: secret }, stringData };
-    await kubernetes.api.call('POST', `/api/v1/namespaces/${name}/secrets`, body);
-  }
-}
-
-const clusterSecret = (): Record<string, string> => ({
-  'cluster-secret': randomBytes(32).toString('base64'),
-});
-
-const serversIn = (namespace: string): RunningPod[] =>
-  kubelet.pods(namespace).filter(({ container }) => container.readinessProbe !== undefined);
-
-const uidsOf = (objects: readonly { readonly metadata: { readonly uid: string } }[]): string[] =>
-  objects.map(({ metadata }) => metadata.uid);
-
-/** Runs a command that must succeed in a pod. */
-async function run(pod: RunningPod | undefined, ...command: readonly string[]): Promise<string> {
-  assert.ok(pod);
-  const { code, output } = await kubelet.exec(pod, ...command);
-  assert.equal(code, 0, output);
-  return output;
-}
-
-/** Waits until `count` pods are ready and vote, none of them `replaced`. Returns the members of the cluster. */
-async function settled(
-  namespace: string,
-  count: number,
-  replaced: readonly RunningPod[] = [],
-): Promise<number[]> {
-  return kubelet.until(`${count} pods in ${namespace} are ready voters`, async () => {
-    const pods = serversIn(namespace);
-    const [first] = pods;
-    if (first === undefined || pods.length !== count) return false;
-    if (pods.some((pod) => !pod.isReady || replaced.includes(pod))) return false;
-    const { items = [] } = await kubernetes.api.list(`/api/v1/namespaces/${namespace}/pods`);
-    const isAnyTerminating = items.length > kubelet.pods(namespace).length;
-    if (isAnyTerminating) return false;
-    const { code, output } = await kubelet.exec(first, 'kvraft', 'status', '--json');
-    if (code !== 0) return false;
-    const [row] = (JSON.parse(output) as { servers: StatusRow[] }).servers;
-    const isSettled = row?.up === true && row.voters.length === count && row.learners.length === 0;
-    return isSettled && row.members.toSorted((a, b) => a - b);
-  });
-}
-
 describe('Kubernetes', { skip }, () => {
   before(async () => {
     disposables.push((main = await startKvraft(1)), (busy = await startKvraft(1)));
@@ -93,8 +43,7 @@ describe('Kubernetes', { skip }, () => {
       (resource) => `${resource}#http://127.0.0.1:${busy.ports[0]}`,
     );
     kubernetes = await Kubernetes.start(main.ports, { 'etcd-servers-overrides': overrides.join(',') });
-    const controllers = 'statefulset,deployment,replicaset,disruption,pvc-protection,root-ca-cert-publisher';
-    kubernetes.startControllers({ controllers, 'leader-elect': 'false' });
+    kubernetes.startControllers(chartControllers);
     disposables.push(kubernetes, (kubelet = new Kubelet(kubernetes.api, images)));
   });
 
@@ -132,9 +81,10 @@ describe('Kubernetes', { skip }, () => {
   test(
     'the plain manifest applies over that of 0.2.0, keeps its data, scales, and recovers from a lost majority',
     { skip: whyNotBuildable(RELEASE_2) },
-    async (context) => {
-      const namespace = 'plain';
-      context.after(() => kubelet.shutDown(namespace));
+    async () => {
+      await using namespace = await Namespace.create({ kubernetes, kubelet }, 'plain', {
+        kvraft: clusterSecret(),
+      });
       const [client, http, peer] = await freePorts(3);
       const ports: Record<string, number | undefined> = { 8000: client, 8100: http, 9000: peer };
       const manifestOf = (build: string): string =>
@@ -142,82 +92,66 @@ describe('Kubernetes', { skip }, () => {
           .map((name) => readFileSync(join(build, 'deploy', name), 'utf8'))
           .join('---\n')
           .replaceAll(/\b(8000|8100|9000)\b/g, (port) => String(ports[port]));
-      const claims = async (): Promise<string[]> =>
-        uidsOf(
-          (await kubernetes.api.list(`/api/v1/namespaces/${namespace}/persistentvolumeclaims`)).items ?? [],
-        );
-      const valueIn = (at: number): Promise<string> =>
-        run(serversIn(namespace)[at], 'kvraft', 'get', 'greeting');
+      const valueIn = (at: number): Promise<string> => namespace.run(at, 'kvraft', 'get', 'greeting');
 
       images['kvraft'] = await releasedBuild(RELEASE_2);
-      await createNamespace(namespace, { kvraft: clusterSecret() });
-      await kubernetes.apply(namespace, manifestOf(images['kvraft']));
-      await settled(namespace, 3);
-      const [oldPods, oldClaims] = [serversIn(namespace), await claims()];
-      await run(oldPods[0], 'kvraft', 'put', 'greeting', 'hello');
+      await kubernetes.apply(namespace.name, manifestOf(images['kvraft']));
+      await namespace.settled(3);
+      const [oldPods, oldClaims] = [namespace.servers, await namespace.claims()];
+      await namespace.run(0, 'kvraft', 'put', 'greeting', 'hello');
 
-      await kubernetes.apply(namespace, manifestOf(root));
-      assert.deepEqual(await settled(namespace, 3, oldPods), [0, 1, 2], 'no member was removed or rebuilt');
-      assert.deepEqual(await claims(), oldClaims);
+      await kubernetes.apply(namespace.name, manifestOf(root));
+      assert.deepEqual(await namespace.settled(3, oldPods), [0, 1, 2], 'no member was removed or rebuilt');
+      assert.deepEqual(await namespace.claims(), oldClaims);
       assert.match(await valueIn(0), /hello/);
 
-      const [first] = serversIn(namespace);
+      const [first] = namespace.servers;
       for (const replicas of [1, 3]) {
-        await kubernetes.ask(
-          'scale',
-          'statefulset',
-          'kvraft',
-          '--namespace',
-          namespace,
-          `--replicas=${replicas}`,
-        );
-        await settled(namespace, replicas);
+        await namespace.kubectl('scale', 'statefulset', 'kvraft', `--replicas=${replicas}`);
+        await namespace.settled(replicas);
       }
-      assert.equal(serversIn(namespace)[0], first, 'scaling restarts no pod');
-      assert.deepEqual(await claims(), oldClaims);
+      assert.equal(namespace.servers[0], first, 'scaling restarts no pod');
+      assert.deepEqual(await namespace.claims(), oldClaims);
       assert.match(await valueIn(2), /hello/);
 
       const values = valueArguments({ ports: { client, http, peer } });
       const adopt = ['--take-ownership', '--force-conflicts'];
-      await kubernetes.helm('install', '-n', namespace, 'kvraft', chart, ...adopt, ...values);
-      assert.deepEqual(await claims(), oldClaims);
+      await namespace.helm('install', 'kvraft', chart, ...adopt, ...values);
+      assert.deepEqual(await namespace.claims(), oldClaims);
 
       // The documented procedure for the loss of a majority.
-      const kubectl = (...args: string[]): Promise<string> =>
-        kubernetes.ask('--namespace', namespace, ...args);
-      const lost = serversIn(namespace).slice(0, 2);
+      const lost = namespace.servers.slice(0, 2);
+      for (const pod of lost) await kubelet.break(pod, 'crashed');
       const names = lost.flatMap(({ metadata: { name } }) => [`pvc/data-${name}`, `pod/${name}`]);
-      await kubectl('delete', '--wait=false', ...names.toSorted().toReversed());
+      await namespace.kubectl('delete', '--wait=false', ...names.toSorted().toReversed());
       await kubelet.until('both empty pods have found the old cluster', () => {
-        const pods = serversIn(namespace).filter((pod) => !lost.includes(pod));
+        const pods = namespace.servers.filter((pod) => !lost.includes(pod));
         return pods.length === 3 && pods.slice(0, 2).every(({ log }) => log.includes('will not bootstrap'));
       });
-      await run(serversIn(namespace)[2], 'kvraft', 'recover', '2', '--yes');
-      await settled(namespace, 3);
+      await namespace.run(2, 'kvraft', 'recover', '2', '--yes');
+      await namespace.settled(3);
       assert.match(await valueIn(0), /hello/);
 
       // The documented procedure for the loss of all servers.
       const rescue = join(directory, 'rescue.kvb');
-      await run(serversIn(namespace)[2], 'kvraft', 'backup', rescue);
-      await kubectl('scale', 'statefulset', 'kvraft', '--replicas=0');
-      await kubectl('delete', 'pvc', '--selector', 'app=kvraft');
-      await kubectl('scale', 'statefulset', 'kvraft', '--replicas=1');
-      await settled(namespace, 1);
-      await run(serversIn(namespace)[0], 'kvraft', 'restore', rescue);
+      await namespace.run(2, 'kvraft', 'backup', rescue);
+      await namespace.kubectl('scale', 'statefulset', 'kvraft', '--replicas=0');
+      await namespace.kubectl('delete', 'pvc', '--selector', 'app=kvraft');
+      await namespace.kubectl('scale', 'statefulset', 'kvraft', '--replicas=1');
+      await namespace.settled(1);
+      await namespace.run(0, 'kvraft', 'restore', rescue);
       assert.match(await valueIn(0), /hello/);
     },
   );
 
-  test('the chart runs with all features, scales, and survives an eviction and a lost volume', async (context) => {
-    const namespace = 'shop';
+  test('the chart runs with all features, and survives an eviction and a lost volume', async () => {
     const { api } = kubernetes;
-    context.after(() => kubelet.shutDown(namespace));
     const authority = await Authority.create(directory);
-    const servername = `db.${namespace}.svc`;
-    const files = await authority.issue('db', { hosts: [`*.db-servers.${namespace}.svc`, servername] });
+    const servername = 'db.shop.svc';
+    const files = await authority.issue('db', { hosts: ['*.db-servers.shop.svc', servername] });
     const read = (file: string): string => readFileSync(file, 'utf8');
     const tls = { servername, ca: read(files.ca), cert: read(files.cert), key: read(files.key) };
-    await createNamespace(namespace, {
+    await using namespace = await Namespace.create({ kubernetes, kubelet }, 'shop', {
       db: clusterSecret(),
       certificate: { 'ca.crt': tls.ca, 'tls.crt': tls.cert, 'tls.key': tls.key },
       passwords: { admin: 'admin secret', prometheus: 'metrics secret', cart: 'cart secret' },
@@ -237,19 +171,20 @@ describe('Kubernetes', { skip }, () => {
       networkPolicy: { clients: [{ podSelector: { matchLabels: { app: 'web' } } }] },
       backup: { enabled: true },
       serviceMonitor: { enabled: true },
+      commonLabels: { team: 'web' },
+      commonAnnotations: { owner: 'web' },
+      service: {
+        type: 'LoadBalancer',
+        loadBalancerSourceRanges: ['10.0.0.0/8'],
+        nodePorts: { redis: 30379 },
+      },
+      topologySpreadConstraints: [{ topologyKey: 'rack', maxSkew: 1, whenUnsatisfiable: 'ScheduleAnyway' }],
+      extraEnv: [{ name: 'KVRAFT_REDIS_VERSION', value: '7.2.9' }],
+      extraVolumes: [{ name: 'scratch', emptyDir: {} }],
+      extraVolumeMounts: [{ name: 'scratch', mountPath: '/scratch' }],
     };
-    const deploy = (replicas: number): Promise<string> =>
-      kubernetes.helm(
-        'upgrade',
-        '--install',
-        '-n',
-        namespace,
-        'db',
-        chart,
-        ...valueArguments({ ...values, replicas }),
-      );
     const withRedis = async <T>(at: number, use: (client: Redis) => Promise<T>): Promise<T> => {
-      const host = serversIn(namespace)[at]?.ip ?? assert.fail(`no pod ${at}`);
+      const host = namespace.servers[at]?.ip ?? assert.fail(`no pod ${at}`);
       const client = new Redis({
         host,
         port: redis ?? 0,
@@ -261,13 +196,17 @@ describe('Kubernetes', { skip }, () => {
       return use(client).finally(() => client.disconnect());
     };
 
-    assert.match(await deploy(3), new RegExp(`redis +${redis}`));
-    await settled(namespace, 3);
-    const pods = serversIn(namespace);
+    assert.match(
+      await namespace.helm('install', 'db', chart, ...valueArguments(values)),
+      new RegExp(`redis +${redis}`),
+    );
+    const members = await namespace.settled(3);
+    const pods = namespace.servers;
     await kubelet.until('the users exist', () =>
       pods.some(({ log }) => log.includes('roles are up to date')),
     );
-    await run(pods[1], ...(pods[1]?.container.livenessProbe?.exec.command ?? []));
+    assert.match(pods[1]?.log ?? '', /KVRAFT_REDIS_VERSION/);
+    await namespace.run(1, ...(pods[1]?.container.livenessProbe?.exec.command ?? []));
     assert.match(
       (await kubelet.exec(pods[0] as RunningPod, 'kvraft', 'get', 'cart:1')).output,
       /authenticat/i,
@@ -289,31 +228,25 @@ describe('Kubernetes', { skip }, () => {
     );
     await kubelet.until('a backup is written', () => {
       const backups = kubelet
-        .pods(namespace)
+        .pods(namespace.name)
         .find(({ mounts }) => mounts.has('/backups'))
         ?.mounts.get('/backups');
       return backups !== undefined && readdirSync(backups).some((name) => name.endsWith('.kvb'));
     });
 
-    await deploy(5);
-    await settled(namespace, 5);
-    await deploy(3);
-    const members = await settled(namespace, 3);
-    assert.deepEqual(uidsOf(serversIn(namespace)), uidsOf(pods), 'scaling restarts no pod');
-
-    const podsPath = `/api/v1/namespaces/${namespace}/pods`;
+    const podsPath = namespace.path('pods');
     const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'db-2' } };
     await kubelet.until(
       'the disruption budget allows an eviction',
       async () => (await api.ask('POST', `${podsPath}/db-2/eviction`, eviction)).status === 201,
     );
-    assert.deepEqual(await settled(namespace, 3, pods.slice(2)), members, 'an eviction removes no member');
+    assert.deepEqual(await namespace.settled(3, pods.slice(2)), members, 'an eviction removes no member');
 
-    await api.call('DELETE', `/api/v1/namespaces/${namespace}/persistentvolumeclaims/data-db-0`);
+    await api.call('DELETE', namespace.path('persistentvolumeclaims/data-db-0'));
     await api.call('DELETE', `${podsPath}/db-0`);
-    await settled(namespace, 3, pods.slice(0, 1));
+    await namespace.settled(3, pods.slice(0, 1));
     assert.notEqual(
-      serversIn(namespace)[0]?.mounts.get('/var/lib/kvraft'),
+      namespace.servers[0]?.mounts.get('/var/lib/kvraft'),
       pods[0]?.mounts.get('/var/lib/kvraft'),
     );
     assert.equal(await withRedis(0, (client) => client.get('cart:1')), 'apples');
@@ -327,6 +260,26 @@ describe('Kubernetes', { skip }, () => {
     writeFileSync(join(directory, 'token'), api.token);
     await assert.rejects(statefulSet.replicas(), /the StatefulSet does not exist/);
     assert.equal(await statefulSet.hasVolume(3), false);
+
+    const proxy = await kubernetes.startProxy();
+    const proxied = new ApiStatefulSet({ ...location, port: proxy.port, credentials: directory });
+    const askedMs: number[] = [];
+    for (const fault of faults.filter((each) => each !== 'delay')) {
+      proxy.plan = () => {
+        askedMs.push(performance.now());
+        return fault;
+      };
+      await assert.rejects(
+        proxied.replicas(),
+        { code: 'UNREACHABLE', message: /API: (?!the StatefulSet)/ },
+        fault,
+      );
+    }
+    proxy.plan = () => 'unrouted';
+    await assert.rejects(proxied.hasVolume(3), /could not find the requested resource/);
+    const [refusedMs = 0, nextMs = 0] = askedMs;
+    assert.ok(nextMs - refusedMs > 900, 'the request after a 429 respects Retry-After');
+    proxy.plan = () => null;
 
     const accounts = '/api/v1/namespaces/default/serviceaccounts';
     await api.call('POST', accounts, { metadata: { name: 'unbound' } });
