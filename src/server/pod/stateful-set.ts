@@ -4,7 +4,6 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 
@@ -113,6 +112,8 @@ export class ApiStatefulSet implements StatefulSet {
     return { status, body: Object(body) as ApiObject };
   }
 }
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ms, resolve));
 
 const failure = (path: string, reason: string): KvraftError =>
   new KvraftError('UNREACHABLE', `cannot read ${path} from the Kubernetes API: ${reason}`, {
