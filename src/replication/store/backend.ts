@@ -85,6 +85,8 @@ export interface StoreBackend {
   beginWrite(): BackendWrite;
   /** See `Store.shrink`. */
   shrink(done: Done): void;
+  /** See `Store.removeJournal`. Absent if the backend has none. */
+  removeJournal?(done: Done): void;
   /** See `Store`. Absent in a backend that reads its disk only when it opens. */
   scrubEntries?(): Scrub;
   scrubFiles?(): Scrub;

@@ -4,7 +4,7 @@ import { sortedRecords, type StoredRecord } from './batch-format.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { EnvReader, type Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
-import { writeJournal } from './lmdb-journal.ts';
+import { removeJournal, writeJournal } from './lmdb-journal.ts';
 import { withLinks } from './long-keys.ts';
 import { decodePosition, encodePosition } from './position-record.ts';
 import { sealedBytes, sealValue } from './sealed-value.ts';
@@ -77,6 +77,14 @@ export class EnvWriter {
       await this.#transact([], encodePosition({ ...record, hasJournal: true }));
     }
     await this.writeInParts(records, position);
+  }
+
+  /** Removes the journal, unless it holds an incomplete write. */
+  removeJournal(): void {
+    this.#assertUsable();
+    const stored = this.position();
+    if (stored !== null && !decodePosition(stored, this.#directory).hasJournal)
+      removeJournal(this.#directory);
   }
 
   /** Reads the environment's encoded position record. Returns null while the environment is being staged. */

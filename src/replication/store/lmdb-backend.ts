@@ -176,6 +176,15 @@ class LmdbBackend implements StoreBackend {
     }
   }
 
+  removeJournal(done: Done): void {
+    if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
+    this.#writer.request(
+      { type: 'remove-journal', directory: this.#path },
+      'cannot remove the journal',
+      done,
+    );
+  }
+
   *scrubEntries(): Scrub {
     for (let from: StateKey | null = ''; from !== null && !this.#isClosed;) {
       const verified: VerifiedPages = this.#verifyPages(from);

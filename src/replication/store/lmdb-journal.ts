@@ -45,6 +45,9 @@ export function writeJournal(directory: string, chunks: readonly Uint8Array[]): 
   }
 }
 
+/** The journal must no longer be needed. */
+export const removeJournal = (directory: string): void => fs.rmSync(pathOf(directory), { force: true });
+
 /** Returns the entries in the journal. Throws `STORE_DAMAGED`. */
 export function readJournal(directory: string): Generation {
   const path = pathOf(directory);

@@ -38,6 +38,12 @@ export type WriterRequest =
       readonly directory: string;
     }
   | {
+      /** See `Store.removeJournal`. */
+      readonly type: 'remove-journal';
+      readonly id: number;
+      readonly directory: string;
+    }
+  | {
       /** Closes the writer's handle on the environment, so that the main thread closes it last. */
       readonly type: 'release';
       readonly id: number;

@@ -80,6 +80,8 @@ export class LmdbWriteQueue {
         this.#shrinks.set(request.directory, shrink);
         return this.#continueShrink(shrink);
       }
+      case 'remove-journal':
+        return this.#answer(request, this.#removeJournal(request.directory));
       case 'release':
         return this.#answer(request, this.#release(request.directory));
       case 'remove':
@@ -162,6 +164,10 @@ export class LmdbWriteQueue {
     }
     const copy = this.#shrinks.get(directory)?.copy;
     await copy?.repeat(chunks).catch((error: unknown) => this.#endShrink(directory, error));
+  }
+
+  async #removeJournal(directory: string): Promise<void> {
+    this.#writerOf(directory).removeJournal();
   }
 
   /** Does one step of a shrink, and queues the next one behind the requests that have arrived meanwhile. */

@@ -294,6 +294,15 @@ export class OverlayStore implements Store {
     this.#backend.shrink(done);
   }
 
+  get snapshotCount(): number {
+    return this.#snapshots.count;
+  }
+
+  removeJournal(done: Done): void {
+    if (this.#backend.removeJournal === undefined) this.#clock.defer(() => done(null));
+    else this.#backend.removeJournal(done);
+  }
+
   *scrubEntries(): Scrub {
     yield* this.#backend.scrubEntries?.() ?? [];
   }

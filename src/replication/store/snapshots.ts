@@ -38,6 +38,10 @@ export class OpenSnapshots {
     this.#idleMsMax = idleMsMax;
   }
 
+  get count(): number {
+    return this.#snapshots.size + this.#held.size;
+  }
+
   /** Throws `OVERLOADED` when too many are open. */
   open(openInBackend: () => BackendSnapshot): StoreSnapshot {
     const hold = this.#open(this.#snapshots, SNAPSHOTS_MAX, openInBackend);

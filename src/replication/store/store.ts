@@ -242,6 +242,10 @@ export interface Store extends StateStorage {
    * also does this by itself when that space exceeds the space in use.
    */
   shrink(done: (error: Error | null) => void): void;
+  /** Frees the space of the journal, which otherwise stays as large as the largest checkpoint. */
+  removeJournal(done: (error: Error | null) => void): void;
+  /** The number of open snapshots and held states. Each keeps the space of the files that were replaced since it was opened. */
+  readonly snapshotCount: number;
   /** Opens a snapshot of the state at `durablePosition`. */
   openSnapshot(): StoreSnapshot;
   /**

@@ -58,5 +58,6 @@ export async function defragment({
   machine.space.defragment();
   do await promisify(store.whenDurable.bind(store))();
   while (machine.space.isDefragmenting);
+  await promisify(store.removeJournal.bind(store))();
   await promisify(store.shrink.bind(store))();
 }

@@ -76,7 +76,7 @@ export class LocalSpace {
   }
 
   async #reclaim(oldest: number): Promise<Reclaimed> {
-    const { machine } = this.#parts;
+    const { machine, store } = this.#parts;
     const failures: string[] = [];
     if (!(await this.#until(() => machine.oldestVersionIn('main') >= oldest, APPLY_MS_MAX)))
       failures.push('The server lags behind and has not compacted its history yet: run the command again.');
@@ -87,8 +87,13 @@ export class LocalSpace {
     await this.#trimLog();
     const after = await measureDisk(this.#parts);
     const isMuch = after.garbageBytes > Math.max(NOTED_BYTES_MIN, NOTED_SHARE_MIN * after.liveBytes);
-    const remark = `${bytesText(after.garbageBytes)} of garbage remain, in files that also hold retained history or need more free space to be rewritten.`;
-    const notes = failures.length === 0 && isMuch ? [remark] : failures;
+    const notes = [...failures];
+    if (failures.length === 0 && isMuch)
+      notes.push(
+        `${bytesText(after.garbageBytes)} of garbage remain, in files that also hold retained history or need more free space to be rewritten.`,
+      );
+    if (store.snapshotCount > 0)
+      notes.push('A backup or a snapshot is still reading the old files. Their space is freed when it ends.');
     return { after, notes, isComplete: failures.length === 0 };
   }
 
