@@ -60,11 +60,8 @@ async function compact(options: CompactOptions): Promise<void> {
   if (losesHistory && !yes) await confirm();
   // Without a confirmation, no history may be lost, even if it has grown or the quorum has returned since the plan.
   const isAgreed = losesHistory || yes === true;
-  const done = await link.request<Compaction>(
-    'cluster-compact',
-    isAgreed && plan.historyError === null ? request : { version: 0 },
-  );
-  const result = { ...done, historyError: done.historyError ?? plan.historyError };
+  const done = await link.request<Compaction>('cluster-compact', isAgreed ? request : { version: 0 });
+  const result = isAgreed ? done : { ...done, historyError: plan.historyError };
   console.log(json ? JSON.stringify(result) : `\n${resultText(result, plan)}`);
   const isComplete =
     result.historyError === null &&
@@ -83,7 +80,7 @@ async function confirm(): Promise<void> {
 
 function planText({ version, oldestBefore, oldestAfter, historyError, notes }: Compaction): string {
   if (historyError !== null)
-    return `The history cannot be compacted: ${historyError}. Only garbage is removed.`;
+    return `The history cannot be compacted now: ${historyError}. Garbage is removed regardless.`;
   if (oldestAfter <= oldestBefore)
     return ['No history is discarded. Only garbage is removed.', ...notes].join('\n');
   const what =

@@ -27,6 +27,8 @@ const QUORUM_MS_MAX = 5_000;
 const REMOVAL_MS_MAX = 120_000;
 const SILENT_MS_MAX = 10_000;
 const RECLAIM_MS_MAX = 3_600_000;
+/** With less free space, a log segment or a checkpoint may not fit. */
+const FULL_BELOW_BYTES = 256 * 1024 * 1024;
 
 export interface CompactionHost extends Pick<MeasuredParts, 'machine'> {
   readonly replica: Pick<MeasuredParts['replica'], 'readBarrier' | 'leaderServer'>;
@@ -36,6 +38,7 @@ export interface CompactionHost extends Pick<MeasuredParts, 'machine'> {
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
 
+type Outcomes = Pick<Compaction, 'servers' | 'silent'>;
 type Survey = Awaited<ReturnType<typeof survey>>;
 
 const survey = ({ directory, ask }: CompactionHost) =>
@@ -61,7 +64,7 @@ class CompactionRun {
   readonly #host: CompactionHost;
   readonly #request: CompactRequest;
   readonly #caller: AdminCaller;
-  readonly #notes: string[] = [];
+  readonly #notes = new Set<string>();
 
   constructor(host: CompactionHost, request: CompactRequest, caller: AdminCaller) {
     this.#host = host;
@@ -70,7 +73,7 @@ class CompactionRun {
   }
 
   async run(): Promise<Compaction> {
-    const { machine, replica } = this.#host;
+    const { machine } = this.#host;
     const { keepMs, version, isTrial = false } = this.#request;
     if (keepMs !== undefined && version !== undefined)
       throw new KvraftError('INVALID_ARGUMENT', 'specify either a duration to keep or a version, not both');
@@ -80,40 +83,57 @@ class CompactionRun {
       throw new KvraftError('INVALID_ARGUMENT', message);
     }
     const first = await survey(this.#host);
-    const oldestBefore = machine.oldestVersionIn('main');
-    if (historyError === null && !isTrial) historyError = await this.#compactHistory(first, oldestBefore);
-    const planned = historyError === null && isTrial ? this.#target(first) : 0;
-    const oldestAfter = Math.max(planned, machine.oldestVersionIn('main'));
-    const servers: CompactedServer[] = [];
-    const silent: MissingServer[] = [...first.silent];
-    // The leader goes last, so that a problem shows on a follower first.
-    const leader = replica.leaderServer();
     const disks = first.responses.map(({ answer }) => answer.disk);
+    const oldestBefore = machine.oldestVersionIn('main');
+    const result = (planned: number, { servers, silent }: Outcomes): Compaction => ({
+      version: machine.version,
+      oldestBefore,
+      oldestAfter: Math.max(planned, machine.oldestVersionIn('main')),
+      historyError,
+      notes: [...this.#notes],
+      servers,
+      silent: [...first.silent, ...silent],
+    });
+    if (isTrial) {
+      const servers = disks.map((disk) => ({
+        server: disk.server,
+        before: disk,
+        after: disk,
+        notes: [],
+        isComplete: true,
+      }));
+      return result(historyError === null ? this.#target(first) : 0, { servers, silent: [] });
+    }
+    historyError ??= await this.#compactHistory(first);
+    let outcomes = await this.#reclaimAll(disks);
+    // Full disks refuse the compaction until their garbage is gone.
+    if (historyError !== null && disks.some(({ freeBytes }) => (freeBytes ?? 0) < FULL_BELOW_BYTES)) {
+      historyError = (await this.#catchUp()) ?? (await this.#compactHistory(await survey(this.#host)));
+      if (historyError === null) outcomes = await this.#reclaimAll(disks);
+    }
+    return result(0, outcomes);
+  }
+
+  /** The leader goes last, so that a problem shows on a follower first. */
+  async #reclaimAll(disks: readonly ServerDisk[]): Promise<Outcomes> {
+    const { machine, replica } = this.#host;
+    const [oldest, leader] = [machine.oldestVersionIn('main'), replica.leaderServer()];
+    const servers: CompactedServer[] = [];
+    const silent: MissingServer[] = [];
     for (const before of disks.toSorted(
       (a, b) => Number(a.server === leader) - Number(b.server === leader),
     )) {
       const { server } = before;
-      const outcome = isTrial
-        ? { after: before, notes: [], isComplete: true }
-        : await this.#reclaim(before, oldestAfter);
+      const outcome = await this.#reclaim(server, oldest);
       if (typeof outcome === 'string') silent.push({ server, why: outcome });
       else servers.push({ server, before, ...outcome });
     }
-    servers.sort((a, b) => a.server - b.server);
-    return {
-      version: machine.version,
-      oldestBefore,
-      oldestAfter,
-      historyError,
-      notes: this.#notes,
-      servers,
-      silent,
-    };
+    return { servers: servers.sort((a, b) => a.server - b.server), silent };
   }
 
   /** Returns the reason for a failure, or null. */
-  async #compactHistory(first: Survey, oldest: number): Promise<string | null> {
-    const { service, clock, ask } = this.#host;
+  async #compactHistory(first: Survey): Promise<string | null> {
+    const { machine, service, clock, ask } = this.#host;
     let latest = first;
     if (this.#request.keepMs === undefined && this.#request.version === undefined) {
       latest = await this.#afterRemovals(first);
@@ -123,7 +143,7 @@ class CompactionRun {
       if (error !== null) return error;
     }
     const version = this.#target(latest);
-    if (version <= oldest) return null;
+    if (version <= machine.oldestVersionIn('main')) return null;
     this.#checkCaller();
     const outcome = await new Promise<CommandOutcome>((resolve) =>
       service.submit(
@@ -146,7 +166,7 @@ class CompactionRun {
     let latest = first;
     while (latest.responses.some(({ answer }) => answer.isRemoving)) {
       if (clock.monotonicMs() >= endMs) {
-        this.#notes.push('Deleted keys are still being removed: run the command again for their space.');
+        this.#notes.add('Deleted keys are still being removed: run the command again for their space.');
         break;
       }
       await this.#pause();
@@ -172,14 +192,14 @@ class CompactionRun {
         : whole(machine.versionAt(service.logTimeMs + machine.downtimeMs - keepMs, timeBase.elapsed) ?? 0);
     const held = Math.min(...responses.map(({ answer }) => answer.heldVersion ?? Infinity));
     if (held >= wanted) return wanted;
-    this.#notes.push(
+    this.#notes.add(
       `The history from version ${held} on stays, because an export or another scan is reading it.`,
     );
     return held;
   }
 
   /** Returns the outcome, or why there is none. */
-  async #reclaim({ server }: ServerDisk, oldest: number): Promise<Reclaimed | string> {
+  async #reclaim(server: number, oldest: number): Promise<Reclaimed | string> {
     const { clock, ask } = this.#host;
     const message = { ask: 'reclaim', name: randomHex(randomPrng(), 4), oldest };
     const startMs = clock.monotonicMs();
