@@ -146,6 +146,22 @@ test('a log that conserves disk space is compacted as soon as the state allows, 
   assert.deepEqual([stepsAt(9, 0), stepsAt(10, 9), stepsAt(12, 10)], [[], ['checkpoint'], ['disk 10 3']]);
 });
 
+test('trimming frees the log on disk up to the durable state, except what a continuous backup can still read', () => {
+  const cutOf = (archivedIndex: number | null): number[] => {
+    const cuts: number[] = [];
+    new LogCompaction({
+      node: { firstIndex: 21, termAt: () => 3 },
+      store: { position: { index: 100 }, durablePosition: { index: 90 } },
+      wal: { compact: (index: number) => cuts.push(index) },
+      machine: { archived: archivedIndex === null ? null : { index: archivedIndex } },
+      prng: createPrng(1),
+      options: { logBytesMax: 1_000 },
+    } as unknown as ConstructorParameters<typeof LogCompaction>[0]).trim();
+    return cuts;
+  };
+  assert.deepEqual([null, 19, 20, 50, 95].flatMap(cutOf), [90, 90, 20, 50, 90]);
+});
+
 test('the log keeps what a continuous backup lacks, but only within its limit', () => {
   const cutOf = (logBytes: number, archivedIndex: number): number | undefined => {
     let cut: number | undefined;
