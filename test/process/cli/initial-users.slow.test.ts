@@ -5,12 +5,14 @@ import { test } from 'node:test';
 import { makeToken } from '#dist/base/token.js';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { Command } from '../../support/command.ts';
+import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
+import { Command, kvraft } from '../../support/command.ts';
 
 test('a server is closed until all initial users exist, and never creates them again', async () => {
-  const [HttpPort] = await freePorts(1);
+  const [HttpPort, RedisPort = 0] = await freePorts(2);
   await using cluster = await ProcessCluster.create(1, { initialUsersFile: 'users.json' }, () => ({
     HttpPort,
+    RedisPort,
   }));
   const [admin, app] = [makeToken(), makeToken()];
   const request = async (route: string, token?: string, body?: object): Promise<Response> =>
@@ -53,6 +55,23 @@ test('a server is closed until all initial users exist, and never creates them a
     [503, 401, 401],
   );
   assert.match(await (await request('/v1/keys', app.text)).text(), /waiting for the leader to create/);
+  const closed = await kvraft('status', '--config', cluster.configFile);
+  assert.equal(closed.code, 1);
+  assert.match(closed.stdout, /^critical \[server-closed\]/m);
+  using redis = new RawRedis(RedisPort);
+  for (const command of [
+    'INFO server',
+    'INFO',
+    'CLIENT LIST',
+    'CONFIG GET *',
+    'ACL LIST',
+    'HELLO 3',
+    'SUBSCRIBE a',
+    'GET a',
+  ])
+    await redis.expect([command, /^-NOAUTH/]);
+  for (const route of ['/status', '/v1/cluster', '/v1/cluster/holders?what=clients', '/metrics'])
+    assert.equal(await status(route), 401, route);
   await stop(broken);
 
   using first = start('app');

@@ -83,7 +83,8 @@ export class HttpPrincipals {
     if (isAddedByBrowsers && isFromOtherSite(sender)) return done(fromOtherSite());
     if (!this.#gate.access.isOn) {
       if (credentials !== null) this.#gate.greet(this.silent, credentials);
-      return done(this.silent);
+      const isRefused = need !== 'anybody' && !this.silent.isAuthenticated;
+      return done((isRefused ? this.#service.check(this.silent, { type: 'any' }) : null) ?? this.silent);
     }
     const admit = (principal: Principal): void => {
       if (need === 'anybody') return done(principal);

@@ -56,6 +56,10 @@ export class Gate implements PrincipalHost {
     return this.#setup.machine.access;
   }
 
+  get isClosed(): boolean {
+    return (this.#setup.whyClosed?.() ?? '') !== '';
+  }
+
   get quotas(): QuotaView {
     return this.#setup.machine.quotas;
   }

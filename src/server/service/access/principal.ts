@@ -21,6 +21,8 @@ export interface Login {
 export interface PrincipalHost {
   readonly refusals: Pick<Refusals, 'record'>;
   readonly access: AccessView;
+  /** True while the server refuses clients, because it waits for authentication to be enabled. */
+  readonly isClosed: boolean;
   /** Returns the login for the name in a certificate, or null if there is no such user. */
   byCertificate(name: string): Login | null;
   /** True if the login's credential is still valid. */
@@ -119,9 +121,10 @@ export class Principal {
     return this.#current();
   }
 
-  /** Whether the client is authenticated, or does not have to be. */
+  /** Whether the client is authenticated, or does not have to be. On a closed server, only its owner is. */
   get isAuthenticated(): boolean {
-    return !this.#host.access.isOn || this.#current() !== null;
+    if (this.#host.access.isOn) return this.#current() !== null;
+    return !this.#host.isClosed || this.peer.isOwner === true;
   }
 
   /** For filtering the results of an admitted request. The policy decides whether to admit one. */
