@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClockTime } from './clock-time.ts';
+import { impliedOffset, parseClockTime } from './clock-time.ts';
 
 test('a clock time is read as people type it, in the local zone unless it names another', (t) => {
   const zone = process.env['TZ'];
@@ -26,4 +26,23 @@ test('a clock time is read as people type it, in the local zone unless it names 
   const invalid = ['', '1405', '10m', '24:00', '13:00pm', '14:60', '14:05 CST', '01/02/2026 14:05'];
   for (const text of [...invalid, '2026-01-30', '2026-02-30 10:00', '2026-13-01 10:00', '2026-03-29 02:30'])
     assert.equal(parseClockTime(text, nowMs), null, text);
+});
+
+test('a time without a zone implies an offset only where it is another moment in UTC', (t) => {
+  const zone = process.env['TZ'];
+  t.after(() => (zone === undefined ? delete process.env['TZ'] : (process.env['TZ'] = zone)));
+  const nowMs = Date.parse('2026-01-30T12:00:00Z');
+  for (const [local, text, offset] of [
+    ['America/St_Johns', '2:05 pm', '-03:30'],
+    ['Europe/London', '2026-07-01 14:00', '+01:00'],
+    ['Europe/London', '14:00', null],
+    ['Asia/Tokyo', 'yesterday 14:00', '+09:00'],
+    ['Asia/Tokyo', '14:00Z', null],
+    ['Asia/Tokyo', '14:00+09', null],
+  ] as const) {
+    process.env['TZ'] = local;
+    assert.equal(impliedOffset(text, nowMs), offset, text);
+    if (offset !== null)
+      assert.equal(parseClockTime(text + offset, nowMs), parseClockTime(text, nowMs), text);
+  }
 });

@@ -11,7 +11,7 @@ const DAY_MS = 24 * 60 * MINUTE_MS;
 
 /** Describes the accepted format, for error messages. */
 export const CLOCK_TIME_RULE =
-  'a clock time is local unless it has an offset, as in 14:05, "yesterday 23:10", "2026-01-30 14:05:30" or 2026-01-30T13:05:30Z';
+  'write a clock time as in 14:05Z, "yesterday 23:10+01:00" or 2026-01-30T13:05:30Z';
 
 type Groups = Readonly<Record<string, string | undefined>>;
 
@@ -29,6 +29,17 @@ export function parseClockTime(text: string, nowMs: number): number | null {
   // Without the final Z, an ISO time is local.
   const atMs = Date.parse(new Date(shownMs).toISOString().slice(0, -1));
   return atMs + localOffsetMs(atMs) === shownMs ? atMs : null;
+}
+
+/**
+ * Returns the offset of the local zone, such as `+01:00`, if a valid clock time names no zone and means another moment in UTC.
+ * Returns null otherwise.
+ */
+export function impliedOffset(text: string, nowMs: number): string | null {
+  const [localMs, utcMs] = [parseClockTime(text, nowMs), parseClockTime(`${text}Z`, nowMs)];
+  if (localMs === null || utcMs === null || localMs === utcMs) return null;
+  const offsetMs = localOffsetMs(localMs);
+  return (offsetMs < 0 ? '-' : '+') + new Date(Math.abs(offsetMs)).toISOString().slice(11, 16);
 }
 
 const localOffsetMs = (atMs: number): number => -new Date(atMs).getTimezoneOffset() * MINUTE_MS;

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
-import { CLOCK_TIME_RULE, parseClockTime } from '../../base/input/clock-time.ts';
+import { CLOCK_TIME_RULE, impliedOffset, parseClockTime } from '../../base/input/clock-time.ts';
 import { limits } from '../../base/limits.ts';
 import type { Fence, Moment } from '../../client/index.ts';
 import { durationOption, parseDuration } from '../options.ts';
@@ -67,20 +67,29 @@ export const fenceOption = (): Option =>
 export const staleOption = (): Option =>
   new Option('--stale', "read the connected server's local data, which may be out of date");
 
-/** Parses a version, a clock time, or a duration that means that long ago. */
+/**
+ * Parses a version, a clock time, or a duration that means that long ago. Commands and logs print times in UTC, so a time without
+ * a zone is accepted only where local time is UTC.
+ */
 export function parseMoment(text: string): Moment {
   if (/^\d+$/.test(text)) return parseVersion(text);
   if (!/[:/]|\d-|^(?:to|yester)day|[ap]m$/i.test(text))
     return { ago: parseDuration(text.replace(/\s+ago$/i, '')) };
-  const timeMs = parseClockTime(text, Date.now());
+  const nowMs = Date.now();
+  const timeMs = parseClockTime(text, nowMs);
   if (timeMs === null) throw new InvalidArgumentError(CLOCK_TIME_RULE);
+  const offset = impliedOffset(text, nowMs);
+  if (offset !== null)
+    throw new InvalidArgumentError(
+      `kvraft prints times in UTC, but this machine has another time zone: write "${text.trim()}Z" for UTC, or "${text.trim()}${offset}" for local time`,
+    );
   return new Date(timeMs);
 }
 
 export const atOption = (name = '--at'): Option =>
   new Option(
     `${name} <version or time>`,
-    'use the state at this version, at a clock time such as 14:05, or this long ago, such as 10m',
+    'use the state at this version, at a clock time such as 14:05Z, or this long ago, such as 10m',
   ).argParser(parseMoment);
 
 export const consistency = (stale: true | undefined): { consistency?: 'stale' } =>

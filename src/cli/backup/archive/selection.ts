@@ -37,7 +37,7 @@ export interface Plan {
 function parsePoint(text: string): Point {
   if (/^\d+\.\d+$/.test(text))
     throw new InvalidArgumentError(
-      'write a clock time with a colon, as in 14:05, and a duration with its unit',
+      'write a clock time with a colon, as in 14:05Z, and a duration with its unit',
     );
   const moment = parseMoment(text);
   if (typeof moment === 'number') return { by: 'version', value: moment };
