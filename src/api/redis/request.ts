@@ -161,6 +161,8 @@ export interface KeyAccess {
   readonly key: string;
   readonly isPrefix: boolean;
   readonly isAllowed: boolean;
+  /** The name of the command, if it was a role's denial of that command that refused the access. */
+  readonly deniedCommand?: string;
 }
 
 /** Whether an argument is the payload of RESTORE. It holds a whole collection, so the limit for a command applies, not that for a value. */

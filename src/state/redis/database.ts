@@ -206,9 +206,9 @@ export class Database {
     if (!isAllowed) throw this.denial(`all keys of database ${this.index}`);
   }
 
-  /** The error for a command that a role denies. The audit log records it as a denial on the database. */
+  /** The error for a command that a role denies. */
   deniedCommand(name: string, right: 'read' | 'write'): RedisError {
-    this.accesses?.push({ right, key: this.prefix, isPrefix: true, isAllowed: false });
+    this.accesses?.push({ right, key: this.prefix, isPrefix: true, isAllowed: false, deniedCommand: name });
     return new RedisError(`NOPERM ${commandDenial(encodeUtf8(this.context.user), name)}`);
   }
 

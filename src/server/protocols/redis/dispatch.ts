@@ -147,11 +147,13 @@ function planCommand(client: RedisClient, args: Args): Step {
   return encodeReply(command.run(client, args) as Reply, client.resp);
 }
 
-/** The error for a command that a role of the client's user denies, or null. */
-const denialOf = (client: RedisClient, name: string): RedisError | null =>
-  client.principal.enforcedPermissions?.denies(name) === true
-    ? error(`NOPERM ${commandDenial(client.userName, name)}`)
-    : null;
+/** Audits a command that a role of the client's user denies, and returns its error. Returns null for any other command. */
+function denialOf(client: RedisClient, name: string): RedisError | null {
+  const { principal, setup } = client;
+  if (principal.enforcedPermissions?.denies(name) !== true) return null;
+  setup.service.gate.auditor?.recordDeniedCommand(principal, name);
+  return error(`NOPERM ${commandDenial(client.userName, name)}`);
+}
 
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
 function valueExcess({ setup }: RedisClient, command: Command, args: Args): RedisError | null {

@@ -61,12 +61,20 @@ export class Auditor {
     const writesFirst = ['write', 'read'].flatMap((wanted) =>
       accesses.filter(({ right }) => right === wanted),
     );
+    for (const command of new Set(accesses.flatMap(({ deniedCommand }) => deniedCommand ?? [])))
+      this.recordDeniedCommand(sender, command);
     for (const access of writesFirst) {
-      const { key, right, isAllowed } = access;
+      const { key, right, isAllowed, deniedCommand } = access;
+      if (deniedCommand !== undefined) continue;
       if (isAllowed && (recorded.get(key) === 'write' || recorded.get(key) === right)) continue;
       if (isAllowed) recorded.set(key, right);
       if (this.#concerns(access)) this.#add(sender, action, key, isAllowed, { right });
     }
+  }
+
+  /** Records a Redis command that a role denies, whether or not it names an audited key. */
+  recordDeniedCommand(sender: Sender, command: string): void {
+    this.#add(sender, command, '', false, { denied: 'command' });
   }
 
   /** `token` is the id of the token that was presented instead of a name and password, or null if it is malformed. */

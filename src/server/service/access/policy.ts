@@ -73,6 +73,7 @@ export class Policy {
     if (principal === self) return denial;
     if (denial !== null) {
       if (isFinal && isAccessError(denial)) auditor?.record(principal, request, false);
+      if (isFinal && denial instanceof DeniedCommand) auditor?.recordDeniedCommand(principal, denial.command);
       if (isFinal && denial.code === 'TOO_LARGE') principal.refused('keyBytesMax', describe(request));
       return denial;
     }
@@ -122,7 +123,7 @@ export class Policy {
     if (request.type === 'write')
       return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops);
     const command = request.type === 'redis' ? firstDenied(request.request, permissions) : null;
-    if (command !== null) return deniedCommand(principal.user, command);
+    if (command !== null) return new DeniedCommand(principal.user, command);
     const missing = missingFor(request, permissions);
     return missing === null ? null : denied(principal.user, missing);
   }
@@ -158,7 +159,7 @@ export class Policy {
     let leases: Set<number> | undefined;
     for (const [index, op] of ops.entries()) {
       const command = op.op === 'redis' ? op.request && firstDenied(op.request, permissions) : null;
-      if (command !== null) return deniedCommand(principal.user, command, index);
+      if (command !== null) return new DeniedCommand(principal.user, command, index);
       const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return denied(principal.user, missing, index);
       if (this.#setup.keepsAuthentication === true && switchesTo(false, op))
@@ -223,10 +224,15 @@ export class Policy {
   }
 }
 
-const deniedCommand = (user: string, command: string, index?: number): KvraftError =>
-  new KvraftError('PERMISSION_DENIED', commandDenial(user, command), {
-    ...(index !== undefined && { index }),
-  });
+/** The error for a Redis command that a role denies. */
+class DeniedCommand extends KvraftError {
+  readonly command: string;
+
+  constructor(user: string, command: string, index?: number) {
+    super('PERMISSION_DENIED', commandDenial(user, command), { ...(index !== undefined && { index }) });
+    this.command = command;
+  }
+}
 
 const NO_LEASES: readonly number[] = [];
 
