@@ -32,6 +32,34 @@ groups:
             Run `kvraft status` to see what the server is waiting for. Check that it can reach the LogPorts of the
             other servers.
 
+      - alert: KvraftServerWithoutData
+        expr: kvraft_commit_index{job="kvraft"} == 0 and on (job) kvraft_is_leader{job="kvraft"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has no data and cannot vote'
+          description: >-
+            Check that the right disk is mounted. If the data is lost, restart the server with `--rebuild`. A new or
+            rebuilt server is in this state until it has received the data.
+
+      - alert: KvraftRestoreIncomplete
+        expr: max(kvraft_restoring{job="kvraft"}) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A backup is only partly restored, so the cluster refuses reads and writes
+          description: >-
+            If `kvraft restore` is no longer running, run it again to resume, or run `kvraft restore --discard`.
+
+      - alert: KvraftEtcdAlarm
+        expr: max(kvraft_etcd_alarms{job="kvraft"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster refuses writes because of an etcd alarm
+          description: >-
+            Find out why an administrator has activated it, then clear it with `etcdctl alarm disarm`.
+
       - alert: KvraftTakesNoChanges
         expr: kvraft_takes_changes{job="kvraft"} == 0
         for: 1m
@@ -49,8 +77,8 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is low on space
           description: >-
-            Remove data or add disk space. When a majority of the servers lacks space, the cluster compacts its
-            history, and then refuses new data.
+            `kvraft du` shows what uses the space. Delete keys and run `kvraft compact`, or add disk space. When a
+            majority of the servers lacks space, the cluster compacts its history, and then refuses new data.
 
       - alert: KvraftRefusesNewData
         expr: max(kvraft_refuses_new_data{job="kvraft"}) == 1
@@ -59,8 +87,8 @@ groups:
         annotations:
           summary: The cluster refuses writes that add data, because its disks are nearly full
           description: >-
-            Remove data or add disk space. `kvraft status` shows which servers lack space. Writes resume
-            automatically.
+            `kvraft status` shows which servers lack space, and `kvraft du` what uses it. Delete keys, or add disk
+            space. Writes resume automatically.
 
       - alert: KvraftFollowerBehind
         expr: kvraft_follower_lag_entries{job="kvraft"} > 10000
@@ -119,8 +147,8 @@ groups:
         annotations:
           summary: The event loop of {{ $labels.instance }} is over 90% busy
           description: >-
-            Find the clients that cause the load, and reduce or batch their requests. A faster CPU helps; adding
-            servers does not.
+            Find the clients that cause the load with `kvraft top`, and reduce or batch their requests. A faster CPU
+            helps; adding servers does not.
 
       - alert: KvraftDataDamaged
         expr: kvraft_damaged{job="kvraft"} == 1
@@ -160,14 +188,26 @@ groups:
             Synchronize the clocks of all servers, for example with NTP. If a majority of them are wrong, Redis keys
             can expire at the wrong time.
 
-      # Remove this rule if you do not use `kvraft backup`, or raise the threshold if you back up less than daily.
+      # Remove this rule if you do not use `kvraft backup`, or raise the threshold if a cron job backs up less than daily.
       - alert: KvraftBackupOld
-        expr: time() - max(kvraft_backup_timestamp_seconds{job="kvraft"}) > 26 * 3600
+        expr: >-
+          time() - max(kvraft_backup_timestamp_seconds{job="kvraft"}) > 26 * 3600
+          unless max(kvraft_backup_due_timestamp_seconds{job="kvraft"}) > 0
         labels: { severity: warning }
         annotations:
           summary: The last backup is {{ $value | humanizeDuration }} old
           description: >-
             Check the log of the job that runs `kvraft backup` for the reason, then run the command manually.
+
+      - alert: KvraftBackupOverdue
+        expr: time() - max(kvraft_backup_due_timestamp_seconds{job="kvraft"} > 0) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The scheduled backup is {{ $value | humanizeDuration }} overdue
+          description: >-
+            Check that `kvraft backup --every` is running, and read its log. If it has been retired, run `kvraft
+            backup --discontinue`.
 
       - alert: KvraftBackupLagging
         expr: min(kvraft_backup_lag_seconds{job="kvraft"} > 0) > 120
@@ -188,8 +228,8 @@ groups:
         annotations:
           summary: The quota for the prefix "{{ $labels.prefix }}" is over 90% used
           description: >-
-            Writes under this prefix will soon fail with QUOTA_EXCEEDED. Delete unneeded keys, or raise the limits
-            with `kvraft quota set`.
+            Writes under this prefix will soon fail with QUOTA_EXCEEDED. `kvraft du` shows what uses it. Delete
+            unneeded keys, or raise the limits with `kvraft quota set`.
 
       - alert: KvraftRequestsRefused
         expr: sum by (limit) (increase(kvraft_limit_refusals_total{job="kvraft"}[10m])) > 0
@@ -197,8 +237,8 @@ groups:
         annotations:
           summary: Requests are refused because of the limit {{ $labels.limit }}
           description: >-
-            Client libraries often hide this error. The server's log has the command, the key, the user and the
-            setting to change. `kvraft settings list` shows the replicated settings.
+            Client libraries often hide this error. `kvraft top` names the client, and `kvraft status` the setting to
+            change. The server's log has the command, the key and the user.
 
       - alert: KvraftCertificateExpires
         expr: kvraft_certificate_expiry_timestamp_seconds{job="kvraft"} - time() < 7 * 86400
@@ -207,3 +247,88 @@ groups:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: >-
             Replace the certificate and key files with new ones. No restart is needed.
+
+      - alert: KvraftAuthorityExpires
+        expr: min(kvraft_ca_expiry_timestamp_seconds{job="kvraft"}) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of the CA expires in {{ $value | humanizeDuration }}
+          description: >-
+            Add a new CA to `tls.ca` on all servers and clients, then replace their certificates.
+
+      - alert: KvraftUpgradeUnfinished
+        expr: max(kvraft_upgrade_pending{job="kvraft"}) == 1
+        for: 2d
+        labels: { severity: warning }
+        annotations:
+          summary: An upgrade has been unfinished for two days
+          description: >-
+            `kvraft status` shows what it is waiting for. Upgrade all servers, then run `kvraft upgrade --finish`.
+
+  - name: kvraft-redis
+    rules:
+      # Clients expect NOSCRIPT and BUSYGROUP when they load a script or create a consumer group.
+      - alert: KvraftRedisErrors
+        expr: >-
+          sum(rate(kvraft_redis_errors_total{job="kvraft",code!~"NOSCRIPT|BUSYGROUP"}[5m]))
+          / sum(rate(kvraft_redis_commands_total{job="kvraft"}[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the Redis commands fail'
+          description: >-
+            `INFO errorstats` shows the error codes, and `INFO commandstats` the commands that fail. `kvraft status`
+            lists refusals because of a limit.
+
+      - alert: KvraftRedisSlow
+        expr: >-
+          histogram_quantile(0.99,
+          rate(kvraft_redis_command_duration_seconds_bucket{job="kvraft",kind="other"}[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Redis commands on {{ $labels.instance }} take {{ $value | humanizeDuration }} (p99)
+          description: >-
+            `kvraft slow-requests` names the commands, keys and clients, and shows where they spent their time.
+
+      - alert: KvraftRedisScriptsSlow
+        expr: >-
+          histogram_quantile(0.99,
+          rate(kvraft_redis_command_duration_seconds_bucket{job="kvraft",kind="script"}[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Redis scripts on {{ $labels.instance }} take {{ $value | humanizeDuration }} (p99)
+          description: >-
+            A script that writes delays all other writes on every server. `kvraft slow-requests` names the scripts
+            and clients.
+
+      - alert: KvraftRedisConnectionsRefused
+        expr: increase(kvraft_redis_rejected_connections_total{job="kvraft"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} refuses Redis connections'
+          description: >-
+            The server has reached its connection limit. `CLIENT LIST` shows who is connected, and the server's log
+            the setting to change.
+
+      # Needs the parameter `queue` in the scrape configuration. Adjust the threshold to your queues.
+      - alert: KvraftRedisQueueGrows
+        expr: >-
+          max by (queue) (kvraft_redis_queue_length{job="kvraft"}) > 1000
+          and max by (queue) (delta(kvraft_redis_queue_length{job="kvraft"}[15m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The queue {{ $labels.queue }} has {{ $value }} elements and keeps growing
+          description: >-
+            Check that its workers are running, and add more if they are busy.
+
+      - alert: KvraftRedisImportUnfinished
+        expr: max(kvraft_redis_imported_databases{job="kvraft"}) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: An import from Redis has kept databases read-only for a day
+          description: >-
+            Complete `kvraft import redis --follow`, running it again if it has stopped, or end it with `--detach`.

@@ -6,12 +6,15 @@ import { flag, record } from './protocols/http/http-shapes.ts';
 import type { Replicator } from '../replication/replica/replicator.ts';
 import type { Principal } from './service/access/principal.ts';
 import { PrometheusText } from './prometheus-text.ts';
+import { queueMetrics, queuesField } from './queue-metrics.ts';
+import type { KvService, ReadOutcome } from './service/kv-service.ts';
 import type { ClusterConfig } from './config.ts';
 import type { ServerStatus } from './status.ts';
 
 export interface HttpPagesContext {
   readonly replicator: Pick<Replicator<unknown>, 'readBarrier'>;
   readonly clock: Clock;
+  readonly service: Pick<KvService, 'read'>;
   readonly metrics: (principal: Principal) => string;
   readonly status: () => ServerStatus;
   readonly whyNotReady: () => string;
@@ -36,6 +39,7 @@ const readiness = {
 export function httpPages({
   replicator,
   clock,
+  service,
   metrics,
   status,
   whyNotReady,
@@ -72,13 +76,22 @@ export function httpPages({
       about: 'Get the Prometheus metrics',
       needs: config.publicMetrics ? 'anybody' : 'name',
       isForAnyHost: true,
+      query: { queue: queuesField },
       answers: { 200: { about: 'the metrics in the Prometheus text format', type: 'text/plain' } },
-      answer: (exchange) =>
-        exchange.answer(
-          200,
-          { 'Content-Type': PrometheusText.type },
-          Buffer.from(metrics(exchange.principal)),
-        ),
+      answer(exchange, { query: { queue: queues } }) {
+        const { principal } = exchange;
+        const send = (more: string): void =>
+          exchange.answer(
+            200,
+            { 'Content-Type': PrometheusText.type },
+            Buffer.from(metrics(principal) + more),
+          );
+        if (queues.length === 0) return send('');
+        // A stale read, because metrics must be available without a quorum.
+        const onView = (view: ReadOutcome): void =>
+          exchange.orFail(() => send(view.ok ? queueMetrics(view, queues) : ''));
+        service.read(principal, clock.monotonicMs() + READY_MS_MAX, onView, true);
+      },
     }),
   ];
 }

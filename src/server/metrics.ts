@@ -17,7 +17,7 @@ import type { Wal } from '../replication/wal/wal-types.ts';
 import type { Refusals } from './service/refusals.ts';
 import type { AuditLog } from './audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
-import { backupLagMs, type IntegrityStatus } from './status.ts';
+import { backupDueAt, backupLagMs, type IntegrityStatus } from './status.ts';
 
 /** The components of a server that metrics are read from. */
 export interface MeasuredParts {
@@ -136,6 +136,12 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
     'Whether the cluster refuses writes that add data, because its disks are nearly full.',
     Number(machine.isNearlyFull),
   );
+  to.gauge('kvraft_etcd_alarms', 'Number of active etcd alarms.', machine.alarms.active.length);
+  to.gauge(
+    'kvraft_upgrade_pending',
+    'Whether the cluster version is older than the newest that this server supports.',
+    Number(replica.status().upgrade !== ''),
+  );
   to.counter('kvraft_changes_total', 'Number of key changes since the cluster was created.', machine.version);
   to.gauge('kvraft_keys', 'Number of keys.', machine.keyCount);
   to.gauge('kvraft_sessions', 'Number of client and server sessions.', machine.sessionCount);
@@ -196,7 +202,7 @@ function addIntegrity(to: PrometheusText, { integrity }: MeasuredParts): void {
   to.counter('kvraft_scrub_bytes_total', 'Bytes that scrubs have verified.', scrubbedBytes);
 }
 
-function addRedis(to: PrometheusText, { redis }: MeasuredParts): void {
+function addRedis(to: PrometheusText, { redis, machine }: MeasuredParts): void {
   const { clients, waiters, subscriptions, statistics } = redis;
   to.gauge('kvraft_redis_connections', 'Number of connections to Redis ports.', clients.connected.size);
   to.gauge('kvraft_redis_blocked_clients', 'Number of clients in a blocking Redis command.', waiters.count);
@@ -209,6 +215,31 @@ function addRedis(to: PrometheusText, { redis }: MeasuredParts): void {
     'kvraft_redis_commands_total',
     'Number of Redis commands received.',
     [...statistics.commands].map(([command, { received }]) => [{ command }, received]),
+  );
+  to.counters(
+    'kvraft_redis_command_seconds_total',
+    'Time spent answering Redis commands, without the time that they were blocked.',
+    [...statistics.commands].map(([command, { durationMs }]) => [{ command }, durationMs / MS_PER_S]),
+  );
+  to.histograms(
+    'kvraft_redis_command_duration_seconds',
+    'Latency of Redis scripts and of other commands, without the time that they were blocked.',
+    Object.entries(statistics.durations).map(([kind, durations]) => [{ kind }, durations]),
+  );
+  to.counters(
+    'kvraft_redis_errors_total',
+    'Number of Redis error replies.',
+    [...statistics.errors].map(([code, count]) => [{ code }, count]),
+  );
+  to.counter(
+    'kvraft_redis_rejected_connections_total',
+    'Number of connections to Redis ports that were refused because of the connection limit.',
+    statistics.totals.connections - statistics.totals.admitted,
+  );
+  to.gauge(
+    'kvraft_redis_imported_databases',
+    'Number of Redis databases that a live import keeps read-only.',
+    machine.importedDatabases.length,
   );
 }
 
@@ -229,6 +260,12 @@ function addBackup(to: PrometheusText, { machine, replica }: MeasuredParts): voi
     'Time since the continuous backup last had all writes, or 0 if there is none.',
     (backupLagMs(machine, replica.logTimeMs) ?? 0) / MS_PER_S,
   );
+  to.gauge(
+    'kvraft_backup_due_timestamp_seconds',
+    'Unix time after which the next scheduled backup is overdue, or 0 if there is no schedule.',
+    machine.backupSchedule === null ? 0 : backupDueAt(machine.backupSchedule) / MS_PER_S,
+  );
+  to.gauge('kvraft_restoring', 'Whether a backup is only partly restored.', Number(machine.isHalfRestored));
 }
 
 /** Only the quotas that `kvraft quota list` shows to the same user. */
@@ -252,6 +289,10 @@ function addCertificate(to: PrometheusText, { tls }: MeasuredParts): void {
   if (expiresAtMs === null) return;
   const name = 'kvraft_certificate_expiry_timestamp_seconds';
   to.gauge(name, 'Unix time at which the certificate of this server expires.', expiresAtMs / MS_PER_S);
+  const issuer = tls?.validities.find(({ file }) => file === 'ca');
+  if (issuer === undefined) return;
+  const help = 'Unix time at which the certificate of the CA that has issued it expires.';
+  to.gauge('kvraft_ca_expiry_timestamp_seconds', help, issuer.validToMs / MS_PER_S);
 }
 
 function addTlsMode(to: PrometheusText, { tls, tlsUsage }: MeasuredParts): void {

@@ -141,11 +141,16 @@ test('servers export every metric that the dashboard and the alerts use', async 
   const [clientPort = 0, logPort = 0, httpPort = 0] = await freePorts(3);
   const config = { servers: [{ id: 0, clientPort, logPort, httpPort }], tls };
   await using _ = await createServer({ id: 0, config, dataDir: join(folder, 'data') });
-  const request = get({ host: 'localhost', port: httpPort, path: '/metrics', ca: readFileSync(tls.ca) });
+  const request = get({
+    host: 'localhost',
+    port: httpPort,
+    path: '/metrics?queue=0/jobs',
+    ca: readFileSync(tls.ca),
+  });
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   const reported = new Set(
-    [...(await text(response)).matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) =>
-      type === 'histogram' ? `${name}_bucket` : name,
+    [...(await text(response)).matchAll(/^# TYPE (\w+) (\w+)$/gm)].flatMap(([, name, type]) =>
+      type === 'histogram' ? [`${name}_bucket`, `${name}_count`] : name,
     ),
   );
 

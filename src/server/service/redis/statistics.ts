@@ -1,4 +1,5 @@
 import { textOf } from '../../../base/byte-strings.ts';
+import { Durations } from '../../../base/durations.ts';
 import type { KeyStatistics } from '../../../state/redis/state.ts';
 import { Latencies } from './latencies.ts';
 
@@ -25,11 +26,15 @@ export interface CommandStatistics {
   /** The total time from parsing to the reply. For a command that blocked, it starts when the command was last woken. */
   durationMs: number;
   readonly latencies: Latencies;
+  /** The histogram that this command shares with others of its kind. */
+  readonly durations: Durations;
 }
 
 /** The commands and errors of all Redis ports of one server, since it started or since CONFIG RESETSTAT. */
 export class RedisStatistics {
   readonly commands = new Map<string, CommandStatistics>();
+  /** The durations of scripts and of all other commands, for Prometheus. CONFIG RESETSTAT keeps them. */
+  readonly durations = { script: new Durations(), other: new Durations() };
   /** The number of error replies by code. */
   readonly errors = new Map<string, number>();
   /** The number of all error replies. */
@@ -80,7 +85,14 @@ export class RedisStatistics {
     if (command === undefined)
       this.commands.set(
         name,
-        (command = { received: 0, rejected: 0, failed: 0, durationMs: 0, latencies: new Latencies() }),
+        (command = {
+          received: 0,
+          rejected: 0,
+          failed: 0,
+          durationMs: 0,
+          latencies: new Latencies(),
+          durations: this.durations[name.startsWith('eval') ? 'script' : 'other'],
+        }),
       );
     command.received++;
     return command;
@@ -89,6 +101,7 @@ export class RedisStatistics {
   /** Counts an encoded reply, and returns true if it is an error. `command` is null if the command is unknown, or has been counted as rejected. */
   countReply(command: CommandStatistics | null, reply: string | Uint8Array, durationMs: number): boolean {
     command?.latencies.add(durationMs);
+    command?.durations.add(durationMs);
     if (command !== null) command.durationMs += durationMs;
     if ((typeof reply === 'string' ? reply.charCodeAt(0) : reply[0]) !== ERROR_TYPE) return false;
     if (command !== null) command.failed++;
