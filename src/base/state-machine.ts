@@ -1,9 +1,13 @@
 /** A human-readable summary of a command. */
 export interface CommandDescription {
-  /** The operation, or the first one if the command has several. */
+  /** The operation, or the slowest one if the command has several. */
   readonly operation: string;
   /** The key, as one character per byte. */
   readonly key?: string;
+  /** Set for a Redis command, whose key starts with the prefix of its database. */
+  readonly isRedis?: true;
+  /** The SHA-1 of a Lua script. */
+  readonly script?: string;
   /** The number of operations, if there is more than one. */
   readonly operations?: number;
 }
@@ -58,8 +62,8 @@ export interface StateMachine<Result = unknown> {
    * use that release's features. It records the change in its storage.
    */
   upgrade?(release: number, stampMs: number): void;
-  /** Summarizes a command, or returns null if that is not possible. */
-  describe?(command: Uint8Array): CommandDescription | null;
+  /** Summarizes a command by its operation at the index `at`, or returns null if that is not possible. */
+  describe?(command: Uint8Array, at?: number): CommandDescription | null;
   /** Starts to fetch the data that a command will need. It is called only while the store's prefetcher is active. */
   readonly prefetch?: { startCommand(command: Uint8Array): void } | null;
   /** Whether any local client is waiting for changes and needs to learn of commits promptly. Default: false. */

@@ -33,6 +33,7 @@ export const loadCommands: LoadCommands = commandsOf({
     status: async (program) => (await import('./status-command.ts')).registerStatus(program),
     'slow-requests': async (program) =>
       (await import('./slow-requests-command.ts')).registerSlowRequests(program),
+    top: async (program) => (await import('./top-command.ts')).registerTop(program),
     du: async (program) => (await import('./space/du-command.ts')).registerDu(program),
     compact: async (program) => (await import('./space/compact-command.ts')).registerCompact(program),
     probe: async (program) => (await import('./probe-command.ts')).registerProbe(program),

@@ -4,6 +4,7 @@ import { KvraftError } from '../base/errors.ts';
 import type { Address } from '../replication/net/tcp-sockets.ts';
 import {
   durationText,
+  LONG_RUNNING_MS,
   type SlowRequest,
   type Step,
   type StepName,
@@ -12,11 +13,13 @@ import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
 import {
   joinRequests,
   SLOW_QUESTION,
+  withShownKey,
   type ExplainedRequest,
   type SlowAnswer,
 } from '../server/cluster/slow-requests.ts';
 import { jsonBytes } from './client/output.ts';
-import { lineText } from './terminal.ts';
+import { clientText, keyText } from './request-text.ts';
+import { tableOf } from './table.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
@@ -42,15 +45,25 @@ export function registerSlowRequests(program: Command): void {
     .summary('show slow requests')
     .description('show the slowest requests of the last ten minutes, with a breakdown of their latency')
     .option('-n, --limit <count>', 'number of requests to show', parseCount, SHOWN)
-    .option('--json', 'print {"requests": […]} as JSON')
+    .option('--json', 'print {"requests": […], "longRunning": […]} as JSON')
     .action(explain);
 }
 
 async function explain(options: ExplainOptions): Promise<void> {
   const { limit, json } = options;
-  const requests = joinRequests(await ask(options)).slice(0, limit);
-  if (json) return console.log(JSON.stringify({ requests: requests.map(jsonOf) }));
+  const all = joinRequests(await ask(options)).map(withShownKey);
+  const requests = all.slice(0, limit);
+  // The requests that waited for these can have taken longer in total, and fill the list.
+  const longRunning = all
+    .filter(({ executionMs = 0 }) => executionMs >= LONG_RUNNING_MS)
+    .sort((a, b) => (b.executionMs ?? 0) - (a.executionMs ?? 0))
+    .slice(0, limit);
+  if (json)
+    return console.log(
+      JSON.stringify({ requests: requests.map(jsonOf), longRunning: longRunning.map(jsonOf) }),
+    );
   if (requests.length === 0) return console.log('no requests in the last ten minutes');
+  if (longRunning.length > 0) console.log(longRunningTable(longRunning));
   console.log(requests.map(textOf).join('\n\n'));
 }
 
@@ -78,11 +91,25 @@ const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({
   ...(key !== undefined && jsonBytes('key', bytesOf(key))),
 });
 
+function subjectText({ kind, operation = kind, script, key, database }: ExplainedRequest): string {
+  const words = [keyText({ key: operation }), script, key === undefined ? key : keyText({ key, database })];
+  return words.filter(Boolean).join(' ');
+}
+
+function longRunningTable(requests: readonly ExplainedRequest[]): string {
+  const rows = requests.map((request) => {
+    const { executionMs = 0, client, at } = request;
+    const from = client === undefined ? '' : clientText(client);
+    return [durationText(executionMs), subjectText(request), from, new Date(at).toISOString()];
+  });
+  return tableOf([['RAN FOR', 'COMMAND', 'CLIENT', 'AT'], ...rows], (column) => column === 0);
+}
+
 function textOf(request: ExplainedRequest): string {
-  const { at, server, kind, operation = kind, key, operations = 1, totalMs, cause, client } = request;
-  const what = key === undefined ? operation : `${operation} ${lineText(bytesOf(key))}`;
+  const { at, server, operations = 1, totalMs, cause, client } = request;
+  const what = subjectText(request);
   const more = operations === 1 ? '' : ` and ${operations - 1} more`;
-  const from = client === undefined ? '' : `, from ${client.name}`;
+  const from = client === undefined ? '' : `, from ${clientText(client)}`;
   const head = `${durationText(totalMs)}: ${what}${more}${from}, at server ${server}, ${new Date(at).toISOString()}`;
   return [
     coloured(process.stdout, 'bold', head),

@@ -10,6 +10,7 @@ import type { TcpTransport } from '../replication/net/tcp-transport.ts';
 import { serverOf, type MemberId } from '../replication/raft/types.ts';
 import type { Replica } from '../replication/replica/replica.ts';
 import type { Principal } from './service/access/principal.ts';
+import type { Activity } from './service/activity/activity.ts';
 import type { RedisService } from './service/redis/redis-service.ts';
 import type { Store } from '../replication/store/store.ts';
 import type { Tls } from '../base/tls/tls.ts';
@@ -28,7 +29,8 @@ export interface MeasuredParts {
   readonly transport: Pick<TcpTransport, 'counters' | 'dropped'>;
   readonly admission: Admission;
   readonly redis: RedisService;
-  readonly refusals: Pick<Refusals, 'counts'>;
+  readonly refusals: Pick<Refusals, 'counts' | 'denials'>;
+  readonly activity: Pick<Activity, 'counts' | 'keysRead'>;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly integrity: IntegrityStatus;
   readonly tls: Tls | null;
@@ -99,13 +101,26 @@ export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
 /** A proposal is a batch of concurrent writes, and a read covers all keys of one request. */
 function addRequests(
   to: PrometheusText,
-  { replica, machine, wal, admission, exceptions, refusals }: MeasuredParts,
+  { replica, wal, admission, exceptions, refusals, activity }: MeasuredParts,
 ): void {
   const { proposals, reads } = replica.measures;
   to.gauge('kvraft_proposals_pending', 'Number of write proposals in flight.', proposals.count);
   to.counter('kvraft_proposals_failed_total', 'Number of failed write proposals.', proposals.failed);
   to.histogram('kvraft_proposal_duration_seconds', 'Time until a write is applied.', proposals.durations);
-  to.counter('kvraft_keys_read_total', 'Number of keys read on this server.', machine.readCount);
+  to.counter('kvraft_keys_read_total', 'Number of keys read on this server.', activity.keysRead);
+  to.counters(
+    'kvraft_requests_total',
+    'Number of operations and commands executed for clients. A write is one that went through the log.',
+    [...activity.counts].flatMap(([protocol, { reads, writes }]) => [
+      [{ protocol, kind: 'read' }, reads] as const,
+      [{ protocol, kind: 'write' }, writes] as const,
+    ]),
+  );
+  to.counters(
+    'kvraft_denials_total',
+    'Number of requests and logins refused for missing credentials or permissions.',
+    Object.entries(refusals.denials).map(([reason, count]) => [{ reason }, count]),
+  );
   to.counter('kvraft_reads_failed_total', 'Number of failed linearizable reads.', reads.failed);
   to.histogram('kvraft_read_duration_seconds', 'Latency of linearizable reads.', reads.durations);
   to.histogram('kvraft_log_sync_duration_seconds', 'Time until a log write is durable.', wal.syncDurations);

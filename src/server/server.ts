@@ -250,6 +250,7 @@ class Server implements OpenServer {
   readonly #passwords = new PasswordThread(nodeClock);
   readonly #rpc: RpcService;
   readonly #redis: Service['redis'];
+  readonly #activity: Service['activity'];
   readonly #refusals: Service['gate']['refusals'];
   readonly #listeners: Listeners;
   readonly #whyClosed: () => string;
@@ -306,6 +307,7 @@ class Server implements OpenServer {
       clock: nodeClock,
     });
     this.#redis = service.redis;
+    this.#activity = service.activity;
     this.#refusals = service.gate.refusals;
     this.#rpc = new RpcService({
       service,
@@ -374,6 +376,7 @@ class Server implements OpenServer {
       transport: this.#transport,
       admission: this.#admission,
       redis: this.#redis,
+      activity: this.#activity,
       refusals: this.#refusals,
       integrity: this.#integrity.status(),
       exceptions: this.#exceptions,

@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr/pack';
 import { RELEASE, supports } from '../base/releases.ts';
-import type { ClockReading, CommandDescription, Outage } from '../base/state-machine.ts';
+import type { ClockReading, Outage } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
@@ -444,18 +444,4 @@ function parseFence(lock: unknown, token: unknown): Pick<BatchCommand, 'fence'> 
   if (lock === undefined || (lock === null && token === 0)) return {};
   const key = decodeKey(lock);
   return key !== null && isUint(token) ? { fence: { lock: key, token } } : null;
-}
-
-/** Summarizes a command for reports about the request that waited for it. Returns null if the bytes are malformed. */
-export function describeCommand(bytes: Uint8Array): CommandDescription | null {
-  const command = decodeCommand(bytes);
-  if (command === null) return null;
-  const [first] = command.command === 'batch' ? command.ops : [];
-  if (command.command !== 'batch' || first === undefined) return { operation: command.command };
-  const { length } = command.ops;
-  return {
-    operation: first.op,
-    ...(isKeyOp(first) && { key: first.key }),
-    ...(length > 1 && { operations: length }),
-  };
 }

@@ -6,13 +6,8 @@ import type { ClockReading, Outage, StateMachine } from '../base/state-machine.t
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
-import {
-  decodeCommand,
-  encodeCommand,
-  describeCommand,
-  type Command,
-  type ManagingCommand,
-} from './commands.ts';
+import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from './commands.ts';
+import { describeCommand } from './describe.ts';
 import type { HistoryLimits } from './history/history.ts';
 import type { ChangesQuery } from './history/changes.ts';
 import { changesOfKey, type KeyChange } from './history/key-changes.ts';
@@ -41,7 +36,7 @@ import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
 import type { SettingValues } from '../api/settings.ts';
-import { runBatch, type OperationGate } from './txn/batch.ts';
+import { runBatch, type OperationGate, type OperationTimer } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
 import { type UsageQuery, UsageScan } from './usage/usage-scan.ts';
 import { withOutcomes } from '../api/transaction-codec.ts';
@@ -66,6 +61,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Set only by the replay of a backup, which can stop in the middle of an entry. */
   gate: OperationGate | null = null;
+  timer: OperationTimer | null = null;
 
   readonly describe = describeCommand;
   /** Users and their permissions, as of the last applied entry. */
@@ -93,8 +89,6 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly space: FileSpace;
   /** Null if the storage never waits for a disk. */
   readonly prefetch: StatePrefetch | null;
-  /** The number of keys read on this server, for statistics. */
-  readCount = 0;
 
   /** The state is empty until `load`. */
   constructor(storage: StateStorage, options: Partial<KvOptions> = {}, limits: HistoryLimits = ENDLESS) {
@@ -125,6 +119,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     const { version } = this;
     if (this.#parts.removal.flushAtMs <= stampMs) this.#parts.removal.flush(stampMs);
     const command = decodeCommand(bytes, this.#release);
+    this.timer?.begin();
     const reply: Reply = command === null ? { status: 'malformed' } : this.#execute(command, stampMs);
     if (this.version !== version) this.onChange();
     this.#parts.redis.observer?.applied();
@@ -218,7 +213,6 @@ export class KvStateMachine implements StateMachine<Reply> {
    * `COMPACTED` if `at` is a compacted version.
    */
   get(key: string, options: ReadOptions = NOW): RecordView | undefined {
-    this.readCount++;
     const record = this.#keysAt(options, key).visible(key);
     if (record === undefined) return undefined;
     const { withHistory = false, keysOnly } = options;
@@ -590,7 +584,7 @@ export class KvStateMachine implements StateMachine<Reply> {
       return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
     if (admission.verdict !== 'execute') return { status: admission.verdict };
     if (!this.#parts.txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
-    const results = runBatch(this.#parts.txn, batch, this.gate);
+    const results = runBatch(this.#parts.txn, batch, this.gate, this.timer);
     this.#parts.sessions.record(session, number, results);
     return { status: 'ok', results };
   }

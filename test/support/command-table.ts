@@ -101,6 +101,7 @@ export const invocations: readonly Invocation[] = [
   status('member list', '', since2),
   peer('upgrade', '--finish', since2),
   client('du', '', { since: 4 }),
+  client('top', '', { since: 4 }),
   client('compact', '--keep-history', { since: 4 }),
   peer('slow-requests', '', since2),
   peer('leader transfer', '0', since2),

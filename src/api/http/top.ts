@@ -14,7 +14,7 @@ export interface ClientIdentity {
 
 /** A key or a prefix, under the name that applications use. */
 export interface NamedKey {
-  /** Escaped as in the text protocol. A Redis key has no `redis/<database>/` prefix. */
+  /** Percent-encoded bytes. A Redis key has no `redis/<database>/` prefix. */
   readonly key: string;
   /** Present for a Redis key. */
   readonly database?: number;

@@ -219,6 +219,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#node.term;
   }
 
+  /** Lets the service name the requests that are traced. */
+  get traces(): Pick<Traces, 'subjects' | 'ran'> {
+    return this.#traces;
+  }
+
   /** The slowest requests of the last ten minutes, and some ordinary ones for comparison. */
   get slowRequests(): readonly SlowRequest[] {
     return this.#traces.requests;

@@ -3,6 +3,7 @@ import { askAdmin } from '../../replication/net/admin-client.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
 import type { Audit } from '../service/access/audit.ts';
 import type { AdminCaller } from '../service/admin.ts';
+import { activityPeers } from '../cluster/activity-peers.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { LocalSpace, type SpaceParts } from '../space/local-space.ts';
@@ -27,6 +28,7 @@ type ResponseOf<N extends keyof Rows> = Awaited<ReturnType<Rows[N]['handle']>>;
 const RPC_REQUESTS = [
   'cluster-usage',
   'cluster-disks',
+  'cluster-top',
   'cluster-compact',
 ] as const satisfies ClientRequestName[];
 
@@ -59,6 +61,10 @@ export class Admin {
       addressOf,
     };
     this.#audit = parts.audit;
+    const servers = (): number[] => [
+      ...new Set([parts.serverId, ...parts.directory.servers.map(({ id }) => id)]),
+    ];
+    parts.service.activity.peers = activityPeers(servers, ask);
   }
 
   /** Starts answering requests at the LogPort. Scripts take a response there to mean that clients can connect. */

@@ -73,6 +73,12 @@ const what: QueryField<KindOfHolding> = {
   read: kindOf,
 };
 
+const sort: QueryField<'rate' | 'time' | 'bytes' | undefined> = {
+  about: 'the order of each list; rate by default',
+  schema: { enum: ['rate', 'time', 'bytes'] },
+  read: (text) => optional(oneOf('rate', 'time', 'bytes')).read(text, 'the parameter "sort"'),
+};
+
 interface AdminRoutesContext {
   readonly admin: Admin;
   readonly clock: Clock;
@@ -189,6 +195,32 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       },
       answer: (exchange, { query }) =>
         respondCached(exchange, (caller) => admin.request('cluster-slow', query, caller)),
+    }),
+    route({
+      name: 'readTop',
+      method: 'GET',
+      path: '/v1/cluster/top',
+      about:
+        'Estimate the load by command, key, prefix and client, and list refused clients, as in kvraft top. Works without a leader',
+      needs: 'name',
+      query: {
+        seconds: number('the length of the period, which ends now; 60 by default and at most'),
+        sort,
+        limit: number('the number of rows in each list; 20 by default'),
+      },
+      answers: {
+        200: {
+          about:
+            'the load of all servers; for users other than administrators, only that of their own requests',
+          json: object({
+            ...{ seconds: integer, total: { type: 'object' } },
+            ...{ commands: objects, keys: objects, prefixes: objects, clients: objects },
+            ...{ refusals: objects, silent: objects },
+          }),
+        },
+      },
+      answer: (exchange, { query }) =>
+        respondCached(exchange, (caller) => admin.request('cluster-top', query, caller)),
     }),
     route({
       name: 'readHolders',

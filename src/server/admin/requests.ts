@@ -22,6 +22,10 @@ import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
 import { pointsSince } from '../cluster/series.ts';
 import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
+import { answerTop, mapKeys, readTop, TOP_ROWS_MAX } from '../cluster/top.ts';
+import { escapeBytes } from '../listeners/escaped-bytes.ts';
+import { SAMPLED_SECONDS } from '../service/activity/samples.ts';
+import { SLOW_LOG_LENGTH_MAX } from '../service/activity/slow-log.ts';
 import { SERVER_ID_MAX } from '../config.ts';
 import { visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
@@ -84,6 +88,11 @@ const endpoints = made(
     throw new KvraftError('INVALID_ARGUMENT', 'a server needs a valid host name and ports from 1 to 65535');
   },
 );
+
+const topSeconds = whole(1, SAMPLED_SECONDS);
+const topRows = whole(1, TOP_ROWS_MAX);
+const topOrder = oneOf('rate', 'time', 'bytes');
+const TOP_ROWS = 20;
 
 const kinds = oneOf('add', 'move', 'remove', 'forget', 'transfer');
 
@@ -194,6 +203,32 @@ export const adminRequests = {
       requests: withClients === true ? slowRequests : slowRequests.map(withoutClient),
     }),
   }),
+  top: peer({
+    needs: 'secret',
+    shape: fields({ seconds: topSeconds, sort: topOrder, limit: topRows, user: optional(text) }),
+    handle: ({ service }: AdminHost, question) => answerTop(service, question),
+  }),
+  'slow-log': peer({
+    needs: 'secret',
+    shape: fields({
+      limit: whole(0, SLOW_LOG_LENGTH_MAX),
+      user: optional(text),
+      reset: optional(oneOf('entries', 'spikes')),
+      settings: optional(
+        fields({
+          'slowlog-log-slower-than': optional(whole(-1)),
+          'slowlog-max-len': optional(whole(0)),
+          'latency-monitor-threshold': optional(whole(0)),
+        }),
+      ),
+    }),
+    handle: ({ service }: AdminHost, question) => service.activity.slowLog.answer(question),
+  }),
+  'command-feed': peer({
+    needs: 'secret',
+    shape: fields({ cursor: optional(whole(0)) }),
+    handle: ({ service }: AdminHost, { cursor }) => service.activity.feed.read(cursor),
+  }),
   series: peer({ needs: 'secret', shape: none, handle: ({ diagnostics }: AdminHost) => diagnostics.hour }),
   integrity: peer({ needs: 'secret', shape: none, handle: ({ integrity }: AdminHost) => integrity.report() }),
   disk: peer({ needs: 'secret', shape: none, handle: ({ space }: AdminHost) => space.describe() }),
@@ -261,6 +296,23 @@ export const adminRequests = {
       const { requests, silent } = await diagnostics.slowRequests();
       const wanted = requests.filter((request) => server === undefined || request.server === server);
       return { silent, requests: visibleRequests(wanted, principal) };
+    },
+  }),
+  /** Users other than administrators see only their own requests, and of those only the keys that they can read. */
+  'cluster-top': client({
+    needs: 'login',
+    shape: fields({ seconds: optional(topSeconds), sort: optional(topOrder), limit: optional(topRows) }),
+    async handle(
+      { directory, ask },
+      { seconds = SAMPLED_SECONDS, sort = 'rate', limit = TOP_ROWS },
+      principal,
+    ) {
+      const permissions = principal.enforcedPermissions;
+      const user = permissions === null || permissions.mayAll('manage') ? undefined : principal.user;
+      const servers = directory.servers.map(({ id }) => id);
+      const isVisible = (prefix: string): boolean => permissions?.mayReadSome(prefix) ?? true;
+      const top = await readTop(servers, ask, { seconds, sort, limit, user }, isVisible);
+      return mapKeys(top, (key) => ({ key: escapeBytes(key) }));
     },
   }),
   'cluster-holders': client({

@@ -6,6 +6,7 @@ import { Shared } from '../../base/shared.ts';
 import { freeBytes } from '../../replication/wal/free-space.ts';
 import { askAll } from '../admin/client.ts';
 import type { MeasuredParts } from '../metrics.ts';
+import type { Activity } from '../service/activity/activity.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
 import { readOverview, type Overview, type OverviewParts } from './overview.ts';
@@ -19,6 +20,7 @@ const SERIES_MS = 5_000;
 export interface DiagnosticsParts
   extends OverviewParts, Pick<MeasuredParts, 'replica' | 'machine' | 'wal' | 'store' | 'admission'> {
   readonly clock: Clock;
+  readonly service: { readonly activity: Pick<Activity, 'keysRead'> };
   /** The data directory. */
   readonly dataDirectory: string;
 }
@@ -116,7 +118,7 @@ export class Diagnostics {
     );
     return {
       changes: machine.version,
-      reads: machine.readCount,
+      reads: this.#parts.service.activity.keysRead,
       term: replica.node.term,
       connections: admission.connections,
       memoryBytes: memoryUsage().rss,

@@ -1,6 +1,8 @@
 import { escapeBytes } from '../listeners/escaped-bytes.ts';
 import { causeOf, type SlowRequest, type Step } from '../../replication/replica/traces/slow-request.ts';
 import type { Principal } from '../service/access/principal.ts';
+import { withoutSessionId } from '../service/activity/executed.ts';
+import { namedKey } from './top.ts';
 import type { ServerResponse, Silent } from '../admin/client.ts';
 
 const REQUESTS_MAX = 200;
@@ -22,6 +24,8 @@ export interface SlowAnswer {
 export interface ExplainedRequest extends SlowRequest {
   /** What the request spent most of its time waiting for, as text. */
   readonly cause: string;
+  /** See `withShownKey`. */
+  readonly database?: number;
 }
 
 /**
@@ -67,7 +71,15 @@ export function visibleRequests(
   return visible
     .slice(0, REQUESTS_MAX)
     .map((request) => (seesAllClients || request.client?.user === user ? request : withoutClient(request)))
+    .map(withShownKey)
     .map(({ key, ...request }) => (key === undefined ? request : { ...request, key: escapeBytes(key) }));
+}
+
+/** Gives the key of a Redis command the name that applications use, and its database. */
+export function withShownKey({ isRedis, ...request }: ExplainedRequest): ExplainedRequest {
+  if (request.key === undefined) return request;
+  const key = withoutSessionId(request.key);
+  return { ...request, ...(isRedis === true ? namedKey(key) : { key }) };
 }
 
 export const withoutClient = <R extends SlowRequest>({ client: _client, ...request }: R): Omit<R, 'client'> =>

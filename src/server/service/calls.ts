@@ -66,7 +66,7 @@ export function callOf(
 }
 
 /** The approximate size of an operation in the log. */
-function opBytes(op: WriteOp): number {
+export function opBytes(op: WriteOp): number {
   if ('key' in op) return op.key.length + ('value' in op ? op.value.length : 0);
   if (op.op === 'redis' && op.request !== null) return requestBytes(op.request);
   if (op.op === 'transaction' && op.transaction !== null) return transactionBytes(op.transaction);

@@ -15,6 +15,18 @@ export type { DeniedRequest, LoggedDenial } from './redis/acl-log.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
-export { describeRedis, describeRedisStart, Oversized } from './refusals.ts';
+export { describeRedis } from '../../state/describe.ts';
+export { endpoint } from './activity/executed.ts';
+export type { Monitor } from './activity/monitors.ts';
+export {
+  joinSpikes,
+  SLOW_LOG_LENGTH_MAX,
+  type SlowLogAnswer,
+  type SlowLogEntry,
+  type SlowLogQuestion,
+  type SlowLogSettings,
+  type Spikes,
+} from './activity/slow-log.ts';
+export { describeRedisStart, Oversized } from './refusals.ts';
 export { RateExceeded } from './access/request-rates.ts';
 export { scopeOf, type HistoryScope } from '../../state/history/shares.ts';

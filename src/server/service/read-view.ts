@@ -6,10 +6,12 @@ import type { KeyRange } from '../../api/access-change.ts';
 import type { KeyChange } from '../../state/history/key-changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
-import { timeBase, type RecordView } from '../../state/keys/records.ts';
+import { timeBase, viewBytes, type RecordView } from '../../state/keys/records.ts';
 import type { Permissions } from '../../state/access/permissions.ts';
 import type { DatabaseExpiries } from '../../state/redis/expiry-totals.ts';
-import { describeRedis } from './refusals.ts';
+import { describeRedis, keysReadBy } from '../../state/describe.ts';
+import { onlyKeyOf } from '../../api/transaction.ts';
+import type { Activity } from './activity/activity.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
 import {
@@ -34,6 +36,7 @@ export interface ReadSource {
   readonly machine: KvStateMachine;
   readonly policy: Policy;
   readonly gate: Gate;
+  readonly activity: Activity;
   readonly counts: RangeCounts;
   /** The version of each open scan that reads a fixed one. */
   readonly held: Map<Scan, number>;
@@ -69,13 +72,13 @@ export class ReadView {
   /** The current record of a key. Its `expiresAtMs` is in log time, and takes its lease into account. */
   get(key: string, options?: AccessOptions): RecordView | undefined {
     if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'keys', keys: [key] });
-    return this.#current(key);
+    return this.#get(key, null);
   }
 
   /** Admits all keys or none, and maps their records. Throws `COMPACTED` if `at` is no longer in the history. */
   getAll<T>(keys: readonly string[], at: number | null, map: (record: RecordView | undefined) => T): T[] {
     if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ type: 'keys', keys });
-    return keys.map((key) => map(at === null ? this.#current(key) : this.#source.machine.get(key, { at })));
+    return keys.map((key) => map(this.#get(key, at)));
   }
 
   /**
@@ -154,19 +157,23 @@ export class ReadView {
   /** The last changes of a key below version `before`, newest first. */
   history(key: string, before: number, limit: number): KeyChange[] {
     this.#admit({ type: 'keys', keys: [key] });
-    return this.#source.machine.changesOf(key, before, limit);
+    const { machine, clock, activity } = this.#source;
+    const beganMs = clock.monotonicMs();
+    const changes = machine.changesOf(key, before, limit);
+    activity.read(this.#principal, 'history', key, beganMs, 1, 0);
+    return changes;
   }
 
   /** Admits a scan, which can continue in later turns. */
   scan(range: KeyRange, options: RangeOptions = {}): Scan {
     if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'range', range });
-    return new Scan(this.#source, range, options.isPartial === true ? this.#principal : null);
+    return new Scan(this.#source, range, this.#principal, options.isPartial === true);
   }
 
   /** Admits an administrator's scan of all keys. */
   scanAll(action: string): Scan {
     this.#admit({ type: 'admin', action });
-    return new Scan(this.#source, { start: '', end: null }, null);
+    return new Scan(this.#source, { start: '', end: null }, this.#principal, false);
   }
 
   lease(id: number): ReturnType<KvStateMachine['lease']> {
@@ -211,11 +218,12 @@ export class ReadView {
   }
 
   #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
-    const { machine, policy, gate, originOf } = this.#source;
+    const { machine, policy, gate, originOf, clock, activity } = this.#source;
     const principal = this.#principal;
     if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
       this.#admit({ type: 'redis', request });
     const { enforcedPermissions } = principal;
+    const beganMs = clock.monotonicMs();
     const answer = machine.redis.read(
       request,
       originOf(principal),
@@ -224,9 +232,18 @@ export class ReadView {
       stopsIfLong,
     );
     if (stopsIfLong && answer.isLong) return answer;
+    activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
     if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
     if (answer.exceeded !== undefined) principal.refused(answer.exceeded, describeRedis(request));
     return answer;
+  }
+
+  #get(key: string, at: number | null): RecordView | undefined {
+    const { machine, clock, activity } = this.#source;
+    const beganMs = clock.monotonicMs();
+    const record = at === null ? this.#current(key) : machine.get(key, { at });
+    activity.read(this.#principal, 'get', key, beganMs, 1, viewBytes(record));
+    return record;
   }
 
   #current(key: string, options?: ReadOptions): RecordView | undefined {
@@ -246,6 +263,7 @@ export class ReadView {
 export class Scan {
   readonly #source: ReadSource;
   readonly #range: KeyRange;
+  readonly #principal: Principal;
   /** In a partial scan, each page is filtered by this principal's permissions at that time. */
   readonly #reader: Principal | null;
   #pinned: { readonly pin: ReturnType<KvStateMachine['pin']>; readonly timer: { cancel(): void } } | null =
@@ -253,10 +271,11 @@ export class Scan {
   /** Whether a page was filtered. The reader's permissions can have changed since. */
   #wasFiltered = false;
 
-  constructor(source: ReadSource, range: KeyRange, reader: Principal | null) {
+  constructor(source: ReadSource, range: KeyRange, principal: Principal, isPartial: boolean) {
     this.#source = source;
     this.#range = range;
-    this.#reader = reader;
+    this.#principal = principal;
+    this.#reader = isPartial ? principal : null;
   }
 
   /** The version that reads without `at` see. */
@@ -306,14 +325,26 @@ export class Scan {
     this.#wasFiltered ||= !this.isComplete;
     const read = (part: RangeQuery): RangePage =>
       this.#pinned?.pin.range(part) ?? this.#source.machine.range(part, options);
-    return readableRange(this.#reader?.enforcedPermissions ?? null, query, read);
+    const { clock, activity } = this.#source;
+    const beganMs = clock.monotonicMs();
+    const page = readableRange(this.#reader?.enforcedPermissions ?? null, query, read);
+    let bytes = 0;
+    for (const { key, record } of page.entries) bytes += key.length + viewBytes(record);
+    activity.read(this.#principal, 'range', this.#range.start, beganMs, page.entries.length, bytes);
+    return page;
   }
 
   get(key: string, options?: ReadOptions): RecordView | undefined {
     const { start, end } = this.#range;
     assert(key >= start && (end === null || key < end), 'a scan stays within the admitted range');
     if (this.#reader?.can('read', key) === false) return undefined;
-    return this.#pinned === null ? this.#source.machine.get(key, options) : this.#pinned.pin.get(key);
+    const { machine, clock, activity } = this.#source;
+    const beganMs = clock.monotonicMs();
+    const record = this.#pinned === null ? machine.get(key, options) : this.#pinned.pin.get(key);
+    // In a longer range, a page has already counted the key.
+    if (onlyKeyOf(this.#range) !== null)
+      activity.read(this.#principal, 'get', key, beganMs, 1, viewBytes(record));
+    return record;
   }
 
   /** The log time at which the key of a record or its lease expires; 0 if neither does. */

@@ -5,14 +5,16 @@ import { silentLogger } from '../../base/logger.ts';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { Refusals } from './refusals.ts';
 
+const caller = (user: string) => ({ user, clientName: '', protocol: 'redis', peer: { address: '' } });
+
 test('every refusal is counted, and each limit is logged at most every ten seconds', () => {
   let nowMs = 0;
   const lines: object[] = [];
   const logger = { ...silentLogger, warn: (fields: object) => void lines.push(fields) };
   const refusals = new Refusals({ monotonicMs: () => nowMs } as Clock, logger);
   const request = { command: 'evalsha', key: 'redis/0/jobs' };
-  for (; nowMs <= 10_000; nowMs += 2_500) refusals.record('redisWorkMsMax', { user: 'ada' }, request);
-  refusals.record('storageQuota', { user: '' }, request);
+  for (; nowMs <= 10_000; nowMs += 2_500) refusals.record('redisWorkMsMax', caller('ada'), request);
+  refusals.record('storageQuota', caller(''), request);
   assert.deepEqual(lines, [
     { limit: 'redisWorkMsMax', ...request, user: 'ada', refusals: 1 },
     { limit: 'redisWorkMsMax', ...request, user: 'ada', refusals: 4 },
@@ -25,9 +27,8 @@ test('every refusal is counted, and each limit is logged at most every ten secon
 test('a limit is reported until ten minutes after its last refusal', () => {
   let nowMs = 0;
   const refusals = new Refusals({ monotonicMs: () => nowMs } as Clock, silentLogger);
-  refusals.record('storageQuota', { user: 'ada' });
-  for (; nowMs <= 1_000; nowMs += 1_000)
-    refusals.record('redisWorkMsMax', { user: 'ada' }, { key: 'secret' });
+  refusals.record('storageQuota', caller('ada'));
+  for (; nowMs <= 1_000; nowMs += 1_000) refusals.record('redisWorkMsMax', caller('ada'), { key: 'secret' });
   nowMs = 600_000;
   assert.deepEqual(refusals.recent, [
     { limit: 'redisWorkMsMax', ageMs: 599_000, remedy: 'raise it with kvraft settings set redisWorkMsMax' },

@@ -5,10 +5,11 @@ import { KvraftError, type KvraftErrorOptions } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
-import type { RedisRequest } from '../../api/redis/request.ts';
 import type { OpResult, OpStatus } from '../../api/replies.ts';
 import { SETTINGS, type SettingName } from '../../api/settings.ts';
-import { namedKeys } from '../../state/redis/table.ts';
+import { describeOp, describeRedis } from '../../state/describe.ts';
+import type { Caller } from './activity/executed.ts';
+import { RefusedClients } from './activity/refused-clients.ts';
 
 /** The limits other than replicated settings, each with what an operator can do about it. */
 const REMEDIES = {
@@ -70,11 +71,17 @@ export interface RecentRefusal {
   readonly remedy: string;
 }
 
-interface Sender {
-  readonly user: string;
-}
+/** The reasons for refusing a request other than limits, each with what an operator can do about it. */
+const DENIALS = {
+  permission: 'check the roles with kvraft user list and kvraft role list',
+  authentication: "check the client's user name and password, token or certificate",
+} as const;
+
+export type Denial = keyof typeof DENIALS;
 
 export class Refusals {
+  readonly clients: RefusedClients;
+  readonly denials: Record<Denial, number> = { permission: 0, authentication: 0 };
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #counts = new Map(
@@ -87,6 +94,7 @@ export class Refusals {
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
+    this.clients = new RefusedClients(clock, RECENT_MS);
   }
 
   /** Includes the limits without a refusal, so that a monitoring system sees the first one as an increase. */
@@ -102,7 +110,14 @@ export class Refusals {
       .filter(({ ageMs }) => ageMs < RECENT_MS);
   }
 
-  record(limit: Limit, sender: Sender, { command, key }: Refused = {}): void {
+  /** Records a request that was refused because of who sent it. The audit log has the details. */
+  recordDenial(reason: Denial, sender: Caller, { command, key }: Refused): void {
+    this.denials[reason]++;
+    this.clients.add(sender, reason, DENIALS[reason], command, key);
+  }
+
+  record(limit: Limit, sender: Caller, { command, key }: Refused = {}): void {
+    this.clients.add(sender, limit, remedyFor(limit), command, key);
     const count = (this.#counts.get(limit) ?? 0) + 1;
     this.#counts.set(limit, count);
     const atMs = this.#clock.monotonicMs();
@@ -118,7 +133,7 @@ export class Refusals {
   }
 
   /** Records the operations of a write that the state machine has refused. */
-  recordResults(ops: readonly Op[], results: readonly OpResult[], sender: Sender): void {
+  recordResults(ops: readonly Op[], results: readonly OpResult[], sender: Caller): void {
     for (let at = 0; at < results.length; at++) {
       const { status, exceeded } = results[at] as OpResult;
       if (status === 'ok' && exceeded === undefined) continue;
@@ -134,18 +149,6 @@ export class Refusals {
 
 const shown = (bytes: string | undefined): string | undefined =>
   bytes && decodeUtf8(bytes.slice(0, limits.keyBytesMax));
-
-export function describeOp(op: Op): Refused {
-  if (op.op === 'redis' && op.request !== null) return describeRedis(op.request);
-  return { command: op.op, key: isKeyOp(op) ? op.key : undefined };
-}
-
-/** Describes a request by its first command and its first key. */
-export function describeRedis(request: RedisRequest): Refused {
-  const name = request.commands[0]?.[0]?.toLowerCase() ?? '';
-  const [first] = namedKeys({ ...request, commands: request.commands.slice(0, 1) });
-  return { command: request.commands.length > 1 ? `multi ${name}` : name, key: first?.key };
-}
 
 /** The most arguments that a data command requires after its first key, as XCLAIM does. */
 const MISSING_ARGUMENTS_MAX = 4;

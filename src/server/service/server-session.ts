@@ -4,7 +4,7 @@ import { RingQueue } from '../../base/ring-queue.ts';
 import { SERVER, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { isKeyOp, type BatchCommand } from '../../api/ops.ts';
-import type { Reply } from '../../api/replies.ts';
+import type { OpResult, Reply } from '../../api/replies.ts';
 import type { ProposeOutcome } from '../../replication/replica/replicator.ts';
 import { BatchPace } from './batch-pace.ts';
 import { answer, fail, opsOf, type Call } from './calls.ts';
@@ -29,6 +29,8 @@ export interface SessionHost {
     beganMs?: number,
     sender?: Call['principal'],
   ): void;
+  /** Called right after a batch was applied, before its calls are answered. */
+  executed(calls: readonly Call[], results: readonly OpResult[]): void;
   /** See `Stalls.timeoutClockMs`. */
   timeoutClockMs(): number;
   /** Whether a call is still allowed after users or roles have changed. If it is not, the host takes the call back. */
@@ -165,6 +167,7 @@ export class ServerSession {
     this.#waiting.ended(batch);
     if (outcome.ok && outcome.result.status === 'ok') {
       const { stampMs } = this.#machine;
+      this.#host.executed(batch.calls, outcome.result.results);
       return this.#waiting.proceed(answer(batch.calls, outcome.result.results, stampMs));
     }
     const isExpired = outcome.ok && outcome.result.status === 'session-expired';

@@ -22,6 +22,9 @@ import type {
   StateHolder,
 } from '../../replication/replica/replicator.ts';
 import type { Stalls } from '../../replication/replica/stalls.ts';
+import type { Traces } from '../../replication/replica/traces/traces.ts';
+import { describeOp } from '../../state/describe.ts';
+import { Activity } from './activity/activity.ts';
 import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
@@ -54,6 +57,7 @@ export interface ServiceSetup
     ClockSource & {
       readonly leaderContact: LeaderView;
       readonly damage?: { readonly refusal: KvraftError | null };
+      readonly traces?: Pick<Traces, 'subjects' | 'ran'>;
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
       readLog(after: EntryId | null): LogPage | KvraftError;
       runLong<T>(work: () => T, isLarge: boolean): T;
@@ -90,6 +94,8 @@ const NOT_APPLIED: WriteResult = { status: 'not-applied', version: 0 };
 export class Service {
   /** Authenticates clients. */
   readonly gate: Gate;
+  /** What the clients of this server do, for diagnosis. */
+  readonly activity: Activity;
   /** Watches, and waits for locks. */
   readonly watch: Watches;
   /** The Redis clients of this server. */
@@ -119,6 +125,9 @@ export class Service {
       readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
     });
     this.gate = gate;
+    const activity = new Activity(clock, setup.serverId ?? 0, replica.traces);
+    this.activity = activity;
+    machine.timer = activity.times;
     if (gate.auditor !== null) machine.redis.reportAccesses();
     this.leader = replica.leaderContact;
     const hub = new WatchHub(machine, clock);
@@ -143,6 +152,7 @@ export class Service {
       machine,
       policy,
       gate,
+      activity,
       clock,
       counts: new RangeCounts(machine),
       held: new Map(),
@@ -162,6 +172,14 @@ export class Service {
     });
     this.#session = new ServerSession(machine, clock, {
       propose: (...proposal) => this.#propose(...proposal),
+      executed: (calls, results) => {
+        activity.begin();
+        let first = 0;
+        for (const { principal, ops } of calls) {
+          if (principal !== this.self) activity.wrote(principal, ops, results, first);
+          first += ops.length;
+        }
+      },
       timeoutClockMs: () => replica.stalls.timeoutClockMs(clock.monotonicMs()),
       recheck: (call) => {
         const current = this.#withCurrentUser(call);
@@ -214,11 +232,11 @@ export class Service {
         error === null ? new ReadView(this.#source, principal, this.logTimeMs) : { ok: false, error },
       );
     }
-    const answer = (outcome: BarrierOutcome): void =>
-      principal.guard.run(
-        done,
-        outcome.ok ? new ReadView(this.#source, principal, outcome.stampMs) : outcome,
-      );
+    const answer = (outcome: BarrierOutcome): void => {
+      if (!outcome.ok) return principal.guard.run(done, outcome);
+      this.activity.begin();
+      principal.guard.run(done, new ReadView(this.#source, principal, outcome.stampMs));
+    };
     this.readBarrier(deadlineMs, answer, principal);
   }
 
@@ -257,6 +275,7 @@ export class Service {
       ops.every(isPlainWrite) && !(hasRedis && (this.gate.auditor !== null || !this.#machine.quotas.isEmpty));
     const answer = (outcome: WriteOutcome): void => {
       if (outcome.ok) this.gate.refusals.recordResults(ops, outcome.results, principal);
+      else noteFullDisk(outcome.error, ops, principal);
       const completed = isPlain ? outcome : this.#completed(ops, outcome, principal);
       done(withSpaceErrors(completed, ops.length === 1 || terms?.isAtomic === true));
     };
@@ -289,7 +308,10 @@ export class Service {
       const { userId } = principal;
       const ended = (outcome: ProposeOutcome<Reply>): void => {
         const { guard } = principal;
-        if (!outcome.ok) return guard.run(done, outcome);
+        if (!outcome.ok) {
+          if (command.command === 'batch') noteFullDisk(outcome.error, command.ops, principal);
+          return guard.run(done, outcome);
+        }
         const { result } = outcome;
         // A lagging server may not have known the client's user. The first user to write in that session would own it.
         const hasWrongOwner = result.status === 'registered' && principal.userId !== userId;
@@ -298,6 +320,8 @@ export class Service {
           if (this.#policy.denial(principal, request) === null) guard.run(propose, null);
           else this.authorize(principal, request, deadlineMs, propose);
         } else if (result.status === 'ok' && command.command === 'batch') {
+          this.activity.begin();
+          this.activity.wrote(principal, command.ops, result.results, 0);
           this.gate.refusals.recordResults(command.ops, result.results, principal);
           if (!command.ops.every(isKeyOp)) this.#observe(command.ops, result.results, principal);
           guard.run(done, { ok: true, result, recorded: this.#recorded(command.session, command.number) });
@@ -630,6 +654,11 @@ function requestOf(command: ClientCommand): AccessRequest {
       return { type: 'admin', action: name, target, isStep: name === 'restore-block' };
     }
   }
+}
+
+/** A full disk refuses a write before it reaches the state machine, so there is no result to record. */
+function noteFullDisk({ code }: KvraftError, [first]: readonly Op[], principal: Principal): void {
+  if (code === 'NO_SPACE' && first !== undefined) principal.refused('diskSpace', describeOp(first));
 }
 
 const isLargeRedis = (op: Op): boolean =>

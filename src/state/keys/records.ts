@@ -110,6 +110,8 @@ export interface RecordView {
   readonly marks?: number;
   /** See `recordValue`. It must not be modified. */
   readonly value: Uint8Array;
+  /** Present if `value` is assembled from pages when it is first used. See `viewBytes`. */
+  readonly lazyBytes?: number;
   /** Present if the key is a Redis collection. `encodeRecord` ignores it, so a record that is derived from one is a string. */
   readonly collection?: CollectionType;
   /** Present only if requested. */
@@ -288,8 +290,15 @@ export function decodeWithHistory(record: Uint8Array, keysOnly = false): RecordV
 /** Most readers of changes skip most keys, so the pages of a string are read only if its value is used. */
 function withLazyValue(view: RecordView, record: Uint8Array): RecordView {
   let value: Uint8Array | undefined;
-  return Object.defineProperty(view, 'value', { get: () => (value ??= recordValue(record)) });
+  return Object.defineProperties(view, {
+    value: { get: () => (value ??= recordValue(record)) },
+    lazyBytes: { value: valueBytes(record) },
+  });
 }
+
+/** The size of a value, without reading it. */
+export const viewBytes = (view: RecordView | undefined): number =>
+  view === undefined ? 0 : (view.lazyBytes ?? view.value.length);
 
 const formOf = (record: Uint8Array): number => (record[MARKS] ?? 0) & FORM_BITS;
 

@@ -13,14 +13,27 @@ const DONE: OpResult = { status: 'ok', version: 0 };
 /** Called before each transaction of a batch, with its first operation. If it returns false, the rest of the batch is deferred. */
 export type OperationGate = (op: Op, batch: BatchCommand) => boolean;
 
+/** Measures how long the operations of a command run. It has no effect on the state. */
+export interface OperationTimer {
+  /** Called before each command. */
+  begin(): void;
+  /** Called after each operation of a batch. */
+  lap(): void;
+}
+
 /** Executes a batch and returns a result for each operation. */
-export function runBatch(txn: Txn, batch: BatchCommand, gate: OperationGate | null): OpResult[] {
+export function runBatch(
+  txn: Txn,
+  batch: BatchCommand,
+  gate: OperationGate | null,
+  timer: OperationTimer | null,
+): OpResult[] {
   const { ops, atomic, fence } = batch;
   if (fence !== undefined && !isHeld(txn, fence)) return ops.map(() => failed('fenced'));
-  if (!atomic) return runPlain(txn, batch, gate);
+  if (!atomic) return runPlain(txn, batch, gate, timer);
   if (ops[0] !== undefined && gate?.(ops[0], batch) === false) return ops.map(() => DEFERRED);
   assert(ops.every(isKeyOp), 'an atomic batch has operations on keys only');
-  return runAtomic(txn, ops);
+  return runAtomic(txn, ops, timer);
 }
 
 /** A lock is a key, and each acquisition gives it a new version. */
@@ -33,12 +46,18 @@ function isHeld(txn: Txn, { lock, token }: Fence): boolean {
  * Commits each operation separately. After a deferred one, all the rest are deferred too, so that a retry
  * keeps their order.
  */
-function runPlain(txn: Txn, batch: BatchCommand, gate: OperationGate | null): OpResult[] {
+function runPlain(
+  txn: Txn,
+  batch: BatchCommand,
+  gate: OperationGate | null,
+  timer: OperationTimer | null,
+): OpResult[] {
   const { ops } = batch;
   let last = DONE;
   return ops.map((op, at) => {
     last = last.status === 'deferred' || gate?.(op, batch) === false ? DEFERRED : runAlone(txn, op);
     if (op.op === 'redis' && ops[at + 1]?.op !== 'redis') txn.finishRedis();
+    timer?.lap();
     return last;
   });
 }
@@ -53,7 +72,7 @@ function runAlone(txn: Txn, op: Op): OpResult {
 }
 
 /** Commits all operations or none. All of them run even after a failure, so that each failure is reported. */
-function runAtomic(txn: Txn, ops: readonly KeyOp[]): OpResult[] {
+function runAtomic(txn: Txn, ops: readonly KeyOp[], timer: OperationTimer | null): OpResult[] {
   const keys = ops.map(({ key }) => key);
   txn.begin('steps', keys, true);
   const results: OpResult[] = [];
@@ -61,6 +80,7 @@ function runAtomic(txn: Txn, ops: readonly KeyOp[]): OpResult[] {
     const result = txn.step(op, handlerOf(op), rowOf(op).rewrites);
     if (result.status === 'deferred') return txn.abort(ops.map(() => DEFERRED));
     results.push(result);
+    timer?.lap();
   }
   const isFailure = (result: OpResult, i: number): boolean => !isSuccess(ops[i] as KeyOp, result);
   if (!results.some(isFailure)) {

@@ -24,7 +24,10 @@ test('the latency breakdown of slow requests is shown, and unreachable servers a
   const killed = (write.server + 1) % 3;
   await cluster.kill('SIGKILL', killed);
   const { stdout, stderr } = await run('slow-requests', '--limit', '1000');
-  assert.match(stdout, new RegExp(String.raw`s: set slow\\tkey, at server ${write.server}, 2`));
+  assert.match(
+    stdout,
+    new RegExp(String.raw`s: set slow\\tkey, from .*rpc 127\.0\.0\.1\)?, at server ${write.server}, 2`),
+  );
   // If the killed server was the leader, the trace has only the total time spent on it, without the individual steps.
   assert.match(stdout, /(majority|leader) +#/);
   assert.equal(stderr, `server ${killed} does not answer: its requests are not included\n`);

@@ -107,6 +107,7 @@ const entries: Readonly<Record<string, Row>> = {
   'GET /v1/cluster': page('login', '/v1/cluster'),
   'GET /v1/cluster/series': page('login', '/v1/cluster/series'),
   'GET /v1/cluster/slow': page('login', '/v1/cluster/slow'),
+  'GET /v1/cluster/top': page('login', '/v1/cluster/top'),
   'GET /v1/cluster/holders': holders('locks'),
   'GET /v1/cluster/holders, leases': holders('leases'),
   'GET /v1/cluster/holders, sessions': page('login', '/v1/cluster/holders?what=sessions'),

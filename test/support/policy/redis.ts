@@ -93,6 +93,12 @@ const keyRows: Readonly<Record<string, Row>> = {
   'config|set': ['admin', [], 'config set notify-keyspace-events K'],
   'config|set, a replicated setting': ['admin', [], 'config set redisWorkMsMax 30000'],
   'acl|log': ['admin', ['totals'], 'acl log'],
+  'slowlog|reset': ['admin', [], 'slowlog reset'],
+  'latency|latest': ['admin', ['totals'], 'latency latest'],
+  'latency|history': ['admin', ['totals'], 'latency history command'],
+  'latency|reset': ['admin', ['totals'], 'latency reset'],
+  'latency|doctor': ['admin', ['totals'], 'latency doctor'],
+  monitor: ['admin', ['totals'], 'monitor;reset;auth LOGIN'],
   'config|resetstat': ['admin', [], 'config resetstat'],
 };
 

@@ -1,4 +1,9 @@
+import type { CommandDescription } from '../../../base/state-machine.ts';
+
 const SECOND_MS = 1_000;
+
+/** A request that itself ran this long is kept apart from those that only waited, which could otherwise displace it. */
+export const LONG_RUNNING_MS = 5;
 
 /** The steps in which a request spends its time. */
 export type StepName =
@@ -31,20 +36,21 @@ export interface Step {
 }
 
 /** The timing breakdown of a request. */
-export interface SlowRequest {
+export interface SlowRequest extends Partial<CommandDescription> {
   /** When the request started, as Unix time in milliseconds on the reporting server's clock. */
   readonly at: number;
   /** The server that received the request from the client. */
   readonly server: number;
   readonly kind: 'write' | 'read';
-  /** The operation's name as recorded in the log. For a batch, this is the first operation. */
-  readonly operation?: string;
-  /** The key, with one byte per character. */
-  readonly key?: string;
-  /** The number of operations in the batch. */
-  readonly operations?: number;
-  /** Present if the client has a name. For a batch, this is the client of the first operation. `user` can be empty. */
-  readonly client?: { readonly name: string; readonly user: string };
+  /** How long the operation itself ran. */
+  readonly executionMs?: number;
+  /** The client that sent the operation. `name` and `user` can be empty. */
+  readonly client?: {
+    readonly name: string;
+    readonly user: string;
+    readonly address?: string;
+    readonly protocol?: string;
+  };
   readonly totalMs: number;
   readonly steps: readonly Step[];
   /** The log index of a write, which links a follower's trace to the leader's. */
@@ -64,9 +70,14 @@ const longest = (steps: readonly Step[]): Step | undefined =>
 const contributions: ReadonlySet<StepName> = new Set(['log', 'send', 'sync', 'answer']);
 
 /** Describes what a request spent most of its time waiting for. */
-export function causeOf({ server: asked, steps }: Pick<SlowRequest, 'server' | 'steps'>): string {
+export function causeOf({
+  server: asked,
+  steps,
+  executionMs = 0,
+}: Pick<SlowRequest, 'server' | 'steps' | 'executionMs'>): string {
   const stage = longest(steps.filter(({ name }) => !contributions.has(name)));
   if (stage === undefined) return '';
+  if (executionMs > lengthOf(stage) / 2) return `it ran for ${durationText(executionMs)}`;
   const took = durationText(lengthOf(stage));
   switch (stage.name) {
     case 'election':

@@ -3,7 +3,7 @@ import type { CommandDescription, StateMachine } from '../../../base/state-machi
 import { NO_MEMBER, serverOf, type MemberId } from '../../raft/types.ts';
 import type { Sender } from '../replicator.ts';
 import { LogTimes, type Contribution } from './log-times.ts';
-import type { SlowRequest, Step, StepName } from './slow-request.ts';
+import { LONG_RUNNING_MS, type SlowRequest, type Step, type StepName } from './slow-request.ts';
 
 /** The length of a time span. A few requests are kept for each span. */
 const SPAN_MS = 10_000;
@@ -72,6 +72,21 @@ export class Slowest<T extends Kept> {
   }
 }
 
+/** The operation that a trace is named after. */
+export interface Subject extends CommandDescription, Required<Pick<SlowRequest, 'executionMs' | 'client'>> {}
+
+/** Knows what ran for the request that has just been answered. */
+export interface Subjects {
+  /** The duration of its slowest operation. */
+  readonly executionMs: number;
+  /** The index of the slowest operation of the command that was applied last, whichever server proposed it. */
+  readonly slowestAt: number;
+  /** Must be called once for each request. Returns null unless the subject is wanted and known. */
+  take(isWanted: boolean): Subject | null;
+}
+
+const NO_SUBJECTS: Subjects = { executionMs: 0, slowestAt: 0, take: () => null };
+
 interface TracesParts {
   readonly clock: Clock;
   readonly node: { readonly id: MemberId; readonly leaderId: MemberId };
@@ -102,11 +117,16 @@ export interface AnsweredReads {
  */
 export class Traces {
   readonly times: LogTimes;
+  subjects = NO_SUBJECTS;
   readonly #parts: TracesParts;
   readonly #writes = new Slowest<Trace>();
   readonly #reads = new Slowest<Trace>();
   /** Writes that followers forwarded to this leader. */
   readonly #led = new Slowest<Trace>();
+  readonly #longRunning = new Slowest<Trace>();
+  readonly #kept = [this.#writes, this.#reads, this.#led, this.#longRunning];
+  /** Reads without a barrier get negative indexes, so that each has its own. */
+  #lastLocalIndex = 0;
   /** The traces that may still receive information. */
   #open: Trace[] = [];
 
@@ -117,11 +137,21 @@ export class Traces {
 
   /** Traces an applied write. Call this after the callback that answers it. */
   wrote({ command, beganMs, sentMs, sender }: ExecutedProposal, index: number, executedMs: number): void {
-    if (!this.#writes.wants(executedMs - beganMs, executedMs)) return;
+    const kept = this.subjects.executionMs >= LONG_RUNNING_MS ? this.#longRunning : this.#writes;
+    const isWanted = kept.wants(executedMs - beganMs, executedMs);
+    const subject = this.subjects.take(isWanted);
+    if (!isWanted) return;
     const { times } = this;
     const appendedMs = this.#leads ? times.appendedMs(index) : sentMs;
     const trace = this.#trace({
-      ...{ kind: 'write', index, beganMs, command, client: clientOf(sender) },
+      ...{
+        kind: 'write',
+        index,
+        beganMs,
+        command: subject ? null : command,
+        subject,
+        client: clientOf(sender),
+      },
       stages: [
         { name: 'queue', endMs: appendedMs ?? beganMs },
         { ...this.#decision, endMs: times.committedMs(index) ?? executedMs },
@@ -129,7 +159,7 @@ export class Traces {
       ],
       contributions: () => times.copies(index),
     });
-    this.#writes.add(trace, executedMs);
+    kept.add(trace, executedMs);
     this.#awaitReply(trace);
   }
 
@@ -140,7 +170,7 @@ export class Traces {
     const executedMs = this.#parts.clock.monotonicMs();
     if (!this.#led.wants(executedMs - beganMs, executedMs)) return;
     const trace = this.#trace({
-      ...{ kind: 'write', index, beganMs, command, server: serverOf(origin) },
+      ...{ kind: 'write', index, beganMs, command, subject: null, server: serverOf(origin) },
       stages: [
         { name: 'quorum', endMs: this.times.committedMs(index) ?? executedMs },
         { name: 'execution', endMs: executedMs },
@@ -157,25 +187,48 @@ export class Traces {
     answeredMs: number,
     sender?: Sender,
   ): void {
-    if (!this.#reads.wants(answeredMs - beganMs, answeredMs)) return;
+    const { executionMs } = this.subjects;
+    const endMs = answeredMs + executionMs;
+    const kept = executionMs >= LONG_RUNNING_MS ? this.#longRunning : this.#reads;
+    const isWanted = kept.wants(endMs - beganMs, endMs);
+    const subject = this.subjects.take(isWanted);
+    if (!isWanted) return;
     const trace = this.#trace({
-      ...{ kind: 'read', index: context, beganMs, command: null, client: clientOf(sender) },
+      ...{ kind: 'read', index: context, beganMs, command: null, subject, client: clientOf(sender) },
       stages: [
         { name: 'queue', endMs: askedMs },
         { ...this.#decision, endMs: confirmedMs },
-        { name: 'execution', endMs: answeredMs },
+        { name: 'execution', endMs },
       ],
       contributions: () => this.times.confirmations(askedMs),
     });
-    this.#reads.add(trace, answeredMs);
+    kept.add(trace, endMs);
     this.#awaitReply(trace);
+  }
+
+  /** Traces a read that ran outside the callback of a read barrier, and has just ended. */
+  ran(subject: Subject, endMs: number): void {
+    const { executionMs } = subject;
+    const kept = executionMs >= LONG_RUNNING_MS ? this.#longRunning : this.#reads;
+    if (!kept.wants(executionMs, endMs)) return;
+    const trace = this.#trace({
+      ...{
+        kind: 'read',
+        index: --this.#lastLocalIndex,
+        beganMs: endMs - executionMs,
+        command: null,
+        subject,
+      },
+      stages: [{ name: 'execution', endMs }],
+      contributions: () => [],
+    });
+    kept.add(trace, endMs);
   }
 
   tick(nowMs: number): void {
     if (this.#open.length === 0) return;
-    const kept = [this.#writes, this.#reads, this.#led];
     this.#open = this.#open.filter(
-      (trace) => kept.some((slowest) => slowest.has(trace)) && !trace.settle(nowMs, this.#describe),
+      (trace) => this.#kept.some((slowest) => slowest.has(trace)) && !trace.settle(nowMs, this.#describe),
     );
   }
 
@@ -183,7 +236,7 @@ export class Traces {
   get requests(): readonly SlowRequest[] {
     const nowMs = this.#parts.clock.monotonicMs();
     this.tick(nowMs);
-    return [this.#writes, this.#reads, this.#led]
+    return this.#kept
       .flatMap((slowest) => slowest.all(nowMs))
       .map(({ request }) => request)
       .sort((a, b) => b.totalMs - a.totalMs);
@@ -202,7 +255,9 @@ export class Traces {
     return leaderId === NO_MEMBER ? { name: 'leader' } : { name: 'leader', server: serverOf(leaderId) };
   }
 
-  #trace(setup: Omit<TraceSetup, 'at' | 'server' | 'leader'> & Partial<Pick<TraceSetup, 'server'>>): Trace {
+  #trace(
+    setup: Omit<TraceSetup, 'at' | 'server' | 'leader' | 'slowestAt'> & Partial<Pick<TraceSetup, 'server'>>,
+  ): Trace {
     const { clock, node } = this.#parts;
     const { beganMs, stages, contributions } = setup;
     const { ledSinceMs } = this.times;
@@ -213,6 +268,7 @@ export class Traces {
       at: Math.round(clock.wallMs() - (clock.monotonicMs() - beganMs)),
       stages: wasElected ? [{ name: 'election', endMs: ledSinceMs }, ...stages] : stages,
       leader: node.leaderId,
+      slowestAt: this.subjects.slowestAt,
       contributions: this.#leads ? contributions : null,
     });
     this.#open.push(trace);
@@ -225,8 +281,8 @@ export class Traces {
     clock.defer(() => trace.replied(clock.monotonicMs()));
   }
 
-  readonly #describe = (command: Uint8Array): CommandDescription | null =>
-    this.#parts.machine.describe?.(command) ?? null;
+  readonly #describe = (command: Uint8Array, at: number): CommandDescription | null =>
+    this.#parts.machine.describe?.(command, at) ?? null;
 }
 
 /**
@@ -243,8 +299,10 @@ interface TraceSetup extends Pick<SlowRequest, 'at' | 'server' | 'kind'> {
   readonly index: number;
   readonly beganMs: number;
   readonly stages: readonly Stage[];
-  /** The command of a write, or null for a read. */
+  readonly subject: Subject | null;
+  /** For a write without a subject: its command, and the index of the slowest operation. */
   readonly command: Uint8Array | null;
+  readonly slowestAt: number;
   readonly client?: SlowRequest['client'];
   /** The leader at the time of the request. */
   readonly leader: MemberId;
@@ -282,8 +340,8 @@ class Trace {
   }
 
   /** Adds the information that has arrived since the last call. Returns true if the trace is final. */
-  settle(nowMs: number, describe: (command: Uint8Array) => CommandDescription | null): boolean {
-    if (this.#command !== null) this.#description = describe(this.#command);
+  settle(nowMs: number, describe: (command: Uint8Array, at: number) => CommandDescription | null): boolean {
+    if (this.#command !== null) this.#description = describe(this.#command, this.#setup.slowestAt);
     this.#command = null;
     if (this.#contributions.every(({ heardMs }) => heardMs !== null)) return true;
     const seen = this.#setup.contributions?.() ?? [];
@@ -294,7 +352,7 @@ class Trace {
   }
 
   get request(): SlowRequest {
-    const { at, server, kind, index, beganMs, client } = this.#setup;
+    const { at, server, kind, index, beganMs, client, subject } = this.#setup;
     const steps: Step[] = [];
     let endMs = beganMs;
     for (const stage of this.#stages) {
@@ -310,6 +368,7 @@ class Trace {
       kind,
       ...this.#description,
       ...(client && { client }),
+      ...(subject && { ...subject, executionMs: rounded(subject.executionMs) }),
       totalMs: rounded(endMs - beganMs),
       steps,
     };

@@ -2,7 +2,7 @@
 import { databasePrefix, type RedisRequest } from '../../../api/redis/request.ts';
 import { denialOf, type Denial } from '../../../state/redis/dry-run.ts';
 import { rowOf } from '../../../state/redis/table.ts';
-import type { DeniedRequest } from '../../service/kv-service.ts';
+import { describeRedis, type DeniedRequest } from '../../service/kv-service.ts';
 import type { RedisClient } from './redis-client.ts';
 
 /** The error of a key or channel that was checked only when the command ran. */
@@ -47,6 +47,11 @@ export function logIfDenied(client: RedisClient, request: RedisRequest | null, r
     reason: 'command',
     object: request?.commands[0]?.[0]?.toLowerCase() ?? client.lastCommand,
   };
+  // The policy and the port count their own denials. These are the ones of the state machine.
+  if (request !== null && (isInScript || LATE_DENIAL.test(reply.slice(0, 1_024)))) {
+    const key = denial.reason === 'key' ? databasePrefix(request.database) + denial.object : undefined;
+    client.principal.wasDenied('permission', { command: describeRedis(request).command, key });
+  }
   const isInBlock = request === null ? client.transaction !== null : request.watched !== undefined;
   logDenial(client, { ...denial, context: isInScript ? 'lua' : isInBlock ? 'multi' : 'toplevel' });
 }

@@ -15,6 +15,7 @@ import {
 import { clientsCommands } from './commands/clients.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { aclCommands } from './commands/acl.ts';
+import { diagnosisCommands, feedMonitors } from './commands/diagnosis.ts';
 import { describeAll, type Descriptions } from './commands/descriptions.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
 import { isOffered, sentinelCommands } from './commands/sentinel.ts';
@@ -67,7 +68,12 @@ export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>>
   transactions: basicCommands.slice(3),
   pubsub: subscribeCommands,
   sentinel: sentinelCommands,
-  server: [...serverCommands, ...aclCommands(commandsOf), ...introspectionCommands(commandsOf)],
+  server: [
+    ...serverCommands,
+    ...diagnosisCommands,
+    ...aclCommands(commandsOf),
+    ...introspectionCommands(commandsOf),
+  ],
 };
 
 const listed = Object.values(portCommandGroups).flat();
@@ -127,8 +133,14 @@ function planCommand(client: RedisClient, args: Args): Step {
   client.planned = client.setup.service.redis.statistics.countCommand(command.name);
   const own = isPortCommand(command) ? command : null;
   // The policy checks the login for a single data command.
-  if ((own !== null || transaction !== null) && own?.needs !== 'nothing' && !client.principal.isAuthenticated)
+  if (
+    (own !== null || transaction !== null) &&
+    own?.needs !== 'nothing' &&
+    !client.principal.isAuthenticated
+  ) {
+    client.principal.wasDenied('authentication', { command: command.name });
     return reject(client, args, NO_LOGIN);
+  }
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
   const denial = own !== null || transaction !== null ? denialOf(client, command.name) : null;
   if (denial !== null) return reject(client, args, denial);
@@ -139,6 +151,11 @@ function planCommand(client: RedisClient, args: Args): Step {
   }
   const excess = isPortCommand(command) ? null : valueExcess(client, command, args);
   if (excess !== null) return reject(client, args, excess);
+  const { activity } = client.setup.service;
+  if (activity.feed.isOn) feedMonitors(client, command.name, args);
+  // The service counts data commands when it executes them, and a MULTI block as one.
+  if (own !== null && transaction === null && own.name !== 'multi')
+    activity.answered(client.principal, own.name);
   if (transaction !== null && own?.inMulti !== 'runs')
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
   if (!isPortCommand(command)) return planData(client, command, args);
@@ -152,6 +169,7 @@ function denialOf(client: RedisClient, name: string): RedisError | null {
   const { principal, setup } = client;
   if (principal.enforcedPermissions?.denies(name) !== true) return null;
   setup.service.gate.auditor?.recordDeniedCommand(principal, name);
+  principal.wasDenied('permission', { command: name });
   return error(`NOPERM ${commandDenial(client.userName, name)}`);
 }
 

@@ -7,7 +7,13 @@ import { encodeReply, type RedisError, type Reply, type RespVersion } from '../.
 import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { CommandStatistics, ReadOutcome, ReadView } from '../../service/kv-service.ts';
+import {
+  endpoint,
+  type CommandStatistics,
+  type Monitor,
+  type ReadOutcome,
+  type ReadView,
+} from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { Tracker } from '../../service/redis/tracker.ts';
@@ -68,7 +74,7 @@ export const SERVER_IDS = 65_536;
 export class RedisClient {
   readonly setup: RedisSetup;
   readonly principal: Principal;
-  readonly connection: ListedClient & Subscriber;
+  readonly connection: ListedClient & Subscriber & Monitor;
   readonly id: number;
   readonly sinceMs: number;
   activeMs: number;
@@ -101,7 +107,7 @@ export class RedisClient {
   /** The subscribed channels and patterns, including those that are not yet confirmed. */
   topics: Record<TopicKind, Set<string>> | null = null;
 
-  constructor(setup: RedisSetup, principal: Principal, connection: ListedClient & Subscriber) {
+  constructor(setup: RedisSetup, principal: Principal, connection: ListedClient & Subscriber & Monitor) {
     this.setup = setup;
     this.principal = principal;
     this.connection = connection;
@@ -169,11 +175,6 @@ export class RedisClient {
     this.watched = null;
     this.watchedBytes = 0;
   }
-}
-
-function endpoint(address: string, port: number): string {
-  const host = address.replace(/^::ffff:(?=\d+\.)/, '');
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
 /** Returns the result of `read`, or the reason why the barrier failed or the policy refused the read. */

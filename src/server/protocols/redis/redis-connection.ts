@@ -11,6 +11,7 @@ import type { Principal } from '../../service/access/principal.ts';
 import {
   describeRedisStart,
   type CommandStatistics,
+  type Monitor,
   type PlannedRead,
   type ReadOutcome,
   type WriteOp,
@@ -57,7 +58,7 @@ const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quo
  * or a blocking command waits for the group before it, and nothing after it is parsed until it has completed. Changes of
  * subscriptions are the exception: the group stays open while they are in flight.
  */
-export class RedisConnection implements ClientConnection, ListedClient, Subscriber {
+export class RedisConnection implements ClientConnection, ListedClient, Subscriber, Monitor {
   readonly principal: Principal;
   readonly #setup: RedisSetup;
   readonly #stream: ConnectionStream;
@@ -238,6 +239,16 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     if (this.isOpen) this.#output.add(encodeBrokenRedirect(this.#state, id));
   }
 
+  // The Monitor interface.
+
+  /** A monitor that falls too far behind is closed, like a subscriber. */
+  show(lines: readonly string[]): void {
+    if (lines.length === 0 || !this.isOpen) return;
+    if (this.isBehind) return this.kill();
+    this.#output.add(`+${lines.join('\r\n+')}\r\n`);
+    this.flush();
+  }
+
   // The Subscriber interface.
 
   /** As in Redis, a subscriber that falls too far behind is closed. */
@@ -293,6 +304,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   /** Removes the client from what the server lists, counts and notifies. Its socket can stay half open for longer. */
   #leave(): void {
     this.#setup.service.redis.clients.connected.delete(this);
+    this.#setup.service.activity.monitors.remove(this);
     unsubscribeAll(this.#state, () => undefined);
     stopTracking(this.#state);
     for (const step of this.#steps) this.#untrack(step);

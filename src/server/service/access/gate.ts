@@ -151,6 +151,8 @@ export class Gate implements PrincipalHost {
   }
 
   #recordFailure(principal: Principal, credentials: Credentials): void {
+    // The name is not shown, because a misconfigured client can send a password in its place.
+    principal.wasDenied('authentication', { command: 'login' });
     if (!('token' in credentials)) return this.auditor?.recordFailedLogin(principal, credentials.user);
     const { token } = credentials;
     this.auditor?.recordFailedLogin(principal, this.#ownerOf(token) ?? '', parseToken(token)?.id ?? null);

@@ -22,7 +22,8 @@ import {
   usesScripts,
 } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
-import { describeOp, describeRedis, type Refused } from '../refusals.ts';
+import { describeOp, describeRedis } from '../../../state/describe.ts';
+import type { Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
 import { authenticationRequired, denied, unauthenticated, type Principal } from './principal.ts';
 import type { RequestRates } from './request-rates.ts';
@@ -72,7 +73,11 @@ export class Policy {
     const denial = this.denial(principal, request);
     if (principal === self) return denial;
     if (denial !== null) {
-      if (isFinal && isAccessError(denial)) auditor?.record(principal, request, false);
+      if (isFinal && isAccessError(denial)) {
+        auditor?.record(principal, request, false);
+        const reason = denial.code === 'PERMISSION_DENIED' ? 'permission' : 'authentication';
+        principal.wasDenied(reason, describe(request, denial.index));
+      }
       if (isFinal && denial instanceof DeniedCommand) auditor?.recordDeniedCommand(principal, denial.command);
       if (isFinal && denial.code === 'TOO_LARGE') principal.refused('keyBytesMax', describe(request));
       return denial;
@@ -342,9 +347,12 @@ function* countedBy(
   }
 }
 
-function describe(request: AccessRequest): Refused {
+/** `index` is that of the operation of a write that was refused. */
+function describe(request: AccessRequest, index = 0): Refused {
   if (request.type === 'redis') return describeRedis(request.request);
-  if (request.type === 'write') return request.ops[0] === undefined ? {} : describeOp(request.ops[0]);
+  if (request.type === 'write') return request.ops[index] === undefined ? {} : describeOp(request.ops[index]);
+  if (request.type === 'admin') return { command: request.action };
+  if (request.type === 'any') return { command: request.right, key: request.key };
   if (request.type === 'keys') return { command: 'get', key: request.keys[0] };
   return { command: request.type, key: request.type === 'range' ? request.range.start : undefined };
 }

@@ -1,4 +1,4 @@
-import type { Limit, Refusals, Refused } from '../refusals.ts';
+import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import { unguarded, type Guard } from '../../../base/guard.ts';
 import type { PasswordHash } from '../../../base/password-hash.ts';
@@ -19,7 +19,7 @@ export interface Login {
 
 /** The services that a principal needs from the server. */
 export interface PrincipalHost {
-  readonly refusals: Pick<Refusals, 'record'>;
+  readonly refusals: Pick<Refusals, 'record' | 'recordDenial'>;
   readonly access: AccessView;
   /** True while the server refuses clients, because it waits for authentication to be enabled. */
   readonly isClosed: boolean;
@@ -61,6 +61,11 @@ export class Principal {
   /** Counts and logs a request of this client that exceeds a limit. */
   refused(limit: Limit, request?: Refused): void {
     this.#host.refusals.record(limit, this, request);
+  }
+
+  /** Counts a request that this client is not allowed to make. */
+  wasDenied(reason: Denial, request: Refused): void {
+    this.#host.refusals.recordDenial(reason, this, request);
   }
 
   /** Empty if the client is not authenticated. */

@@ -20,7 +20,20 @@ export class Latencies {
   percentileUs(percent: number): number {
     let missing = (this.count * percent) / 100;
     const bucket = this.#buckets.findIndex((count) => (missing -= count) <= 0);
-    const shift = Math.max(0, (bucket >> PRECISION_BITS) - 1);
-    return (bucket - shift * BUCKETS_PER_POWER + 1) * 2 ** shift;
+    return endUsOf(bucket);
   }
+
+  /** The number of durations below each power of two at which that number grows. */
+  cumulative(): [us: number, count: number][] {
+    const below = new Map<number, number>();
+    let sum = 0;
+    for (const [bucket, count] of this.#buckets.entries())
+      if (count > 0) below.set(2 ** Math.ceil(Math.log2(endUsOf(bucket))), (sum += count));
+    return [...below];
+  }
+}
+
+function endUsOf(bucket: number): number {
+  const shift = Math.max(0, (bucket >> PRECISION_BITS) - 1);
+  return (bucket - shift * BUCKETS_PER_POWER + 1) * 2 ** shift;
 }

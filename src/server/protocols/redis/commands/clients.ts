@@ -14,6 +14,7 @@ export type BufferedBytes = Readonly<Record<'input' | 'commands' | 'output', num
 function flagsOf(client: RedisClient): string {
   const { tracker } = client;
   const flags = {
+    O: client.setup.service.activity.monitors.has(client.connection),
     ...{ P: client.isSubscribed, x: client.transaction !== null, b: client.isBlocked },
     ...{ t: tracker !== null, R: tracker?.isRedirectBroken, B: tracker?.options.mode === 'bcast' },
     ...{ e: client.isNoEvict, T: client.isNoTouch },

@@ -94,6 +94,7 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
 function reset(client: RedisClient): ResultOrTask {
   Object.assign(client, { transaction: null, db: 0, resp: 2, name: '', mutedCommands: 0 });
   client.isNoEvict = client.isNoTouch = false;
+  client.setup.service.activity.monitors.remove(client.connection);
   stopTracking(client);
   client.unwatch();
   return (done) =>

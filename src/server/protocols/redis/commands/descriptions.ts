@@ -33,10 +33,11 @@ const isFast = among(`
   hdel hexists hget hincrby hincrbyfloat hlen hmget hmset hset hsetnx hstrlen llen lpop lpush lpushx rpop rpush rpushx
   sadd scard sismember smismember smove spop srem xack xadd xautoclaim xclaim xdel xlen xsetid
   bzpopmax bzpopmin zadd zcard zcount zincrby zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore`);
-const isAdministrative = among(`config module sentinel acl|dryrun acl|getuser acl|list acl|log acl|users
+export const isAdministrative =
+  among(`config latency module monitor sentinel slowlog acl|dryrun acl|getuser acl|list acl|log acl|users
   client|kill client|list client|no-evict client|unblock`);
 const isRefusedInScripts = among(
-  'acl auth client config function hello module quit reset role script waitaof',
+  'acl auth client config function hello latency module monitor quit reset role script waitaof',
 );
 const needsLoadedData = among('function module ping sentinel wait waitaof');
 const usesNoData = among('echo ping publish script select spublish time');
@@ -44,7 +45,7 @@ const runsWhileBusy = among('auth discard hello multi quit reset script|kill unw
 const isDangerous = among('flushall flushdb info keys restore sort sort_ro');
 const isAboutConnection = among('command echo ping readonly readwrite select wait waitaof');
 const hasRandomReply =
-  among(`client|info client|list info lastsave time dump object pttl randomkey scan ttl hrandfield hscan
+  among(`client|info client|list info lastsave latency|doctor latency|histogram latency|history latency|latest slowlog|get slowlog|len time dump object pttl randomkey scan ttl hrandfield hscan
   spop srandmember sscan zrandmember zscan xadd xautoclaim xclaim xinfo|consumers xpending xtrim`);
 const hasRandomOrder = among(`command|docs command|info command|list function|list module|list
   keys hgetall hkeys hvals sdiff sinter smembers sunion`);

@@ -20,7 +20,7 @@ const reasons = new Map(
     'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
     'use kvraft user and kvraft role': 'acl|setuser acl|deluser acl|load acl|save',
-    'use kvraft slow-requests or the metrics': 'slowlog latency',
+    'use LATENCY HISTORY': 'latency|graph',
     'change the configuration file':
       'config|rewrite sentinel|set sentinel|monitor sentinel|remove sentinel|config sentinel|flushconfig',
     'the servers elect their leader themselves':
@@ -28,7 +28,7 @@ const reasons = new Map(
       'sentinel|is-master-down-by-addr sentinel|is-primary-down-by-addr',
     'use kvraft member': 'sentinel|failover',
     'kvraft has no equivalent':
-      'debug monitor shutdown swapdb lolwut client|pause client|unpause ' +
+      'debug shutdown swapdb lolwut client|pause client|unpause ' +
       'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );

@@ -6,6 +6,7 @@ import { settingFault, settingNamed, SETTINGS, type SettingName } from '../../..
 import { parseBytes } from '../../../../base/input/parse-bytes.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import { limits } from '../../../../base/limits.ts';
+import type { SlowLogSettings } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
 import { type ResultOrTask, type PortCommand, type RedisClient, type Result } from '../redis-client.ts';
 import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
@@ -49,7 +50,7 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
 
 /** Parameters that only tune Redis's encodings, background work and persistence. Setting one has no effect. */
 const TUNING =
-  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|slowlog-|latency-|sanitize-dump-payload$)/;
+  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$)/;
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
@@ -60,6 +61,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     const all: Fields = {
       ...fixedParameters(client),
       ...Object.fromEntries(settings),
+      ...client.setup.service.activity.slowLog.settings,
       [TRACKED_KEYS]: client.setup.service.store.settings.redisTrackedKeysMax,
       [EVENTS]: view.redisEvents,
     };
@@ -73,6 +75,8 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   const fixed = fixedParameters(client);
   let events: string | null = null;
   const settings: Partial<Record<SettingName, number>> = {};
+  const { activity } = client.setup.service;
+  const slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
   for (let at = 2; at < args.length; at += 2) {
     const [given = '', value = ''] = args.slice(at, at + 2);
     const name = given.toLowerCase();
@@ -86,6 +90,11 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     } else if (name === EVENTS) {
       events = normalizeEvents(value);
       if (events === null) return failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+    } else if (Object.hasOwn(activity.slowLog.settings, name)) {
+      const [amount, min] = [parseInteger(value), name === 'slowlog-log-slower-than' ? -1 : 0];
+      if (amount === null) return failed("argument couldn't be parsed into an integer");
+      if (amount < min) return failed(`argument must be between ${min} and 9223372036854775807 inclusive`);
+      slowLog[name as keyof SlowLogSettings] = Math.min(amount, Number.MAX_SAFE_INTEGER);
     } else if (TUNING.test(name)) continue;
     else if (!Object.hasOwn(fixed, name))
       return error(`ERR Unknown option or number of arguments for CONFIG SET - '${given.slice(0, 128)}'`);
@@ -94,10 +103,14 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   }
   return asAdministrator(client, 'config|set', (done) => {
     const { setup, principal, deadlineMs } = client;
+    const setSlowLog = (): void => {
+      if (Object.keys(slowLog).length === 0) return done(OK);
+      activity.peers.askSlowLogs({ limit: 0, settings: slowLog }, () => principal.guard.run(done, OK));
+    };
     const setEvents = (): void => {
-      if (events === null) return done(OK);
+      if (events === null) return setSlowLog();
       setup.service.redis.setEvents(events, deadlineMs, (failure) =>
-        principal.guard.run(done, failure ?? OK),
+        principal.guard.run(() => (failure === null ? setSlowLog() : done(failure))),
       );
     };
     if (Object.keys(settings).length === 0) return setEvents();

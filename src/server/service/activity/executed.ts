@@ -1,0 +1,74 @@
+/** The requests that `Activity` is told about, and how they are shown. */
+import { bytesOf, textOf } from '../../../base/byte-strings.ts';
+import type { ClientIdentity } from '../../../api/http/top.ts';
+import type { Op } from '../../../api/ops.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
+import { describeOp } from '../../../state/describe.ts';
+import type { Peer } from '../access/peer.ts';
+
+/** An operation of the log, a read-only Redis request, or the name of another read or command. None has to be allocated. */
+export type Executed = Op | RedisRequest | string;
+
+/** The client that a request comes from. */
+export interface Caller {
+  readonly clientName: string;
+  readonly user: string;
+  readonly protocol: string;
+  readonly peer: Pick<Peer, 'address' | 'port'>;
+}
+
+export const asOp = (request: Op | RedisRequest): Op =>
+  'op' in request ? request : { op: 'redis', request };
+
+const hostOf = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/, '');
+
+export function endpoint(address: string, port = 0): string {
+  const host = hostOf(address);
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+}
+
+/** Copies the fields, because a client can change its name or user. */
+export const identityOf = ({ clientName, user, peer, protocol }: Caller): ClientIdentity => ({
+  name: clientName,
+  user,
+  address: hostOf(peer.address),
+  protocol,
+});
+
+export const clientId = ({ name, user, address, protocol }: ClientIdentity): string =>
+  `${protocol}\n${address}\n${name}\n${user}`;
+
+/** A part of a string can keep the whole request in memory, which a copy does not. */
+export const copied = (bytes: string): string => textOf(bytesOf(bytes));
+
+/** The default prefix of express-session's stores. The rest of such a key lets its reader take over the session. */
+const SESSION_KEY = /^((?:redis\/\d+\/)?sess:[^]{6})[^]+/;
+
+export const withoutSessionId = (key: string): string => key.replace(SESSION_KEY, '$1...');
+
+const KEY_BYTES_MAX = 256;
+
+/** A key as it is kept and shown. */
+export const keptKey = (key: string): string =>
+  copied(withoutSessionId(key.length > KEY_BYTES_MAX ? `${key.slice(0, KEY_BYTES_MAX)}...` : key));
+
+/** The arguments of a Redis request. Other operations show only their key, because some carry passwords or tokens. */
+export function argumentsOf(request: Executed, key: string): readonly string[] {
+  if (typeof request === 'string') return key === '' ? request.split('|') : [request, key];
+  const op = asOp(request);
+  if (op.op === 'redis' && op.request !== null) {
+    const { commands, watched } = op.request;
+    return watched === undefined ? (commands[0] ?? []) : ['multi', ...commands.flat(), 'exec'];
+  }
+  const described = describeOp(op);
+  return described.key === undefined ? [described.command] : [described.command, described.key];
+}
+
+/** Shortens a command as the slow log of Redis does. */
+export function shortened(args: readonly string[], countMax: number, bytesMax: number): string[] {
+  const kept = args.slice(0, args.length > countMax ? countMax - 1 : countMax).map((arg) => {
+    const start = withoutSessionId(arg.slice(0, bytesMax));
+    return arg.length > bytesMax ? `${start}... (${arg.length - bytesMax} more bytes)` : start;
+  });
+  return kept.length < args.length ? [...kept, `... (${args.length - kept.length} more arguments)`] : kept;
+}
