@@ -25,15 +25,16 @@ COPY --from=build /kvraft /opt/kvraft
 # Running the server command once creates its code cache, which the container's user could not write.
 RUN ln -s /opt/kvraft/bin/kvraft.js /usr/local/bin/kvraft \
   && kvraft server --version \
-  && install --directory --owner=1000 --group=1000 --mode=700 /var/lib/kvraft
+  && install --directory --owner=1000 --group=1000 --mode=700 /var/lib/kvraft /backups
+# Without a mounted configuration, the image runs a single server. It must not contain /etc/kvraft.
 ENV NODE_ENV=production \
-  KVRAFT_CONFIG=/etc/kvraft/config.json \
+  KVRAFT_IMAGE_CONFIG=/etc/kvraft/config.json \
   KVRAFT_PATH=/var/lib/kvraft
 # Use a numeric id, so that Kubernetes can verify that the user is not root.
 USER 1000:1000
 VOLUME /var/lib/kvraft
-# ClientPort for clients; HttpPort for clients, probes and Prometheus; LogPort only for the other servers.
-EXPOSE 8000 8100 9000
+# For clients: etcd, Redis, the ClientPort, and the HttpPort with the console and metrics. The LogPort is only for servers.
+EXPOSE 2379 6379 8000 8100 9000
 # Swarm replaces an unhealthy container, so allow two minutes for a server to catch up or regain its quorum.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=12 CMD ["kvraft", "probe"]
 # tini forwards SIGTERM, even during startup. The server transfers leadership before it exits.

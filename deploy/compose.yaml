@@ -1,5 +1,5 @@
-# Three servers on one machine, for development. Clients in the same Docker network connect to
-# kvraft-0:8000, and clients on the host to http://localhost:8100.
+# Three servers on one machine, for development. Clients in the same Docker network connect to kvraft-0,
+# kvraft-1 and kvraft-2. On the host, Redis is on ports 6379 to 6381, etcd on 2379 to 2381, and HTTP on 8100 to 8102.
 #
 # From the root of the repository:
 #   docker build --file deploy/Dockerfile --tag kvraft .
@@ -14,8 +14,13 @@ x-server: &server
   security_opt: ['no-new-privileges:true']
   ulimits: { nofile: 65536 }
   configs: [{ source: config, target: /etc/kvraft/config.json }]
-  # The servers authenticate one another with this secret.
-  environment: { KVRAFT_CLUSTER_SECRET: '${KVRAFT_CLUSTER_SECRET:?see the top of this file}' }
+  environment:
+    # A container that names its configuration never starts without it.
+    KVRAFT_CONFIG: /etc/kvraft/config.json
+    # The servers authenticate one another with this secret.
+    KVRAFT_CLUSTER_SECRET: ${KVRAFT_CLUSTER_SECRET:?see the top of this file}
+    # The addresses that Sentinel clients get. For clients in the Docker network, set the variable to kvraft-{id}.
+    KVRAFT_REDIS_ANNOUNCE: ${KVRAFT_REDIS_ANNOUNCE:-0=127.0.0.1:6379,1=127.0.0.1:6380,2=127.0.0.1:6381}
 
 services:
   # Each host name ends with the Id of its server in the configuration below.
@@ -23,17 +28,17 @@ services:
     <<: *server
     hostname: kvraft-0
     volumes: ['data-0:/var/lib/kvraft']
-    ports: ['127.0.0.1:8100:8100']
+    ports: ['127.0.0.1:6379:6379', '127.0.0.1:2379:2379', '127.0.0.1:8100:8100']
   kvraft-1:
     <<: *server
     hostname: kvraft-1
     volumes: ['data-1:/var/lib/kvraft']
-    ports: ['127.0.0.1:8101:8100']
+    ports: ['127.0.0.1:6380:6379', '127.0.0.1:2380:2379', '127.0.0.1:8101:8100']
   kvraft-2:
     <<: *server
     hostname: kvraft-2
     volumes: ['data-2:/var/lib/kvraft']
-    ports: ['127.0.0.1:8102:8100']
+    ports: ['127.0.0.1:6381:6379', '127.0.0.1:2381:2379', '127.0.0.1:8102:8100']
 
 volumes:
   data-0:
@@ -46,8 +51,8 @@ configs:
       {
         "founding": "all",
         "servers": [
-          { "Id": 0, "Hostname": "kvraft-0", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 },
-          { "Id": 1, "Hostname": "kvraft-1", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 },
-          { "Id": 2, "Hostname": "kvraft-2", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 }
+          { "Id": 0, "Hostname": "kvraft-0", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100, "EtcdPort": 2379, "RedisPort": 6379 },
+          { "Id": 1, "Hostname": "kvraft-1", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100, "EtcdPort": 2379, "RedisPort": 6379 },
+          { "Id": 2, "Hostname": "kvraft-2", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100, "EtcdPort": 2379, "RedisPort": 6379 }
         ]
       }

@@ -7,9 +7,12 @@ import { ALONE, multiServerError, startAlone } from '../server/start-alone.ts';
 import { startServer } from '../server/start-server.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
+import { imageLayout } from './image/layout.ts';
+import { preparePassword } from './image/password.ts';
+import { prepareSingle } from './image/single-server.ts';
 import { logLevelOption } from './options.ts';
 import { variablesText } from './printed-commands.ts';
-import { serve } from './serve.ts';
+import { serve, type ServerIncarnation } from './serve.ts';
 
 const POLL_MS = 10;
 
@@ -23,16 +26,33 @@ export function registerDev(program: Command): void {
     .addOption(logLevelOption('warn'))
     .action(({ logLevel, sentinel = false }: { logLevel: string; sentinel?: boolean }) =>
       serve(ALONE, logLevel, async (incarnation) => {
-        const { config, server } = await startAlone(
-          { environment: process.env, usesDefaultPorts: true, sentinel },
-          (config) => startServer({ config, serverId: ALONE, rebuild: false, ...incarnation }),
-        );
+        const { config, server } = await start(incarnation, sentinel);
         const fault = multiServerError(config, server.status());
         if (fault !== null) incarnation.onFatal(fault);
         void greet(config, server);
         return server;
       }),
     );
+}
+
+/** In the container image, the server must accept connections through published ports, and the health check must find it. */
+async function start(
+  incarnation: ServerIncarnation,
+  sentinel: boolean,
+): Promise<{ readonly config: ClusterConfig; readonly server: RunningServer }> {
+  const environment = process.env;
+  const setup = { serverId: ALONE, rebuild: false, ...incarnation };
+  const image = imageLayout(environment);
+  if (image === null)
+    return startAlone({ environment, usesDefaultPorts: true, sentinel }, (config) =>
+      startServer({ config, ...setup }),
+    );
+  const startWithPassword = preparePassword(environment);
+  const config = prepareSingle(image, { environment }, sentinel);
+  const server = await startWithPassword(incarnation.logger, (closing) =>
+    startServer({ config, ...setup, ...closing }),
+  );
+  return { config, server };
 }
 
 /** Prints connection instructions once the server is ready. */

@@ -20,12 +20,9 @@ import { outgoingTls } from '../base/tls/tls-mode.ts';
 import { nodeVfs } from '../replication/wal/node-vfs.ts';
 import { askDescription } from './ask-description.ts';
 import { findCredentials, tryLogin } from './client/credentials.ts';
+import { JOINED_FILE } from './image/layout.ts';
 import { explainRefusal, SERVER_TLS } from './refusals.ts';
 
-/**
- * Caches the cluster's configuration, for a later start at which the cluster is unreachable or requires credentials.
- */
-const FILE = 'joined.json';
 const ASK_MS_MAX = 3_000;
 /** How long to keep retrying, since the cluster may be electing a leader. */
 const JOIN_TIMEOUT_MS = 10_000;
@@ -49,9 +46,9 @@ const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
 
 /** The configuration that this server received when it joined a cluster, or null if it never did. */
 export function joinedConfig(serverId: number, environment: Environment): ClusterConfig | null {
-  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), FILE);
+  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), JOINED_FILE);
   // The name has no directory, because relative paths refer to the working directory.
-  return existsSync(file) ? parseConfig(readFileSync(file, 'utf8'), FILE, { environment }) : null;
+  return existsSync(file) ? parseConfig(readFileSync(file, 'utf8'), JOINED_FILE, { environment }) : null;
 }
 
 /** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
@@ -75,7 +72,7 @@ export async function joinCluster(
     parseConfig(JSON.stringify(received), `the configuration received from ${target}`, { environment });
   const own = ownConfig(serverId, environment);
   const directory = serverDirectory(own, serverId);
-  const file = join(directory, FILE);
+  const file = join(directory, JOINED_FILE);
   const withOwnAddress = ({ servers, ...shared }: JoinConfig): ClusterConfig => {
     // A server that is being moved may restart at its old address. The address that the cluster reports is
     // for the new machine.

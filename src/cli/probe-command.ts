@@ -9,6 +9,7 @@ import { readConfig, serverDirectory } from '../server/config.ts';
 import { hasProgressedSince } from '../server/progress-mark.ts';
 import { openTls } from '../base/tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
+import { imageLayout, joinedId } from './image/layout.ts';
 import { configOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
 import { explainRefusal } from './refusals.ts';
@@ -44,7 +45,7 @@ export function registerProbe(program: Command): void {
 async function probe(given: number | undefined, { config: file, live, local }: ProbeOptions): Promise<void> {
   const config = readConfig(file, { environment: process.env });
   const { servers, tls } = config;
-  const id = given ?? ownId('server', servers);
+  const id = given ?? joinedId(imageLayout(process.env)) ?? ownId('server', servers);
   const server = servers.find((each) => each.id === id);
   const port = server?.listeners.find(({ protocol }) => protocol === 'http')?.port;
   if (server === undefined || port === undefined)

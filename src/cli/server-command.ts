@@ -4,9 +4,11 @@ import { KvraftError } from '../base/errors.ts';
 import type { ListenerConfig } from '../server/config-listeners.ts';
 import { readConfig } from '../server/config.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
+import { ALONE } from '../server/start-alone.ts';
 import { startServer } from '../server/start-server.ts';
 import type { TextDialectName } from '../server/protocols/text/wire/text-dialects.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
+import { hasImagePassword, imageLayout, joinedId, type ImageLayout } from './image/layout.ts';
 import {
   configOption,
   DEFAULT_CONFIG,
@@ -59,11 +61,21 @@ export function registerServer(program: Command): void {
     .action(runServer);
 }
 
-async function runServer(given: number | undefined, options: ServerOptions): Promise<void> {
-  const { dialect, rebuild, listen, join = await joinedAs(given, options) } = options;
-  if (join !== undefined) return runJoining(given, join, options);
-  const config = readConfig(options.config, { dialect, environment: process.env });
+async function runServer(given: number | undefined, options: ServerOptions, command: Command): Promise<void> {
+  const { dialect, rebuild, listen } = options;
+  const image = imageLayout(process.env);
+  const isNamed = command.getOptionValueSource('config') !== 'default';
+  const file = image === null || isNamed ? options.config : image.mountedFile;
+  const isAbsent = (image === null ? file === DEFAULT_CONFIG : !isNamed) && !existsSync(file);
+  const id = given ?? (isAbsent ? joinedId(image) : undefined);
+  const join = options.join ?? (isAbsent ? await joinedAs(id) : undefined);
+  if (join !== undefined) return runJoining(id, join, options, image);
+  if (isAbsent && image?.isMounted === false && id === undefined && !rebuild)
+    return runSingle(image, options);
+  const config = readConfig(file, { dialect, environment: process.env });
   const serverId = given ?? ownId('server', config.servers);
+  if (image !== null && file !== image.singleFile && existsSync(image.singleFile))
+    (await import('./image/single-server.ts')).leaveSingle(image, config);
   await serve(serverId, options.logLevel, (incarnation) => {
     logOverrides(config, incarnation.logger);
     return started(options, incarnation, { config, serverId, rebuild, listen });
@@ -71,18 +83,48 @@ async function runServer(given: number | undefined, options: ServerOptions): Pro
 }
 
 /** A server that joined without a configuration file also restarts without one. */
-async function joinedAs(given: number | undefined, { config }: ServerOptions): Promise<string | undefined> {
-  if (given === undefined || config !== DEFAULT_CONFIG || existsSync(config)) return undefined;
+async function joinedAs(id: number | undefined): Promise<string | undefined> {
+  if (id === undefined) return undefined;
   const { joinedBefore } = await import('./join.ts');
-  return joinedBefore(given, process.env) ?? undefined;
+  return joinedBefore(id, process.env) ?? undefined;
 }
 
-async function runJoining(given: number | undefined, target: string, options: ServerOptions): Promise<void> {
+async function runSingle(image: ImageLayout, options: ServerOptions): Promise<void> {
+  const { dialect, listen, logLevel } = options;
+  const { prepareSingle, refuseMember } = await import('./image/single-server.ts');
+  const { preparePassword } = await import('./image/password.ts');
+  refuseMember(image, process.env);
+  const startWithPassword = preparePassword(process.env);
+  const config = prepareSingle(image, { dialect, environment: process.env });
+  await serve(ALONE, logLevel, (incarnation) => {
+    const { logger } = incarnation;
+    logger.warn(
+      {},
+      `running as a single server, with one copy of the data, because ${image.mountedFile} is not mounted`,
+    );
+    logOverrides(config, logger);
+    return startWithPassword(logger, (closing) =>
+      started(options, incarnation, { config, serverId: ALONE, rebuild: false, listen, ...closing }),
+    );
+  });
+}
+
+async function runJoining(
+  given: number | undefined,
+  target: string,
+  options: ServerOptions,
+  image: ImageLayout | null,
+): Promise<void> {
   const { rebuild, listen, logLevel } = options;
   const { KVRAFT_ID: named } = process.env;
   const serverId = given ?? (named === undefined ? undefined : parseServerId(named));
   if (serverId === undefined)
     throw new KvraftError('INVALID_ARGUMENT', 'specify the server ID that you passed to kvraft member add');
+  if (image !== null && existsSync(image.singleFile))
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      `${image.volume} has the data of a single server: join with an empty volume`,
+    );
   const { joinCluster } = await import('./join.ts');
   const { config, joins, failure } = await joinCluster(serverId, target, process.env);
   await serve(serverId, logLevel, (incarnation) => {
@@ -112,6 +154,10 @@ async function started(
     ? (await import('./default-ports.ts')).startWithDefaultPorts(setup, start)
     : start());
   void createUsers?.(server, incarnation.logger);
+  const ignoresPassword =
+    createUsers === null && setup.whyClosed === undefined && hasImagePassword(process.env);
+  if (ignoresPassword)
+    void (await import('./image/password.ts')).warnOfUnusedPassword(server, incarnation.logger);
   if (adminToken !== undefined) {
     const { writeAdminToken } = await import('./admin-token.ts');
     void writeAdminToken(server, adminToken, incarnation.logger);

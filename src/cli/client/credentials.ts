@@ -5,6 +5,7 @@ import { decodeLeniently, lineError } from '../../base/input/text.ts';
 import { addressText, parseAddress, type ServerAddress } from '../../client/address.ts';
 import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
 import type { Environment } from '../../server/config-fields.ts';
+import { imageLogin } from '../image/layout.ts';
 import { inHome } from '../own-directories.ts';
 import { askSecret } from '../secret-input.ts';
 
@@ -27,6 +28,8 @@ export async function findCredentials(
   const { KVRAFT_TOKEN: token = '', KVRAFT_USER: user = '', KVRAFT_PASSWORD: password = '' } = environment;
   if (token !== '') return { token };
   if (user !== '' && password !== '') return { user, password };
+  const ofContainer = imageLogin(environment);
+  if (ofContainer !== null) return ofContainer;
   if (password !== '') throw unusable('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
   const known = savedCredentials(servers, environment, user);
   if (known !== null || user === '') return known;

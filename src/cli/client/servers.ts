@@ -8,6 +8,7 @@ import { readConfig } from '../../server/config.ts';
 import { FIRST_PORTS } from '../../server/plain-config.ts';
 import type { TlsFiles } from '../../base/tls/tls-files.ts';
 import { printNotice } from '../errors.ts';
+import { imageConfig } from '../image/layout.ts';
 import { DEFAULT_CONFIG } from '../options.ts';
 import { hasCredentials } from './credentials.ts';
 
@@ -45,7 +46,7 @@ export function findConfig({ servers, config }: ServerOptions, environment: Envi
   const { KVRAFT_SERVERS = '', KVRAFT_CONFIG = '' } = environment;
   if (KVRAFT_SERVERS !== '') return null;
   if (KVRAFT_CONFIG !== '') return KVRAFT_CONFIG;
-  return existsSync(DEFAULT_CONFIG) ? DEFAULT_CONFIG : null;
+  return imageConfig(environment) ?? (existsSync(DEFAULT_CONFIG) ? DEFAULT_CONFIG : null);
 }
 
 function findServers(options: ServerOptions, environment: Environment): ClusterLocation {
