@@ -34,6 +34,11 @@ export class Network {
     return ['netns', 'exec', this.#names.get(address) ?? address, ...command];
   }
 
+  /** The file through which a process enters a machine's namespace. */
+  file(address: string): string {
+    return `/run/netns/${this.#names.get(address)}`;
+  }
+
   [Symbol.dispose](): void {
     for (const name of this.#names.values()) ip(`netns delete ${name}`);
   }

@@ -11,6 +11,7 @@ export const programNames = [
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server', 'valkey-server'],
   ...['redis-server-6', 'redis-server-8'],
+  ...['buildah', 'runc', 'docker-compose', 'debian-bookworm.tar'],
   ...['weed', 'age', 'age-keygen'],
   ...['memcached', 'memccat', 'php', 'systemd-analyze', 'zsh', 'fish'],
 ] as const;

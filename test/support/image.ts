@@ -1,0 +1,110 @@
+/** Builds deploy/Dockerfile with buildah. That needs root, but neither a daemon nor a container registry. */
+import { execFile, execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { platforms } from './platforms.ts';
+import { programFile } from './programs.ts';
+import { root } from './root.ts';
+
+const DOCKERFILE = join('deploy', 'Dockerfile');
+const [, from = '', nodeVersion = ''] =
+  /^FROM (node:(\d+)-bookworm\S*)/m.exec(readFileSync(join(root, DOCKERFILE), 'utf8')) ?? [];
+
+export const baseImage = from;
+
+/** The Node.js that the Dockerfile's base image has. */
+export const imageNode = join(platforms, 'node_modules', `node-${nodeVersion}`, 'bin', 'node');
+
+export interface ImageConfig {
+  readonly User: string;
+  readonly Env: readonly string[];
+  readonly Entrypoint: readonly string[] | null;
+  readonly Cmd: readonly string[];
+  readonly WorkingDir: string;
+  readonly Volumes: Readonly<Record<string, unknown>> | null;
+  readonly ExposedPorts: Readonly<Record<string, unknown>>;
+  readonly Healthcheck: { readonly Test: readonly string[] };
+}
+
+const output = (command: string, ...args: string[]): string =>
+  execFileSync(command, args, { encoding: 'utf8' }).trim();
+
+/** A private store of images, and of the file systems of their containers. */
+export class ImageStore {
+  /** On a disk, because the directory for temporary files can be in memory. */
+  readonly directory = mkdtempSync('/var/tmp/kvraft-image-');
+
+  /** Builds the image `kvraft`, on a stand-in for its base image. */
+  async build(): Promise<void> {
+    const base = await this.#buildah('from', 'scratch');
+    await this.#buildah('add', base, programFile('debian-bookworm.tar'), '/');
+    await this.#buildah('copy', base, imageNode, '/usr/local/bin/node');
+    const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+    await this.#buildah('config', '--env', path, base);
+    await this.#buildah('commit', '--rm', '--format=docker', base, `docker.io/library/${baseImage}`);
+    await this.#build('kvraft', DOCKERFILE, root);
+  }
+
+  /** Builds another image from the text of its Dockerfile. */
+  async derive(name: string, dockerfile: string): Promise<void> {
+    const context = mkdtempSync(join(this.directory, 'context-'));
+    writeFileSync(join(context, 'Dockerfile'), dockerfile);
+    await this.#build(name, 'Dockerfile', context);
+  }
+
+  async config(image: string): Promise<ImageConfig> {
+    const text = await this.#buildah('inspect', '--type=image', image);
+    return (JSON.parse(text) as { Docker: { config: ImageConfig } }).Docker.config;
+  }
+
+  /** Returns the directory of a new, writable copy of the image. */
+  async mount(image: string): Promise<string> {
+    return this.#buildah('mount', await this.#buildah('from', '--pull-never', image));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#buildah('rm', '--all');
+    rmSync(this.directory, { recursive: true });
+  }
+
+  async #build(name: string, file: string, context: string): Promise<void> {
+    const options = ['--pull-never', '--format=docker', '--isolation=chroot', ...this.#machineSettings()];
+    await this.#buildah('build', ...options, `--file=${join(context, file)}`, `--tag=${name}`, context);
+  }
+
+  /** The mounts that give apt and npm this machine's registry, certificates and cache, without adding them to the image. */
+  #machineSettings(): string[] {
+    const [registry, ca, cache] = ['registry', 'cafile', 'cache'].map((name) =>
+      output('npm', 'config', 'get', name),
+    ) as [string, string, string];
+    const authorities = [ca, process.env['NODE_EXTRA_CA_CERTS'] ?? ''].find(existsSync);
+    const [npm, apt] = [join(this.directory, 'npmrc'), join(this.directory, 'apt.conf')];
+    const trust = authorities === undefined ? '' : 'cafile=/root/ca.pem\n';
+    writeFileSync(npm, `registry=${registry}\nprefer-offline=true\nupdate-notifier=false\n${trust}`);
+    const settings = output('apt-config', 'dump', 'Acquire').split('\n');
+    writeFileSync(apt, settings.filter((line) => /::(?:Check-|Proxy)/.test(line)).join('\n'));
+    mkdirSync(cache, { recursive: true });
+    return [
+      `--volume=${npm}:/root/.npmrc:ro`,
+      `--volume=${cache}:/root/.npm`,
+      `--volume=${apt}:/etc/apt/apt.conf:ro`,
+      ...(authorities === undefined ? [] : [`--volume=${authorities}:/root/ca.pem:ro`]),
+    ];
+  }
+
+  async #buildah(...args: string[]): Promise<string> {
+    const storage = [
+      `--root=${join(this.directory, 'storage')}`,
+      `--runroot=${join(this.directory, 'run')}`,
+      '--storage-driver=overlay',
+      '--storage-opt=overlay.skip_mount_home=true',
+    ];
+    const env = { ...process.env, TMPDIR: this.directory };
+    const run = promisify(execFile)(programFile('buildah'), [...storage, ...args], {
+      env,
+      maxBuffer: 2 ** 26,
+    });
+    return (await run).stdout.trim();
+  }
+}
