@@ -1,5 +1,5 @@
 /** Gives access to the server to recover: through its peer port if it is running, and otherwise through its data directory. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
@@ -64,26 +64,31 @@ export async function withTarget(
       "run this command on a surviving server's machine, with that server's KVRAFT_PATH if it has one";
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
-  becomeOwnerOf(`${directory}/identity.json`);
-  const lock = await lockDirectory(directory);
+  const path = becomeOwnerOf(directory);
+  const lock = await lockDirectory(path);
   const onFatal = (error: Error): never => process.exit(reportError(error, false));
   try {
-    Identity.checkRelease(nodeVfs, directory);
+    Identity.checkRelease(nodeVfs, path);
     // A damaged page could crash LMDB.
-    verifyClosedStore(`${directory}/state`, '', Infinity);
-    const setup = dataSetup({ config, serverId, logger: silentLogger, onFatal });
+    verifyClosedStore(`${path}/state`, '', Infinity);
+    const setup = { ...dataSetup({ config, serverId, logger: silentLogger, onFatal }), directory: path };
     await withStoppedMember(setup, config.engine, (server) => use(stoppedTarget(server)));
   } finally {
     lock.release();
   }
 }
 
-/** Makes root continue as the server's user, who could not open files that root creates. */
-function becomeOwnerOf(file: string): void {
-  const { uid, gid } = statSync(file);
-  if (process.getuid?.() !== 0 || uid === 0) return;
+/**
+ * Makes root continue as the server's user, who could not open files that root creates. Returns a path at which that user
+ * reaches the directory: systemd keeps the data of a dynamic user below /var/lib/private, which only root can enter.
+ */
+function becomeOwnerOf(directory: string): string {
+  const { uid, gid } = statSync(`${directory}/identity.json`);
+  if (process.getuid?.() !== 0 || uid === 0) return directory;
+  process.chdir(directory);
   process.setgid?.(gid);
   process.setuid?.(uid);
+  return existsSync(directory) ? directory : '.';
 }
 
 function stoppedTarget(server: StoppedServer): Target {

@@ -207,7 +207,8 @@ test(
     await expect(run(servers, "redis EVAL redis.call('set','key','value') 0"), 0, /^/);
     await servers.kill('SIGKILL', 0, 1);
     const data = join(servers.folder, 'data');
-    chmodSync(servers.folder, 0o755);
+    // As with systemd's dynamic users, the owner cannot enter the parent directory.
+    chmodSync(servers.folder, 0o700);
     execFileSync('chown', ['-R', '54321:54321', data]);
     await expect(run(servers, 'recover 0 --yes'), 0, /with 1 key/);
     assert.equal(execFileSync('find', [data, '!', '-user', '54321'], { encoding: 'utf8' }), '');
