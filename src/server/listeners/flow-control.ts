@@ -160,11 +160,13 @@ export class FlowControl extends HeldBytes {
   /**
    * Pauses or resumes reading according to the last `count`. `takesInput` is false if no more input is
    * wanted. `isInMiddle` is true during a value whose full length is already counted, which can be finished
-   * even under pressure.
+   * even under pressure. With `awaitsServer`, it waits for the connection's earlier requests, which must be sure
+   * to end: a pipeline of large values is always in the middle of one, and would otherwise never pause.
    */
-  regulate(takesInput: boolean, isInMiddle: boolean): void {
+  regulate(takesInput: boolean, isInMiddle: boolean, awaitsServer = false): void {
     this.#takesInput = takesInput;
-    this.#isInMiddle = isInMiddle;
+    this.#isInMiddle = isInMiddle && !awaitsServer;
+    if (awaitsServer && this.unsentBytes === 0) this.clientActed();
     this.pressureChanged();
   }
 

@@ -150,7 +150,7 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     } while (this.#execution.hasCapacityAgain);
     const parser = this.#parser;
     this.#flow.count(parser?.announcedBytes ?? 0, this.#queue.bytes, this.#replies.length);
-    this.#flow.regulate(parser !== null, parser?.isInValue ?? false);
+    this.#flow.regulate(parser !== null, parser?.isInValue ?? false, this.#queue.bytes > 0);
     if (parser === null && this.#execution.isIdle) this.#flow.end();
   }
 

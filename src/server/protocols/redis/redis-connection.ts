@@ -275,7 +275,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const started = parser.startedBytes + (isPartial ? parser.bufferedBytes : 0) + held;
     this.#flow.count(started, this.#stepsBytes + (isPartial ? 0 : parser.bufferedBytes), 0);
     const isFlooding = parser.bufferedBytes > ANONYMOUS_BYTES_MAX && !this.principal.isAuthenticated;
-    this.#flow.regulate(!this.#hasInputEnded && !isFlooding, isPartial && parser.isInBulk);
+    const awaitsServer = this.#stepsBytes > 0 && this.#wait === null;
+    this.#flow.regulate(!this.#hasInputEnded && !isFlooding, isPartial && parser.isInBulk, awaitsServer);
   }
 
   #send(): void {

@@ -165,6 +165,20 @@ test('an announced value is counted in full, and can be finished under memory pr
   assert.ok(!one.stream.paused && !other.stream.paused && !idle.stream.paused);
 });
 
+test('under memory pressure, a pipeline of values waits for its earlier requests, and is not taken for stalled', () => {
+  const server = makeServer({}, 2_000);
+  const client = new TestClient(server);
+  client.send(`${setOf('a', 1_200)}set b 0 1900\r\nab`);
+  assert.equal(client.stream.paused, true);
+  server.clock.advance(4_000);
+  assert.equal(client.stream.destroyed, false);
+  server.service.writes[0]?.done({ ok: true, results: [{ status: 'ok', version: 1 }], stampMs: 0 });
+  assert.equal(server.admission.underPressure, true);
+  assert.equal(client.stream.paused, false, 'the next value can now be finished');
+  server.clock.advance(3_250);
+  assert.equal(client.stream.destroyed, true, 'a client that does not finish it has stalled');
+});
+
 test('under sustained memory pressure, connections that only wait for their client are closed', () => {
   const server = makeServer({}, 2_000);
   const { clock, service, admission } = server;
@@ -295,6 +309,7 @@ test('a client that stalls after the pressure began is disconnected after its ow
   late.send('set b 0 1900\r\nab');
   clock.advance(1_500);
   late.send('cd', `${'v'.repeat(1_896)}\r\nset b 0 1900\r\nab`);
+  server.service.writes[0]?.done({ ok: true, results: [{ status: 'ok', version: 1 }], stampMs: 0 });
   clock.advance(1_600);
   assert.ok(early.stream.destroyed);
   assert.equal(late.stream.destroyed, false);
