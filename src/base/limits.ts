@@ -5,7 +5,7 @@ const MIB = 1024 * KIB;
 
 /**
  * The default limits for everything that can grow. Configurable limits have the same name in the
- * configuration. A name includes its unit.
+ * configuration. A name includes its unit. A server with little memory lowers some (`server/memory-budget.ts`).
  */
 export const limits = {
   /** The default maximum key size, and the highest configurable one. */
@@ -46,6 +46,18 @@ export const limits = {
    * load, this also determines how often the state is checkpointed, which is then the largest CPU cost.
    */
   logBytesMax: 192 * MIB,
+  /** The changes that a server buffers while they arrive faster than its disk can store them. */
+  unflushedBytesMax: 256 * MIB,
+  /**
+   * The changes that one checkpoint writes, and the size of the read cache. Large, infrequent checkpoints write a hot key
+   * once for many changes, and a page once for many keys. Replay after a restart is also bounded by the log length
+   * (`replication/replica/log-compaction.ts`), which is the tighter limit under full load.
+   */
+  checkpointBytes: 52 * MIB,
+  /** The threads that read from the disk ahead of the serving thread. Each has one read in flight, and takes about 10 MiB. */
+  prefetchThreadsMax: 4,
+  /** The heap size at which a server with little live data runs a full garbage collection. */
+  uncollectedBytesMax: 256 * MIB,
   /** Size of a segment file of the write-ahead log. */
   segmentBytes: 64 * MIB,
   /** Sessions per cluster, and the replies that each session may retain. */
@@ -54,6 +66,8 @@ export const limits = {
   sessionReplyBytesMax: 8 * MIB,
   /** Watches plus clients waiting for a lock or an election, per server across all protocols. */
   watchesMax: 32_768,
+  /** The changes that all watches of a server hold back until their transactions are complete. */
+  watchHeldBytesMax: 256 * MIB,
   /** Leases per cluster. They are held in memory. */
   leasesMax: 100_000,
   /** Users, roles, quotas and alarms. The state machine enforces these, so changing one needs a new release. */

@@ -7,7 +7,7 @@ import { die, stopOnSignals, type Running } from './process-lifecycle.ts';
 /** The logger and fatal-error handler that the process provides to its server. */
 export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
 
-type Served = Running & Pick<RunningServer, 'heldBytes'>;
+type Served = Running & Pick<RunningServer, 'heldBytes' | 'memory'>;
 
 /** Runs a server in this process until it receives a stop signal or fails. */
 export async function serve(
@@ -20,5 +20,5 @@ export async function serve(
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });
   runs(server);
-  manageHeap(() => server.heldBytes);
+  manageHeap(server.memory.uncollectedBytesMax, () => server.heldBytes);
 }

@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { describe } from '../base/describe.ts';
 import { KvraftError } from '../base/errors.ts';
 import { trimPath } from '../base/input/files.ts';
+import { BYTES_RULE, parseBytes } from '../base/input/parse-bytes.ts';
 import { parseDuration } from '../base/input/parse-duration.ts';
 import { isGarbled, NOT_UTF_8 } from '../base/input/text.ts';
 import { warningAboutPath, isQuoted, splitList, trimWord } from '../base/input/words.ts';
@@ -177,6 +178,15 @@ export class ConfigFields<Field extends string = string> {
     const duration = typeof value === 'string' ? parseDuration(trimWord(value), 1) : value;
     if (Number.isInteger(duration)) return this.#within(name, duration as number, min, max);
     throw this.fault(name, `expected a duration such as 500 (milliseconds) or "30s", got ${describe(value)}`);
+  }
+
+  /** Reads a size: a number of bytes, or a string with a unit. */
+  bytes(name: Field, min: number, max: number, fallback: number): number {
+    const value = this.#take(name);
+    if (value === undefined) return fallback;
+    const bytes = typeof value === 'string' ? parseBytes(trimWord(value)) : value;
+    if (Number.isInteger(bytes)) return this.#within(name, bytes as number, min, max);
+    throw this.fault(name, `${BYTES_RULE}, got ${describe(value)}`);
   }
 
   #within(name: string, number: number, min: number, max: number): number {

@@ -68,6 +68,8 @@ export interface ConfigInput {
   readonly heartbeatIntervalMs?: number;
   readonly electionTimeoutMs?: number;
   readonly diskStallMsMax?: number;
+  /** The memory for which a server sizes its buffers and caches. Default: the limit of its container, or the machine's memory. */
+  readonly memoryBytesMax?: number;
   readonly logBytesMax?: number;
   readonly unflushedBytesMax?: number;
   readonly uncommittedBytesMax?: number;

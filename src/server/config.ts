@@ -23,6 +23,8 @@ import {
   type SecretConfig,
   type AuditConfig,
 } from './config-security.ts';
+import { memoryBudget, type MemoryBudget } from './memory-budget.ts';
+import { memoryLimitBytes } from './process-limits.ts';
 
 /** One server of the cluster. */
 export interface ServerConfig extends HostConfig {
@@ -69,6 +71,7 @@ export interface ClusterConfig extends EngineConfig {
   readonly redisVersion: string;
   readonly redisAnnounce: readonly Announcement[];
   readonly sentinelAnnounce: readonly Announcement[];
+  readonly memory: MemoryBudget;
   readonly replica: ReplicaOptions;
   /** Null if TLS is disabled. */
   readonly tls: TlsConfig | null;
@@ -148,6 +151,9 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     .map((fields) => parseServer(fields, dialect, bind, serverPorts));
   const { monitors, ...engine } = parseEngine(top, bind);
   const entries = [...servers, ...monitors];
+  const memory = memoryBudget(
+    top.bytes('memoryBytesMax', 64 * MIB, Number.MAX_SAFE_INTEGER, memoryLimitBytes()),
+  );
   const config: ClusterConfig = {
     path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
     servers: servers.map((server) => ({
@@ -176,7 +182,8 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     redisVersion: parseRedisVersion(top),
     redisAnnounce: parseAnnouncements(top, 'redisAnnounce'),
     sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce'),
-    replica: parseReplicaOptions(top),
+    memory,
+    replica: parseReplicaOptions(top, memory),
     tls: parseTls(top, dirname(file)),
     secret: parseSecret(top, dirname(file)),
     initialUsersFile: parseInitialUsers(top, dirname(file)),
@@ -229,7 +236,7 @@ function parseRedisVersion(top: TopFields): string {
   throw top.fault('redisVersion', `expected a version such as "7.4.0", got ${JSON.stringify(version)}`);
 }
 
-function parseReplicaOptions(top: TopFields): ReplicaOptions {
+function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptions {
   const defaults = defaultReplicaOptions;
   const heartbeatIntervalMs = top.milliseconds(
     'heartbeatIntervalMs',
@@ -249,9 +256,9 @@ function parseReplicaOptions(top: TopFields): ReplicaOptions {
     heartbeatIntervalMs,
     electionTimeoutMs,
     diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
-    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, defaults.logBytesMax),
-    dirtyBytesMax: top.integer('unflushedBytesMax', MIB, 1_024 * MIB, defaults.dirtyBytesMax),
-    uncommittedBytesMax: top.integer('uncommittedBytesMax', MIB, 16_384 * MIB, defaults.uncommittedBytesMax),
+    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, memory.logBytesMax),
+    dirtyBytesMax: top.integer('unflushedBytesMax', MIB, 1_024 * MIB, memory.unflushedBytesMax),
+    uncommittedBytesMax: top.integer('uncommittedBytesMax', MIB, 16_384 * MIB, memory.uncommittedBytesMax),
     foundingWaitMs:
       top.choice('founding', FOUNDINGS, 'majority') === 'all' ? Infinity : defaults.foundingWaitMs,
     finishUpgradeMs:

@@ -26,7 +26,13 @@ export const dataSetup = ({
   servers: config.servers.map(({ id }) => id),
   directory: serverDirectory(config, serverId),
   vfs: nodeVfs,
-  openStore: (path) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
+  openStore: (path) =>
+    openLmdbStore(path, {
+      clock: nodeClock,
+      prng: randomPrng(),
+      checkpointBytes: config.memory.checkpointBytes,
+      prefetchThreadsMax: config.memory.prefetchThreadsMax,
+    }),
   // Never pass configured limits to the state machine: servers with different limits would diverge.
   makeMachine: (storage) =>
     new KvStateMachine(storage, { valueBytesMax: limits.valueBytesCeiling }, config.history),

@@ -16,6 +16,7 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
   return {
     ...{ clock, service, requestTimeoutMs: config.requestTimeoutMs },
     compacts: config.etcdCompacts,
+    responseBytesMax: config.memory.etcdResponseBytesMax,
     cluster: etcdCluster(context),
     header(revision = revisionOf(machine.version)) {
       if (clusterId === 0)

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
 
 /* The resource limits that the operating system imposes on this process. */
 
@@ -14,3 +15,6 @@ function textOf(file: string): string {
 /** The open-file limit of this process. Node.js has already raised it to the hard limit. */
 export const openFilesMax = (): number =>
   Number(/^Max open files +(\d+)/m.exec(textOf('/proc/self/limits'))?.[1] ?? Infinity);
+
+/** The memory limit of this process's control group, which containers and systemd set, or else the machine's memory. */
+export const memoryLimitBytes = (): number => Math.min(process.constrainedMemory() || Infinity, totalmem());

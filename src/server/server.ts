@@ -2,6 +2,8 @@ import { KvraftError } from '../base/errors.ts';
 import { ExceptionLog } from '../base/guard.ts';
 import type { Logger } from '../base/logger.ts';
 import { memoryUsage } from '../base/memory-usage.ts';
+import { supports } from '../base/releases.ts';
+import { DEFAULT_SETTINGS } from '../api/settings.ts';
 import type { KvStateMachine } from '../state/machine.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { Admission } from './listeners/admission.ts';
@@ -30,6 +32,7 @@ import { Listeners } from './listeners.ts';
 import { PasswordThread } from './password-thread.ts';
 import { AuditLog } from './audit-log.ts';
 import { closeMember, handOver, listen } from './lifecycle.ts';
+import { memoryWarnings, type MemoryBudget } from './memory-budget.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
 import { Admin } from './admin/admin.ts';
 import { statusesOf } from './admin/client.ts';
@@ -89,6 +92,7 @@ export interface RunningServer {
   status(): ServerStatus;
   /** The bytes of memory held by the log, the store and the change log. */
   readonly heldBytes: number;
+  readonly memory: MemoryBudget;
   /**
    * Serves the RPC protocol on an in-process stream. Returns null if the server is at its connection limit or
    * is stopping.
@@ -287,7 +291,13 @@ class Server implements OpenServer {
     this.#exceptions = parts.exceptions;
     const onException = parts.exceptions.report;
     machine.redis.onException = parts.exceptions.reportRedis;
-    this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
+    this.#admission = new Admission({
+      clock: nodeClock,
+      connectionsMax,
+      inFlightBytesMax: config.memory.serverInFlightBytesMax,
+      onFull,
+      onException,
+    });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     const keepsAuthentication = config.initialUsersFile !== null;
     const whyClosed = (): string =>
@@ -304,6 +314,7 @@ class Server implements OpenServer {
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
+      memory: config.memory,
       clock: nodeClock,
     });
     this.#redis = service.redis;
@@ -431,6 +442,12 @@ class Server implements OpenServer {
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');
+    const hasRedis = this.#own.listeners.some(({ protocol }) => protocol === 'redis');
+    const { machine } = this.#open;
+    // A new cluster has no version yet.
+    const settings = supports(machine.release, 'replicatedSettings') ? machine.settings : DEFAULT_SETTINGS;
+    for (const warning of memoryWarnings(config.memory.bytesMax, hasRedis ? settings : null))
+      logger.warn({}, warning);
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
     if (replica.engine.isReplaced) this.#letClientsGo();
@@ -523,6 +540,10 @@ class Server implements OpenServer {
   get heldBytes(): number {
     const { replica, store, machine } = this.#open;
     return replica.node.logBytes + store.dirtyBytes + store.cachedBytes + machine.changeLogBytes;
+  }
+
+  get memory(): MemoryBudget {
+    return this.#setup.config.memory;
   }
 
   get hearsLeader(): boolean {

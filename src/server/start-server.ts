@@ -67,6 +67,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   return {
     status: () => server.status(),
     accept: (stream) => server.accept(stream),
+    memory: config.memory,
     get heldBytes() {
       return server.heldBytes;
     },

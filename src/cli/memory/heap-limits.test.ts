@@ -9,7 +9,7 @@ function tuned() {
   const { scheduler, startIncarnation } = virtualTime();
   const longWork = { onStep: (): void => undefined };
   const state = { heapBytes: 16 * MIB, flags: [] as string[], scheduler, longWork };
-  raiseHeapLimits({
+  raiseHeapLimits(256 * MIB, {
     clock: startIncarnation(),
     heapBytes: () => state.heapBytes,
     setFlag: (flag) => state.flags.push(flag),

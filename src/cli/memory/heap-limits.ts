@@ -3,8 +3,6 @@ import type { Clock } from '../../base/clock.ts';
 import { longWork } from '../../base/long-work.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 
-/** The heap size at which a server with little live data runs a full collection. */
-const HEAP_LIMIT_BYTES = 256 * 2 ** 20;
 const HEAP_CHECK_MS = 5_000;
 const HEAP_CHECK_STEPS = 32;
 /** V8 would let a large heap grow fourfold, which is too much for a request that keeps hundreds of megabytes alive. */
@@ -36,11 +34,14 @@ const ownProcess: HeapOwner = {
  * Call this after startup. Once a V8 flag differs from its default, whether set here or on the command line, Node.js
  * has to compile its built-in modules without their code cache.
  */
-export function raiseHeapLimits({ clock, heapBytes, setFlag, longWork }: HeapOwner = ownProcess): void {
+export function raiseHeapLimits(
+  uncollectedBytesMax: number,
+  { clock, heapBytes, setFlag, longWork }: HeapOwner = ownProcess,
+): void {
   setFlag('--semi-space-growth-factor=16');
   let [percent, steps] = [-1, 0];
   const adjust = (largeHeapPercent: number): void => {
-    const factor = Math.floor(HEAP_LIMIT_BYTES / heapBytes());
+    const factor = Math.floor(uncollectedBytesMax / heapBytes());
     const wanted = factor > 1 ? 100 * (factor - 1) : largeHeapPercent;
     if (wanted !== percent) setFlag(`--heap-growing-percent=${(percent = wanted)}`);
   };

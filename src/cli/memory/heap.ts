@@ -14,8 +14,8 @@ const youngBytes = (): number =>
   getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_used_size ?? 0;
 
 /** Makes full collections rare under load, and runs them when idle. Call this once the server listens. */
-export function manageHeap(heldBytes: () => number): void {
-  raiseHeapLimits();
+export function manageHeap(uncollectedBytesMax: number, heldBytes: () => number): void {
+  raiseHeapLimits(uncollectedBytesMax);
   let last = performance.eventLoopUtilization();
   collectWhenIdle({
     clock: nodeClock,

@@ -45,7 +45,7 @@ export const defaultReplicaOptions: ReplicaOptions = {
   electionTimeoutMs: 500,
   diskStallMsMax: 2_000,
   logBytesMax: limits.logBytesMax,
-  dirtyBytesMax: 256 * 1024 * 1024,
+  dirtyBytesMax: limits.unflushedBytesMax,
   uncommittedBytesMax: limits.uncommittedBytesMax,
   foundingWaitMs: 5_000,
   finishUpgradeMs: 24 * 60 * 60 * 1_000,

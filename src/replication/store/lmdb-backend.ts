@@ -56,8 +56,12 @@ export function openLmdbStore(
   return new OverlayStore(new LmdbBackend(directory, startThread, prefetcher), options);
 }
 
-const newPrefetcher = ({ clock }: StoreOptions): DiskPrefetcher =>
-  new DiskPrefetcher(clock, new FetchThreads(clock, startFetchThread), diskReadsOfProcess);
+const newPrefetcher = ({ clock, prefetchThreadsMax }: StoreOptions): DiskPrefetcher =>
+  new DiskPrefetcher(
+    clock,
+    new FetchThreads(clock, startFetchThread, prefetchThreadsMax),
+    diskReadsOfProcess,
+  );
 
 /**
  * Stores the state in LMDB. The main thread reads, using transactions that are renewed in every event-loop

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Scrub } from '../../base/damage.ts';
 import { Durations } from '../../base/durations.ts';
+import { limits } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import {
   UNREAD,
@@ -35,12 +36,6 @@ import type {
 import { ScanDelay } from './scan-delay.ts';
 
 const MIB = 1024 * 1024;
-/**
- * Large, infrequent checkpoints write a hot key once for many changes, and a page once for many keys. Replay
- * after a restart is also bounded by the log length (`replication/replica/log-compaction.ts`), which is the tighter limit
- * under full load.
- */
-const CHECKPOINT_BYTES = 52 * MIB;
 const CHECKPOINT_INTERVAL_MS = 60_000;
 /**
  * In-memory state is saved in chunks of this size or this share of a checkpoint, with a pause after each.
@@ -128,7 +123,7 @@ export class OverlayStore implements Store {
     this.#prng = options.prng;
     this.#scanDelay = new ScanDelay(options.clock);
     this.#checkpointShare = drawCheckpointShare(options.prng);
-    this.#checkpointBytes = options.checkpointBytes ?? CHECKPOINT_BYTES;
+    this.#checkpointBytes = options.checkpointBytes ?? limits.checkpointBytes;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? CHECKPOINT_INTERVAL_MS;
     this.#snapshots = new OpenSnapshots(options.clock, options.snapshotIdleMsMax ?? SNAPSHOT_IDLE_MS_MAX);
     this.#cacheBytes = options.cacheBytes ?? this.#checkpointBytes;

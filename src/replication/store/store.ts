@@ -178,6 +178,7 @@ export interface StoreOptions {
   readonly checkpointIntervalMs?: number;
   /** The size of the read cache. Defaults to `checkpointBytes`. */
   readonly cacheBytes?: number;
+  readonly prefetchThreadsMax?: number;
   /** How long a snapshot stays open without being read. */
   readonly snapshotIdleMsMax?: number;
 }

@@ -89,9 +89,10 @@ export class Admission {
   /** Schedules large replies round-robin. Small replies bypass this queue. */
   readonly longAnswers: PacedWork;
   readonly onException: OnException;
+  /** The memory for the pending requests and unsent replies of all connections. */
+  readonly inFlightBytesMax: number;
   readonly #clock: Clock;
   readonly #connectionsMax: number;
-  readonly #inFlightBytesMax: number;
   /** The sequence number, connect time and guard of each connection, in order of arrival. */
   readonly #connections = new Map<
     AdmittedConnection,
@@ -117,7 +118,7 @@ export class Admission {
     this.longAnswers = new PacedWork(clock, { hasLongChunks: true });
     this.#onFull = onFull ?? (() => undefined);
     this.#connectionsMax = connectionsMax ?? limits.connectionsMax;
-    this.#inFlightBytesMax = inFlightBytesMax ?? limits.serverInFlightBytesMax;
+    this.inFlightBytesMax = inFlightBytesMax ?? limits.serverInFlightBytesMax;
   }
 
   get connectionsMax(): number {
@@ -155,7 +156,7 @@ export class Admission {
   /** True if a reply of `bytes` bytes can be built. */
   hasCapacityFor(bytes: number): boolean {
     if (this.#hasCapacity) return true;
-    const max = this.#inFlightBytesMax;
+    const max = this.inFlightBytesMax;
     return bytes <= max * shortPart && this.#unsentBytes <= max * unsentWithShortPart;
   }
 
@@ -221,15 +222,15 @@ export class Admission {
   }
 
   #updatePressure(): void {
-    if (!this.#underPressure && this.#bytes > this.#inFlightBytesMax) {
+    if (!this.#underPressure && this.#bytes > this.inFlightBytesMax) {
       this.#setPressure(true);
-    } else if (this.#underPressure && this.#bytes <= this.#inFlightBytesMax * (1 - freedPart)) {
+    } else if (this.#underPressure && this.#bytes <= this.inFlightBytesMax * (1 - freedPart)) {
       this.#setPressure(false);
     }
   }
 
   #updateCapacity(): void {
-    const unsentBytesMax = this.#inFlightBytesMax * unsentPart;
+    const unsentBytesMax = this.inFlightBytesMax * unsentPart;
     if (this.#hasCapacity) {
       this.#hasCapacity = this.#unsentBytes <= unsentBytesMax;
     } else if (this.#unsentBytes <= unsentBytesMax * (1 - freedPart)) {

@@ -19,6 +19,7 @@ const shared: Required<
     | 'pingIntervalMs'
     | 'deadPings'
     | 'clientThreads'
+    | 'memoryBytesMax'
     | 'clusterSecret'
     | 'clusterSecretFile'
     | 'clusterSecretRequired'
@@ -92,4 +93,15 @@ test('an absolute audit log path is shared with a joining server unless its envi
   const own = resolve('/elsewhere/audit.log');
   const environment = { KVRAFT_AUDIT_LOG_FILE: own };
   assert.equal(parseConfig(sent, '/new/config.json', { environment }).audit?.file, own);
+});
+
+test('a joining server sizes its buffers for its own memory, unless they are set', () => {
+  const small = { memoryBytesMax: '512MiB', unflushedBytesMax: 3_000_000, servers };
+  const config = parseConfig(JSON.stringify(small), '/old/config.json');
+  const sent = JSON.stringify({ ...sharedSettings(config), servers });
+  const { replica } = parseConfig(sent, '/new/config.json', {
+    environment: { KVRAFT_MEMORY_BYTES_MAX: '8Gi' },
+  });
+  assert.ok(config.replica.logBytesMax < 2 ** 24);
+  assert.deepEqual([replica.logBytesMax, replica.dirtyBytesMax], [192 * 2 ** 20, 3_000_000]);
 });

@@ -28,6 +28,7 @@ const settings: Settings = {
   clusterSecretFile: ofMachine,
   initialUsersFile: ofMachine,
   clientThreads: ofMachine,
+  memoryBytesMax: ofMachine,
   clusterSecret: ofMachine,
   // Not shared, because servers start requiring the secret one at a time, and one server must not turn the requirement
   // off for another.
@@ -50,22 +51,26 @@ const settings: Settings = {
   heartbeatIntervalMs: ({ replica }) => replica.heartbeatIntervalMs,
   electionTimeoutMs: ({ replica }) => replica.electionTimeoutMs,
   diskStallMsMax: ({ replica }) => replica.diskStallMsMax,
-  logBytesMax: ({ replica }) => replica.logBytesMax,
-  unflushedBytesMax: ({ replica }) => replica.dirtyBytesMax,
-  uncommittedBytesMax: ({ replica }) => replica.uncommittedBytesMax,
+  // These defaults are left out, because they depend on the machine.
+  logBytesMax: ({ replica, memory }) => unless(memory.logBytesMax, replica.logBytesMax),
+  unflushedBytesMax: ({ replica, memory }) => unless(memory.unflushedBytesMax, replica.dirtyBytesMax),
+  uncommittedBytesMax: ({ replica, memory }) =>
+    unless(memory.uncommittedBytesMax, replica.uncommittedBytesMax),
   historyMsMax: ({ history }) => history.msMax,
   historyBytesMax: ({ history }) => history.bytesMax,
   etcdCompacts: ({ etcdCompacts }) => etcdCompacts,
   // These defaults are left out, because earlier releases reject the settings.
-  etcdMemberPrefix: ({ etcdMemberPrefix: prefix }) => (prefix === ETCD_MEMBER_PREFIX ? undefined : prefix),
-  redisMasterName: ({ redisMasterName: name }) => (name === REDIS_MASTER_NAME ? undefined : name),
-  redisVersion: ({ redisVersion: version }) => (version === REDIS_VERSION ? undefined : version),
+  etcdMemberPrefix: ({ etcdMemberPrefix }) => unless(ETCD_MEMBER_PREFIX, etcdMemberPrefix),
+  redisMasterName: ({ redisMasterName }) => unless(REDIS_MASTER_NAME, redisMasterName),
+  redisVersion: ({ redisVersion }) => unless(REDIS_VERSION, redisVersion),
   redisAnnounce: ({ redisAnnounce }) => textsOf(redisAnnounce),
   sentinelAnnounce: ({ sentinelAnnounce }) => textsOf(sentinelAnnounce),
-  scrubIntervalMs: ({ scrubIntervalMs: ms }) => (ms === SCRUB_INTERVAL_MS ? undefined : ms),
+  scrubIntervalMs: ({ scrubIntervalMs }) => unless(SCRUB_INTERVAL_MS, scrubIntervalMs),
   founding: ({ replica }) => (replica.foundingWaitMs === Infinity ? 'all' : 'majority'),
   finishUpgrade: ({ replica }) => (replica.finishUpgradeMs === Infinity ? 'manual' : 'automatic'),
 };
+
+const unless = <T>(byDefault: T, value: T): T | undefined => (value === byDefault ? undefined : value);
 
 const textsOf = (entries: readonly Announcement[]): string[] | undefined =>
   entries.length === 0 ? undefined : entries.map(({ text }) => text);

@@ -68,6 +68,7 @@ export interface PodSetup extends Pick<ServerSetup, 'serverId' | 'logger' | 'onF
 }
 
 export class Pod {
+  readonly memory: RunningServer['memory'];
   readonly #setup: PodSetup;
   readonly #own: ServerConfig;
   readonly #directory: string;
@@ -94,6 +95,7 @@ export class Pod {
     const { config, serverId } = setup;
     const alone = config.with([serverId]);
     this.#setup = setup;
+    this.memory = alone.memory;
     this.#own = alone.servers[0] as ServerConfig;
     this.#directory = serverDirectory(alone, serverId);
     this.#isPod = (id, host) => config.isPod(id, host);

@@ -65,6 +65,7 @@ export interface ServiceSetup
   readonly machine: KvStateMachine;
   /** This server's configured id. Default: 0. */
   readonly serverId?: number;
+  readonly memory?: WatchHub['memory'];
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
@@ -130,7 +131,7 @@ export class Service {
     machine.timer = activity.times;
     if (gate.auditor !== null) machine.redis.reportAccesses();
     this.leader = replica.leaderContact;
-    const hub = new WatchHub(machine, clock);
+    const hub = new WatchHub(machine, clock, setup.memory);
     this.watch = new Watches(hub, this, clock);
     const writeAlone: WriteAlone = (op, deadlineMs, done) =>
       this.write([op], deadlineMs, done, this.self, {});

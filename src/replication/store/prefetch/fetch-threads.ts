@@ -1,11 +1,10 @@
 import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../../base/clock.ts';
+import { limits } from '../../../base/limits.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
 import type { Fetch, Fetcher } from './fetch.ts';
 
-/** Each thread has one read in flight, and takes about 10 MiB of memory. */
-const THREADS_MAX = 4;
 /** A message costs as much as several fetches, but all fetches in it wait for the last one. */
 const BATCH_MAX = 16;
 const IDLE_MS_MAX = 10_000;
@@ -34,6 +33,7 @@ interface Job {
 export class FetchThreads implements Fetcher {
   readonly #clock: Clock;
   readonly #startThread: () => FetchThread;
+  readonly #threadsMax: number;
   readonly #queue = new RingQueue<Job>();
   /** The jobs that each thread is working on. */
   readonly #threads = new Map<FetchThread, Job[]>();
@@ -45,7 +45,8 @@ export class FetchThreads implements Fetcher {
   #failedMs = -Infinity;
   #isStopped = false;
 
-  constructor(clock: Clock, startThread: () => FetchThread) {
+  constructor(clock: Clock, startThread: () => FetchThread, threadsMax: number = limits.prefetchThreadsMax) {
+    this.#threadsMax = threadsMax;
     this.#clock = clock;
     this.#startThread = startThread;
   }
@@ -71,7 +72,7 @@ export class FetchThreads implements Fetcher {
   readonly #dispatch = (): void => {
     this.#isDispatchDue = false;
     if (this.#isStopped) return;
-    const share = Math.min(BATCH_MAX, Math.ceil(this.#queue.length / THREADS_MAX));
+    const share = Math.min(BATCH_MAX, Math.ceil(this.#queue.length / this.#threadsMax));
     for (const [thread, { length }] of this.#threads) {
       if (length > 0 || this.#queue.length === 0) continue;
       const jobs = this.#take(share);
@@ -89,7 +90,7 @@ export class FetchThreads implements Fetcher {
   }
 
   #addThread(): void {
-    if (this.#starting !== null || this.#threads.size === THREADS_MAX) return;
+    if (this.#starting !== null || this.#threads.size === this.#threadsMax) return;
     if (this.#clock.monotonicMs() < this.#failedMs + RESTART_MS) return;
     try {
       const thread = this.#startThread();

@@ -13,6 +13,7 @@ import {
   unknownSubcommand,
 } from '../../../state/redis/table.ts';
 import { clientsCommands } from './commands/clients.ts';
+import { commandBytesMax, commandLimitName } from './command-limit.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { aclCommands } from './commands/acl.ts';
 import { diagnosisCommands, feedMonitors } from './commands/diagnosis.ts';
@@ -249,11 +250,11 @@ function endTransaction(client: RedisClient): void {
   client.unwatch();
 }
 
-const commandBytesMax = ({ setup }: RedisClient): number => setup.service.store.settings.redisCommandBytesMax;
-
 function tooLarge(client: RedisClient, command: string, what: string): RedisError {
   client.principal.refused('redisCommandBytesMax', { command });
-  return error(`ERR ${what} the limit of ${commandBytesMax(client)} bytes (redisCommandBytesMax)`);
+  return error(
+    `ERR ${what} the limit of ${commandBytesMax(client.setup)} bytes (${commandLimitName(client.setup)})`,
+  );
 }
 
 /** Returns the error for a write that does not fit into the log, or null. `bytes` is its size in memory, which is larger. */
@@ -276,7 +277,7 @@ function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
       `ERR a key of ${tooLong.length} bytes, with its database's prefix, exceeds the limit of ${limits.keyBytesCeiling}`,
     );
   const bytes = client.watchedBytes + commandBytes(keys);
-  if (bytes > commandBytesMax(client)) return tooLarge(client, 'watch', 'the watched keys exceed');
+  if (bytes > commandBytesMax(client.setup)) return tooLarge(client, 'watch', 'the watched keys exceed');
   return client.read((view) => {
     for (const watched of keys.map((key) => view.watchedKey(key)))
       (client.watched ??= new Map()).set(watched.key, watched);
@@ -295,7 +296,7 @@ function enqueue(client: RedisClient, transaction: MultiBlock, own: PortCommand 
       error(`ERR a transaction can have at most ${QUEUED_PORT_COMMANDS_MAX} connection and server commands`),
     );
   const bytes = transaction.bytes + commandBytes(args);
-  if (bytes + client.watchedBytes > commandBytesMax(client))
+  if (bytes + client.watchedBytes > commandBytesMax(client.setup))
     return reject(client, args, tooLarge(client, 'multi', 'the transaction exceeds'));
   if (transaction.isAborted) return QUEUED;
   transaction.bytes = bytes;

@@ -23,6 +23,7 @@ import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { Tracker } from '../../service/redis/tracker.ts';
 import { RedisReads } from '../redis-reads.ts';
 import { describeClient } from './commands/clients.ts';
+import { commandBytesMax, commandLimitName } from './command-limit.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
 import { DataRequest, type Wait } from './data-request.ts';
@@ -107,7 +108,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     };
     this.#parser = new RespParser({
       argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
-      commandBytesMax: () => setup.service.store.settings.redisCommandBytesMax,
+      commandBytesMax: () => commandBytesMax(setup),
+      commandLimitName: () => commandLimitName(setup),
       onExceeded: (limit, args) => this.principal.refused(limit, describeRedisStart(this.#state.db, args)),
     });
   }

@@ -18,8 +18,13 @@ export class TrackingTable {
   /** From the oldest. */
   readonly #keys = new Map<string, TrackedKey>();
   readonly #byReader = new Map<Tracker, Set<TrackedKey>>();
+  readonly #bytesMax: number;
   #keyBytes = 0;
   #itemCount = 0;
+
+  constructor(bytesMax: number = limits.redisTrackedBytesMax) {
+    this.#bytesMax = bytesMax;
+  }
 
   get keyCount(): number {
     return this.#keys.size;
@@ -80,7 +85,7 @@ export class TrackingTable {
 
   #exceeds(keysMax: number, share: number): boolean {
     const bytes = this.#keyBytes + READER_BYTES * this.#itemCount;
-    return this.#keys.size > Math.ceil(share * keysMax) || bytes > share * limits.redisTrackedBytesMax;
+    return this.#keys.size > Math.ceil(share * keysMax) || bytes > share * this.#bytesMax;
   }
 
   #addKey(key: string): TrackedKey {

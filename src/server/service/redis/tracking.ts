@@ -26,7 +26,7 @@ export class Tracking implements KeyObserver {
   readonly #newId: () => string;
   /** All trackers, each with a description of the keys that it can read. */
   readonly #scopes = new Map<Tracker, string>();
-  readonly #table = new TrackingTable();
+  readonly #table: TrackingTable;
   readonly #broadcasts = new PrefixIndex<Tracker>();
   /** The unanswered requests, by their tags. */
   readonly #requests = new Map<string, TrackedRequest>();
@@ -42,6 +42,7 @@ export class Tracking implements KeyObserver {
   /** `newId` returns a text that no server has used before. */
   constructor(hub: WatchHub, replica: ProbedReplica, clock: Clock, newId: () => string) {
     this.#hub = hub;
+    this.#table = new TrackingTable(hub.memory.redisTrackedBytesMax);
     this.#replica = replica;
     this.#clock = clock;
     this.#newId = newId;

@@ -57,6 +57,8 @@ export class WatchHub {
   readonly machine: KvStateMachine;
   /** The size of the changes that all readers hold back until their transactions are complete. */
   heldBytes = 0;
+  /** The limits on what this server keeps for its watches and for the caches of Redis clients. */
+  readonly memory: Readonly<Record<'watchHeldBytesMax' | 'redisTrackedBytesMax', number>>;
   readonly #clock: Clock;
   #live = new Scan(1);
   /** The keys of the changes that the live scan has not seen. Reading them back from the history would add 5% to each write. */
@@ -81,8 +83,9 @@ export class WatchHub {
   >();
 
   /** Takes over `onChange`, `onKeyChange` and `isWatched` of the machine. */
-  constructor(machine: KvStateMachine, clock: Clock) {
+  constructor(machine: KvStateMachine, clock: Clock, memory: WatchHub['memory'] = limits) {
     this.machine = machine;
+    this.memory = memory;
     this.#clock = clock;
     machine.onKeyChange = (_version, key) => {
       if (this.#live.items.size > 0) this.#freshKeys.push(key);

@@ -6,8 +6,6 @@ import { bytesOf, hiddenRanges, type ChangePage, type Cursor, type PageLimits } 
 
 /** The approximate heap overhead of a change that is held back. */
 const HELD_OVERHEAD_BYTES = 512;
-/** The limit on what all readers of a server hold back together. */
-const ALL_HELD_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface TransactionPage extends ChangePage {
   /** The last version of the page's last transaction. */
@@ -150,7 +148,7 @@ export class TransactionReader {
       const bytes = kept.reduce((sum, change) => sum + bytesOf(change) + HELD_OVERHEAD_BYTES, 0);
       if (
         bytes === 0 ||
-        (this.#heldBytes + bytes <= heldBytesMax && hub.heldBytes + bytes <= ALL_HELD_BYTES_MAX)
+        (this.#heldBytes + bytes <= heldBytesMax && hub.heldBytes + bytes <= hub.memory.watchHeldBytesMax)
       ) {
         this.#held.push(...kept);
         this.#hub = hub;

@@ -26,7 +26,7 @@ type Reader = Asked & Pick<Call<unknown>, 'onAbandoned'>;
 /** Implements etcd's KV service. */
 export function kvAnswers(
   backend: EtcdBackend,
-  memory = new ResponseMemory(),
+  memory = new ResponseMemory(backend.responseBytesMax),
 ): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;

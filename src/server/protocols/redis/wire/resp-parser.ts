@@ -38,6 +38,8 @@ export interface RespLimits {
   readonly argumentBytesMax: number;
   /** Returns the limit on `commandBytes`, which can change. */
   readonly commandBytesMax: () => number;
+  /** Names that limit in errors. Default: `redisCommandBytesMax`. */
+  readonly commandLimitName?: () => string;
   /** Called once for each skipped command, with its arguments so far. */
   readonly onExceeded?: (limit: 'valueBytesMax' | 'redisCommandBytesMax', args: readonly string[]) => void;
 }
@@ -228,7 +230,7 @@ export class RespParser {
     );
     if (argumentBytes > argumentBytesMax)
       return `an argument of ${argumentBytes} bytes exceeds the limit of ${argumentBytesMax} (valueBytesMax)`;
-    return `the command exceeds the limit of ${commandBytesMax} bytes (redisCommandBytesMax)`;
+    return `the command exceeds the limit of ${commandBytesMax} bytes (${this.#limits.commandLimitName?.() ?? 'redisCommandBytesMax'})`;
   }
 
   #continueBulk(): Step {
