@@ -53,25 +53,32 @@ async function top(options: TopOptions): Promise<void> {
       'INVALID_ARGUMENT',
       '--since must be at most 1m: the servers keep no older samples',
     );
-  const first = await read(options);
+  const { limit } = options;
+  const all = await read(options);
+  const first = limited(all, limit);
   if (options.json)
     return console.log(
       JSON.stringify(mapKeys(first, (key) => jsonBytes('key', bytesOf(unescapeBytes(key))))),
     );
   if (options.once === true || !process.stdout.isTTY) return console.log(textOf(first));
-  for (let text = textOf(first); ; text = await read(options).then(textOf, failureText)) {
+  const screenOf = (result: Top): string => fitted(result, limit);
+  for (let text = screenOf(all); ; text = await read(options).then(screenOf, failureText)) {
     process.stdout.write(CLEAR_SCREEN);
-    console.log(fitted(text));
+    console.log(text);
     await setTimeout(REFRESH_EVERY_MS);
   }
 }
 
 /** Connects each time, so that the display outlasts the failure of a server. */
 async function read(options: TopOptions): Promise<Top> {
-  const { limit, sort, since } = options;
+  const { sort, since } = options;
   const request = { limit: TOP_ROWS_MAX, sort, seconds: Math.max(1, Math.round(since / 1_000)) };
   const [result, link] = await AdminLink.ask<Top>(options, 'cluster-top', request);
   using _ = link;
+  return result;
+}
+
+function limited(result: Top, limit: number): Top {
   const busyMin = Math.max(BUSY_MS_PER_SECOND_MIN, BUSY_SHARE_MIN * result.total.busyMsPerSecond);
   const shown = <Row extends Load>(rows: readonly Row[]): Row[] =>
     rows.filter(({ busyMsPerSecond }, at) => at < limit || busyMsPerSecond >= busyMin);
@@ -88,12 +95,13 @@ function failureText(error: unknown): string {
   return `${error.message}; trying again`;
 }
 
-/** Leaves out the lines that would scroll the first ones off the screen. */
-function fitted(text: string): string {
-  const lines = text.split('\n');
-  const { rows } = process.stdout;
-  if (rows < 3 || lines.length < rows) return text;
-  return [...lines.slice(0, rows - 2), '(enlarge the window, or use --once, to see the rest)'].join('\n');
+/** Shortens the tables until they fit on the screen, and then cuts off what would still scroll the first lines away. */
+function fitted(result: Top, limit: number): string {
+  const height = process.stdout.rows || Infinity;
+  const lines = textOf(limited(result, limit)).split('\n');
+  if (lines.length < height) return lines.join('\n');
+  if (limit > 1) return fitted(result, Math.min(limit - 1, height));
+  return [...lines.slice(0, height - 2), '(enlarge the window, or use --once, to see the rest)'].join('\n');
 }
 
 const rateText = (rate: number): string =>

@@ -9,6 +9,9 @@ import { KEY, keysOf } from './redis/command.ts';
 import { sha1Of } from './redis/lua/script-store.ts';
 import { namedKeys, rowOf } from './redis/table.ts';
 
+/** Clients of other protocols encode their own Redis requests, and can send any name. */
+const NAME_BYTES_MAX = 64;
+
 /** The command and the key have one character per byte. */
 export interface Described {
   readonly command: string;
@@ -59,7 +62,7 @@ export function describeOp(op: Op): Described {
 /** Describes a request by its first command and its first key. */
 export function describeRedis(request: RedisRequest): Described {
   const args = request.commands[0] ?? [];
-  const name = rowOf(args)?.name ?? args[0]?.toLowerCase() ?? '';
+  const name = rowOf(args)?.name ?? args[0]?.slice(0, NAME_BYTES_MAX).toLowerCase() ?? '';
   const [first] = namedKeys(request);
   return { command: request.commands.length > 1 ? `multi ${name}` : name, key: first?.key };
 }

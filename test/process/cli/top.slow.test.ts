@@ -67,11 +67,13 @@ before(async () => {
   );
   const fill = "for i = 1, 30000 do redis.call('rpush', KEYS[1], i * 7919 % 10007) end";
   await reports.call(['EVAL', fill, '1', 'catalog']);
-  assert.match(await reports.call('SORT catalog ALPHA LIMIT 0 1'), /^\*1 /);
+  assert.match(await reports.call('SORT_RO catalog ALPHA LIMIT 0 1'), /^\*1 /);
   const mailer = await redis(2, 'shop', 'mailer');
   await mailer.expect(['SET mail:1 a', '+OK'], ['SET mail:2 a', /^-OOM/], ['SET mail:3 a', /^-OOM/]);
   const blog = await redis(0, 'blog');
   await blog.expect(['GET blog:1', '$-1'], ['SET orders:1 a', /^-NOPERM/]);
+  const scripted = await redis(2, 'blog', 'feed');
+  assert.match(await scripted.call(['EVAL', "return redis.call('get', 'orders:2')", '0']), /^-/);
   assert.ok((await http('ada', '/v1/keys/flag', { method: 'PUT', body: 'on' })).ok);
 });
 
@@ -80,14 +82,14 @@ after(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-test('top shows the hot key, the slow script and the refused clients of all servers', async (t) => {
+test('top shows the hot key, the slow script and the refused clients of all servers', async () => {
   const text = await run('ada', 'top');
-  t.diagnostic(text);
   assert.match(text, /KEY\n.* \[db 2\] product:42\n/);
   assert.match(text, /PREFIX\n +(19|20|21) .* \[db 2\] product:\n/);
   assert.match(text, /CLIENT\n +(19|20|21) .* web \(user shop, redis 127\.0\.0\.1\)\n/);
   assert.match(text, /2 +storageQuota +mailer \(user shop, redis 127\.0\.0\.1\) +set \[db 0\] mail:3,/);
   assert.match(text, /1 +permission +user blog, redis 127\.0\.0\.1 +set \[db 0\] orders:1,/);
+  assert.match(text, /1 +permission +feed \(user blog, .*\) +eval \[db 0\] orders:2,/);
 
   const json = await run('ada', 'top --json --sort time --limit 500');
   const { commands, keys } = JSON.parse(json) as Top;
@@ -97,9 +99,8 @@ test('top shows the hot key, the slow script and the refused clients of all serv
   for (const secret of [PASSWORD, SESSION_ID]) assert.ok(!json.includes(secret));
 });
 
-test('slow-requests, its route, SLOWLOG and LATENCY name the slow script, not the first write of its batch', async (t) => {
+test('slow-requests, its route, SLOWLOG and LATENCY name the slow script, not the first write of its batch', async () => {
   const text = await run(null, 'slow-requests');
-  t.diagnostic(text);
   assert.match(
     text,
     new RegExp(String.raw`s +eval ${SHA} \[db 0\] report:daily +reports \(user shop, redis`),
@@ -109,7 +110,7 @@ test('slow-requests, its route, SLOWLOG and LATENCY name the slow script, not th
     requests: ExplainedRequest[];
   };
   assert.ok(
-    requests.some(({ kind, operation, key }) => `${kind} ${operation} ${key}` === 'read sort catalog'),
+    requests.some(({ kind, operation, key }) => `${kind} ${operation} ${key}` === 'read sort_ro catalog'),
   );
   const slow = requests.find(({ script }) => script === SHA);
   assert.deepEqual(

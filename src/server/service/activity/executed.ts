@@ -4,6 +4,7 @@ import type { ClientIdentity } from '../../../api/http/top.ts';
 import type { Op } from '../../../api/ops.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { describeOp } from '../../../state/describe.ts';
+import { rowOf } from '../../../state/redis/table.ts';
 import type { Peer } from '../access/peer.ts';
 
 /** An operation of the log, a read-only Redis request, or the name of another read or command. None has to be allocated. */
@@ -57,7 +58,9 @@ export function argumentsOf(request: Executed, key: string): readonly string[] {
   if (typeof request === 'string') return key === '' ? request.split('|') : [request, key];
   const op = asOp(request);
   if (op.op === 'redis' && op.request !== null) {
-    const { commands, watched } = op.request;
+    const { watched } = op.request;
+    // Other protocols can submit a command that the state machine does not know, such as AUTH.
+    const commands = op.request.commands.map((args) => (rowOf(args) === undefined ? args.slice(0, 1) : args));
     return watched === undefined ? (commands[0] ?? []) : ['multi', ...commands.flat(), 'exec'];
   }
   const described = describeOp(op);

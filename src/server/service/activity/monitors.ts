@@ -87,8 +87,8 @@ export class Monitors {
   readonly #silenceNotice = ({ server, why }: Feeds['silent'][number]): string =>
     this.#notice(`server ${server} ${why}: its commands are missing`);
 
-  /** A notice has the form of a command, because clients parse every line. */
+  /** A notice has the form of a command, from an address with a port, because clients parse every line. */
   #notice(text: string): string {
-    return feedLine(Math.floor(this.#clock.wallMs()) * 1_000, 0, 'kvraft', ['echo', text]);
+    return feedLine(Math.floor(this.#clock.wallMs()) * 1_000, 0, 'kvraft:0', ['echo', text]);
   }
 }

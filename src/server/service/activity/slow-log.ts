@@ -1,6 +1,16 @@
 /** What SLOWLOG and LATENCY report: the requests of all protocols that ran for long, without the time that they waited. */
 import type { Clock } from '../../../base/clock.ts';
-import { argumentsOf, copied, endpoint, shortened, type Caller, type Executed } from './executed.ts';
+import { describeOp } from '../../../state/describe.ts';
+import {
+  argumentsOf,
+  asOp,
+  copied,
+  endpoint,
+  keptKey,
+  shortened,
+  type Caller,
+  type Executed,
+} from './executed.ts';
 
 /** As in Redis. */
 const ARGUMENTS_MAX = 32;
@@ -24,6 +34,8 @@ export interface SlowLogEntry {
   readonly atMs: number;
   readonly durationUs: number;
   readonly args: readonly string[];
+  /** The first key, as the store names it, or empty. */
+  readonly key: string;
   /** With the port. */
   readonly address: string;
   readonly name: string;
@@ -93,6 +105,7 @@ export class SlowLog {
       atMs,
       durationUs: Math.round(durationMs * 1_000),
       args: shortened(argumentsOf(request, key), ARGUMENTS_MAX, ARGUMENT_BYTES_MAX).map(copied),
+      key: keptKey(typeof request === 'string' ? key : (describeOp(asOp(request)).key ?? '')),
       address: endpoint(caller.peer.address, caller.peer.port),
       name: caller.clientName,
       user: caller.user,

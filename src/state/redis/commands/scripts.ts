@@ -32,7 +32,7 @@ const NOT_IN_SCRIPTS = new Set([
 
 /** The other commands of the port, as `name|first argument`. */
 const OF_THE_PORT =
-  /^(command|info|lastsave|module|pubsub|readonly|readwrite|wait|waitaof)\||^(memory|object|xgroup|xinfo)\|help$/;
+  /^(command|info|lastsave|latency|module|pubsub|readonly|readwrite|slowlog|wait|waitaof)\||^(memory|object|xgroup|xinfo)\|help$/;
 
 /** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
 function parseShebang(db: Database, text: string): { mode: string; source: string } {

@@ -88,7 +88,7 @@ function flagsOf(row: Row, group: string): string[] {
     ...{ loading, stale: loading || isEval || name === 'script|load' },
     ...{ skip_monitor: isEval, skip_slowlog: name === 'exec', fast: isFast(name) },
     ...{ no_auth: !isData && row.needs === 'nothing', no_mandatory_keys: isEval },
-    no_multi: !isData && row.inMulti === 'refused',
+    no_multi: !isData && row.inMulti === 'refused' && name !== 'monitor',
     movablekeys: isData && (row.keys.find !== undefined || name === 'sort_ro'),
     allow_busy: runsWhileBusy(name),
   });

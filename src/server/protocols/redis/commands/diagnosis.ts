@@ -22,16 +22,22 @@ const ENTRIES_SHOWN = 10;
 const EVENT = 'command';
 const REDACTED = '(redacted)';
 
-/** Replies with what the slow logs of all servers answer. A user who is not an administrator gets only that user's entries. */
+/** Replies with what the slow logs of all servers answer. Users other than administrators get only their own entries, for readable keys. */
 function fromSlowLogs(
   { setup, principal, isAdministrator }: RedisClient,
   question: SlowLogQuestion,
   reply: (answers: readonly SlowLogAnswer[]) => Reply,
 ): Task {
-  const user = isAdministrator ? undefined : principal.user;
+  const asked = isAdministrator
+    ? question
+    : { ...question, user: principal.user, limit: SLOW_LOG_LENGTH_MAX };
+  const visible = (answer: SlowLogAnswer): SlowLogAnswer => {
+    const entries = answer.entries.filter(({ key }) => key === '' || principal.can('read', key));
+    return { ...answer, entries, length: entries.length };
+  };
   return (done) =>
-    setup.service.activity.peers.askSlowLogs({ ...question, user }, (answers) =>
-      principal.guard.run(() => done(reply(answers))),
+    setup.service.activity.peers.askSlowLogs(asked, (answers) =>
+      principal.guard.run(() => done(reply(isAdministrator ? answers : answers.map(visible)))),
     );
 }
 
