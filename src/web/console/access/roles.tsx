@@ -211,6 +211,9 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
         <Button icon="add" onClick={() => setLines([...lines, NEW_LINE])}>
           Add permission
         </Button>
+        <p class="field-hint">
+          Manage on all keys makes a user an administrator. On a prefix, it is the same as read and write.
+        </p>
       </fieldset>
       <Checkbox isChecked={backup} onChange={changeBackup}>
         Take backups, which contain every key
@@ -219,12 +222,11 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
         label="Denied Redis commands"
         hint="Separated by commas, such as flushall, keys, config|get. No other role can allow them."
         autocapitalize="none"
+        autocomplete="off"
+        spellcheck={false}
         value={denied}
         onInput={({ currentTarget }) => setDenied(currentTarget.value)}
       />
-      <p class="quiet">
-        Manage on all keys makes a user an administrator. On a prefix, it is the same as read and write.
-      </p>
     </ChangeDialog>
   );
 }
