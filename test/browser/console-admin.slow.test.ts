@@ -5,6 +5,7 @@ import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
+import type { Problem } from '#dist/api/http/problems.js';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, holdRequests, noBrowser, seen } from '../support/browser.ts';
 import { Program } from '../support/command.ts';
@@ -51,17 +52,21 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await button('Log out').waitFor();
   };
   /** Serves the real state of the cluster, with these fields in the status of every server. */
-  const pretend = async (fields: object): Promise<void> => {
+  const pretend = async (fields: object, problems: readonly Problem[] = []): Promise<void> => {
     const state = (await (await fetch(`${fixture.address(0)}v1/cluster`)).json()) as { servers: object[] };
-    const json = { ...state, servers: state.servers.map((server) => ({ ...server, ...fields })) };
+    const json = { ...state, problems, servers: state.servers.map((server) => ({ ...server, ...fields })) };
     await page.route('**/v1/cluster', (route) => route.fulfill({ json }));
     await page.reload();
   };
 
   test('an old cluster version disables changes, and an old backup is reported', async () => {
     await seen(page, 'This cluster has no recorded backup.');
-    await pretend({ lastBackupAt: Date.now() - 50.5 * 3_600_000 });
-    await seen(page, /The last backup is 2 d 2 h old\..*Check that your backup job is running/);
+    const texts = { summary: 'the last backup is old', nextStep: 'check the job that runs `kvraft backup`' };
+    await pretend({ lastBackupAt: Date.now() - 50.5 * 3_600_000 }, [
+      { code: 'backup-old', severity: 'notice', servers: [], ...texts },
+    ]);
+    await seen(page, 'The last backup is 2 d 2 h old.');
+    await seen(page, 'Check the job that runs kvraft backup.');
     await pretend({ release: 1 });
     await seen(page, 'Records of backups require cluster version 2');
     for (const [view, name] of [
@@ -120,7 +125,7 @@ describe('administration in the console', { skip: noBrowser }, () => {
       return (await (await fetch(`${fixture.address(0)}v1/cluster/slow`)).text()).includes(MARKUP);
     });
     await show('slow');
-    await seen(page, `from ${MARKUP}`);
+    await row(MARKUP).filter({ hasText: 'named' }).first().waitFor();
     const args = ['slow-requests', '--limit', '1000', '--config', cluster.configFile];
     const { stdout } = await new Program(executableOf(root), args).ended();
     assert.ok(stdout.includes(`, from ${MARKUP}, at server 2`), stdout);

@@ -44,11 +44,11 @@ test('the console shows a failover after the leader is killed', options, async (
   await seen(atLeader, 'hello');
   // This page reads the state of the cluster separately, and keeps the last one that it got.
   await seen(atLeader, `Leader: server ${leader}`);
-  await atLeader.getByRole('link', { name: /(is|are) down$/ }).waitFor({ state: 'hidden' });
+  await atLeader.getByRole('link', { name: /problems?$/ }).waitFor({ state: 'hidden' });
 
   await cluster.kill('SIGKILL', leader);
   await rowOf(page, leader).getByText('Down', { exact: true }).waitFor();
-  await page.getByRole('link', { name: `Server ${leader} is down` }).click();
+  await page.getByRole('link', { name: '1 problem' }).click();
   await seen(page, `kvraft server ${leader}`);
   const next = await cluster.leader();
   await rowOf(page, next).getByText('Leader', { exact: true }).waitFor();
@@ -207,8 +207,11 @@ test('the console lists held locks and breaks down slow requests', options, asyn
   await seen(page, 'No locks or elections are held');
   await page.getByRole('link', { name: 'Slow requests' }).click();
   // The slowest request can be a read, which has no such phase.
-  const write = page.getByRole('group').filter({ hasText: 'Quorum' }).first();
-  await write.click();
+  const { requests } = (await (await fetch(`${fixture.address(0)}v1/cluster/slow`)).json()) as {
+    readonly requests: readonly { readonly kind: string; readonly operation?: string }[];
+  };
+  const { operation = 'write' } = requests.find(({ kind }) => kind === 'write') ?? {};
+  await page.getByRole('button', { name: operation }).first().click();
   await page.getByText('Quorum', { exact: true }).filter({ visible: true }).first().waitFor();
 
   // The page warns when a server's data is missing.
@@ -249,8 +252,8 @@ test('charts show the chosen time range, and mark elections apart from the data'
   state.servers.push({ id: 1, up: false });
   await page.route(/v1\/cluster$/, (route) => route.fulfill({ json: state }));
   await page.reload();
-  await seen(page, 'Server 1 is down');
   await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  await seen(page, '1 of 2 servers are up');
   const chart = page.getByRole('figure').first();
   const hover = (share: number, time: RegExp): Promise<unknown> =>
     until(`the cursor is at ${time}`, async () => {

@@ -9,6 +9,8 @@ export const countText = (count: number): string => whole.format(count);
 export const counted = (count: number, one: string, many = `${one}s`): string =>
   `${countText(count)} ${count === 1 ? one : many}`;
 
+export const perSecondText = (rate: number): string => `${(rate < 10 ? rough : whole).format(rate)}/s`;
+
 const byteUnits = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 export function bytesText(bytes: number): string {

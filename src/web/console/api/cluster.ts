@@ -17,6 +17,9 @@ export const cluster = signal<ClusterState | null>(null);
 /** Without a leader, reads may be stale and writes are impossible. */
 export const isLeaderless = computed(() => cluster.value !== null && cluster.value.leaderId === null);
 
+/** The problems that the server has found, the most severe first. */
+export const problems = computed(() => cluster.value?.problems ?? []);
+
 /** The state of the server that served this page. */
 export const ownState = computed(() => {
   const own = cluster.value?.servers.find(({ id }) => id === cluster.value?.answeredBy);

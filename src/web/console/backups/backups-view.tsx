@@ -4,14 +4,15 @@ import { Notice } from '../../ui/index.ts';
 import { UpgradeNotice } from '../access/access-page.tsx';
 import { needsUpgrade } from '../api/access.ts';
 import { account } from '../api/account.ts';
-import { cluster } from '../api/cluster.ts';
+import { cluster, problems } from '../api/cluster.ts';
+import { Problems } from '../cluster/problems.tsx';
 import { Command } from '../shell/command.tsx';
 
-/** The age at which the alert in deploy/alerts.yaml fires. */
-const OVERDUE_MS = 26 * 3_600_000;
 const MINUTE_MS = 60_000;
 
 const moment = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'long' });
+
+const backupProblems = () => problems.value.filter(({ code }) => code.startsWith('backup-'));
 
 /** The age of the last backup, and the commands that take one. */
 export function BackupsView() {
@@ -21,6 +22,7 @@ export function BackupsView() {
       <h1>Backups</h1>
       <UpgradeNotice what="Records of backups" />
       {state === null ? <p class="quiet">Loading …</p> : !needsUpgrade.value && <LastBackup state={state} />}
+      <Problems problems={backupProblems()} />
       <div class="start-hint">
         <h2>Take a backup</h2>
         <p>
@@ -59,9 +61,9 @@ function LastBackup({ state: { servers, at } }: { readonly state: ClusterState }
       </Notice>
     );
   return (
-    <Notice tone={ageMs > OVERDUE_MS ? 'warn' : 'good'}>
+    <Notice tone={backupProblems().length > 0 ? 'warn' : 'good'}>
       <strong>The last backup is {ageMs < MINUTE_MS ? 'less than a minute' : spanText(ageMs)} old.</strong> It
-      was taken on {moment.format(takenAt)}.{ageMs > OVERDUE_MS && ' Check that your backup job is running.'}
+      was taken on {moment.format(takenAt)}.
     </Notice>
   );
 }

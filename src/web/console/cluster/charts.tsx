@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Choice, colourOfServer } from '../../ui/index.ts';
-import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
+import { bytesText, counted, perSecondText, spanText } from '../../ui/figures.ts';
 import { cluster } from '../api/cluster.ts';
 import { now } from '../shell/visible.ts';
 import { Chart } from './chart.tsx';
@@ -22,8 +22,6 @@ const ranges = [
 /** The time range in minutes. It is kept while other views are open. */
 const range = signal<(typeof ranges)[number]['value']>('15');
 
-const perSecond = (value: number): string => `${value < 10 ? Number(value.toFixed(1)) : countText(value)}/s`;
-
 /** Charts of recent metrics, with one colour per server. */
 export function Charts() {
   useEffect(watchSeries, []);
@@ -36,8 +34,8 @@ export function Charts() {
   const isKnown = linesOf('writes', ids, rangeMs).times.length > 0;
   const which = percentile === 'P50Ms' ? 'median' : 'p99';
   const charts: readonly (readonly [string, SeriesName, (value: number) => string])[] = [
-    ['Writes', 'writes', perSecond],
-    ['Reads', 'reads', perSecond],
+    ['Writes', 'writes', perSecondText],
+    ['Reads', 'reads', perSecondText],
     [`Write latency (${which})`, `write${percentile}`, spanText],
     [`Read latency (${which})`, `read${percentile}`, spanText],
     [`Disk sync latency (${which})`, `sync${percentile}`, spanText],

@@ -3,14 +3,15 @@ import type { ClusterState, DownServer, ExpectedServer, ServerState } from '../.
 import { bytesText, clockText, countText, spanText } from '../../ui/figures.ts';
 import { Badge, Button, Icon, Table, Notice, type Column } from '../../ui/index.ts';
 import { account } from '../api/account.ts';
-import { cluster, isLeaderless, isHealthy, endpointsOf } from '../api/cluster.ts';
+import { cluster, isLeaderless, isHealthy, endpointsOf, problems } from '../api/cluster.ts';
 import { isReached, sentence } from '../api/request.ts';
-import { ServerText } from '../shell/command.tsx';
+import { InTerminal, ServerText } from '../shell/command.tsx';
 import { linkTo, route } from '../shell/route.ts';
 import { RebuildHint, StartHint } from '../shell/start-hint.tsx';
 import { Charts } from './charts.tsx';
 import './cluster.css';
 import { MemberDialog, type MemberChange } from './member-dialog.tsx';
+import { Problems } from './problems.tsx';
 import { ServerName } from './server-name.tsx';
 
 type Server = ServerState | DownServer;
@@ -117,6 +118,7 @@ export function ClusterView() {
           </Button>
         )}
       </div>
+      <Problems problems={problems.value} />
       <Table
         label="Servers"
         columns={columns(state.leaderId)}
@@ -130,6 +132,7 @@ export function ClusterView() {
         <ServerDetails server={chosen} leaderId={state.leaderId} onChangeRequest={setPendingChange} />
       )}
       <Charts />
+      <InTerminal command="kvraft status" />
       {pendingChange !== null && <MemberDialog {...pendingChange} onClose={() => setPendingChange(null)} />}
     </div>
   );

@@ -7,6 +7,7 @@ import { can, canAny } from '../api/permissions.ts';
 import { reconnects, textOfError } from '../api/request.ts';
 import { PrefixField } from '../shell/prefix-field.tsx';
 import { goTo, linkTo, route, replaceWith } from '../shell/route.ts';
+import { Crumbs } from './crumbs.tsx';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { ExportDialog } from './export-dialog.tsx';
 import { FolderCount } from './folder-count.tsx';
@@ -51,6 +52,8 @@ export function Browser() {
   const [open, setOpen] = useState<{ readonly Dialog: DialogType; readonly prefix: string } | null>(null);
   const show = (Dialog: DialogType) => () => setOpen({ Dialog, prefix });
   const databases = list === null ? [] : databasesIn(list.listing.value);
+  // A new key among Redis keys is meant for Redis clients too.
+  const newKeyPrefix = (databases[0] === undefined ? '' : prefixOfDatabase(databases[0])) + prefix;
   return (
     <section class="browser" aria-label="Keys">
       <div class="browser-tools">
@@ -64,13 +67,18 @@ export function Browser() {
           icon="add"
           disabled={isLeaderless.value || !canAny('write')}
           title={canAny('write') ? undefined : 'You do not have permission to write keys'}
-          onClick={show(NewKeyDialog)}
+          onClick={() => setOpen({ Dialog: NewKeyDialog, prefix: newKeyPrefix })}
         >
           New key
         </Button>
       </div>
       <div class="browser-tools">
-        <Crumbs prefix={prefix} separators={separators} />
+        <Crumbs
+          prefix={prefix}
+          separators={separators}
+          isFiltered={isSearch}
+          linkOf={(to) => linkTo('keys', { ...fields, in: to, key: undefined, match: undefined })}
+        />
         <Choice
           label="Folder separator"
           options={choices}
@@ -142,31 +150,6 @@ const DatabaseLinks = ({
     .
   </p>
 );
-
-/** Breadcrumbs from the root to the current folder. */
-function Crumbs({ prefix, separators }: { readonly prefix: string; readonly separators: string }) {
-  const { fields } = route.value;
-  const parts = partsOf(prefix, separators).slice(0, -1);
-  const crumbs = parts.map((part, at) => ({
-    text: textOfKey(part),
-    prefix: parts.slice(0, at + 1).join(''),
-  }));
-  return (
-    <nav class="crumbs" aria-label="Folders">
-      {[{ text: can('read', '') ? 'All keys' : 'Readable keys', prefix: '' }, ...crumbs].map(
-        ({ text, prefix: to }) => (
-          <a
-            key={to}
-            href={linkTo('keys', { ...fields, in: to, key: undefined, match: undefined })}
-            aria-current={to === prefix && fields['match'] === undefined ? 'page' : undefined}
-          >
-            {text}
-          </a>
-        ),
-      )}
-    </nav>
-  );
-}
 
 /** Offers to search for the text after the last slash as a substring instead of a prefix. */
 function SearchButton({ query: { prefix, pattern } }: { readonly query: ListQuery }) {

@@ -1,28 +1,33 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Toasts, Button, Dialog, Field, Hidden, Mark, Notice } from '../../ui/index.ts';
 import { AccessView } from '../access/access-view.tsx';
-import { account, watchAccount, logIn } from '../api/account.ts';
+import { account, watchAccount, logIn, readAccount } from '../api/account.ts';
 import { watchCluster } from '../api/cluster.ts';
 import { ApiError, textOfError } from '../api/request.ts';
 import { BackupsView } from '../backups/backups-view.tsx';
 import { ClusterView } from '../cluster/cluster-view.tsx';
+import { LoadView } from '../diagnosis/load-view.tsx';
+import { SlowView } from '../diagnosis/slow-view.tsx';
+import { StorageView } from '../diagnosis/storage-view.tsx';
 import { textOfKey } from '../keys/key-text.ts';
 import { KeysView } from '../keys/keys-view.tsx';
 import { LiveView } from '../live/live-view.tsx';
 import { QuotasView } from '../quotas/quotas-view.tsx';
-import { SlowView } from '../slow/slow-view.tsx';
 import { Condition } from './condition.tsx';
 import { Header, titles } from './header.tsx';
 import { route, type View } from './route.ts';
 import { useSearchKey } from './search-key.ts';
 import './shell.css';
 import { isUnsaved, decide, leaving } from './unsaved.ts';
+import { whileVisible } from './visible.ts';
 
 const contents: Readonly<Record<View, () => preact.JSX.Element>> = {
   cluster: ClusterView,
   keys: KeysView,
   live: LiveView,
+  load: LoadView,
   slow: SlowView,
+  storage: StorageView,
   access: AccessView,
   quotas: QuotasView,
   backups: BackupsView,
@@ -30,7 +35,6 @@ const contents: Readonly<Record<View, () => preact.JSX.Element>> = {
 
 export function App() {
   useEffect(watchAccount, []);
-  useEffect(() => watchCluster(() => route.value.view !== 'cluster'), []);
   useSearchKey();
   const { view, fields } = route.value;
   const { key = fields['in'] ?? '' } = fields;
@@ -38,6 +42,9 @@ export function App() {
     document.title = `${key === '' ? titles[view] : textOfKey(key)} · kvraft`;
   }, [view, key]);
   const needsLogin = account.value?.asksForUsers === true && account.value.user === null;
+  // Before a login, the server would count each poll as a refused request.
+  const canPoll = account.value !== null && !needsLogin;
+  useEffect(() => (canPoll ? watchCluster(() => route.value.view !== 'cluster') : undefined), [canPoll]);
   const Content = contents[view];
   return (
     <>
@@ -77,7 +84,11 @@ const UnsavedDialog = () =>
     </Dialog>
   );
 
+const ACCOUNT_POLL_MS = 5_000;
+
 function Login() {
+  // Another tab may log in, or an administrator may disable authentication.
+  useEffect(() => whileVisible(ACCOUNT_POLL_MS, readAccount), []);
   const [fault, setFault] = useState<string | null>(null);
   const [isBusy, setBusy] = useState(false);
   const submit = async (form: HTMLFormElement): Promise<void> => {

@@ -10,6 +10,15 @@ export const Command = ({ text }: { readonly text: string }) => (
   </span>
 );
 
+/** Renders a server message as a sentence. Text in backticks is a command. */
+export const Advice = ({ text }: { readonly text: string }) => (
+  <>
+    {sentence(text)
+      .split('`')
+      .map((part, at) => (at % 2 === 0 ? part : <code class="inline-command">{part}</code>))}
+  </>
+);
+
 /** Renders a multi-line server message. Indented lines are shell commands. */
 export const ServerText = ({ text }: { readonly text: string }) => (
   <>
@@ -23,4 +32,11 @@ export const ServerText = ({ text }: { readonly text: string }) => (
         ),
       )}
   </>
+);
+
+/** The command that gives the same answer as the page. */
+export const InTerminal = ({ command }: { readonly command: string }) => (
+  <div class="in-terminal quiet">
+    In a terminal: <Command text={command} />
+  </div>
 );

@@ -1,6 +1,6 @@
 import { Notice } from '../../ui/index.ts';
 import { isReached } from '../api/request.ts';
-import { cluster, isLeaderless, isHealthy, otherConsoles, ownState } from '../api/cluster.ts';
+import { cluster, isLeaderless, otherConsoles, ownState, problems } from '../api/cluster.ts';
 import { linkTo, route } from './route.ts';
 import { LabLink } from './lab-link.tsx';
 import { StartHint } from './start-hint.tsx';
@@ -14,9 +14,8 @@ export function Condition() {
   if (!isLeaderless.value) return null;
   const { voters = [] } = ownState.value ?? {};
   const down = voters.filter((voter) => !servers.some(({ id, up }) => id === voter && up));
-  const able = voters.filter((voter) => servers.some((server) => server.id === voter && isHealthy(server)));
-  // If a majority is healthy, it will elect a leader without intervention.
-  const isStuck = able.length * 2 <= voters.length;
+  // A quorum elects a leader without intervention.
+  const isStuck = problems.value.some(({ code }) => code === 'no-quorum');
   return (
     <div class="condition">
       <Notice tone="warn">

@@ -1,7 +1,9 @@
+import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Mark, ThemeButton, toast } from '../../ui/index.ts';
 import { account, logOut } from '../api/account.ts';
-import { isReached, textOfError } from '../api/request.ts';
-import { cluster, isHealthy } from '../api/cluster.ts';
+import { isReached, sentence, textOfError } from '../api/request.ts';
+import { cluster, problems } from '../api/cluster.ts';
+import { severities } from '../cluster/problems.tsx';
 import { linkTo, route, views, type View } from './route.ts';
 import { LabLink } from './lab-link.tsx';
 import { leave } from './unsaved.ts';
@@ -10,7 +12,9 @@ export const titles: Readonly<Record<View, string>> = {
   cluster: 'Cluster',
   keys: 'Keys',
   live: 'Live',
+  load: 'Load',
   slow: 'Slow requests',
+  storage: 'Storage',
   access: 'Access',
   quotas: 'Quotas',
   backups: 'Backups',
@@ -33,7 +37,7 @@ export function Header() {
         <LabLink>Lab</LabLink>
       </nav>
       <div class="header-end">
-        <DownBadge />
+        <ProblemBadge />
         <LeaderBadge />
         <ThemeButton />
         {user !== null && (
@@ -54,18 +58,19 @@ export function Header() {
   );
 }
 
-/** Shows failed servers in every view, so that they are noticed before another one fails. */
-function DownBadge() {
-  const down = cluster.value?.servers.filter((server) => !isHealthy(server)) ?? [];
-  const [first] = down;
+/** Shows in every view that the cluster needs an operator. */
+function ProblemBadge() {
+  const urgent = problems.value.filter(({ severity }) => severity !== 'notice');
+  const [first] = urgent;
   if (first === undefined || !isReached.value) return null;
+  const [server] = urgent.length === 1 ? first.servers : [];
   return (
-    <a class="badge-link" href={linkTo('cluster', { server: String(first.id) })}>
-      <Badge tone="warn">
-        {down.length > 1
-          ? `${down.length} servers are down`
-          : `Server ${first.id} ${first.up ? 'has lost its data' : 'is down'}`}
-      </Badge>
+    <a
+      class="badge-link"
+      href={linkTo('cluster', { server: server?.toString() })}
+      title={urgent.map(({ summary }) => sentence(summary)).join('\n')}
+    >
+      <Badge tone={severities[first.severity].tone}>{counted(urgent.length, 'problem')}</Badge>
     </a>
   );
 }

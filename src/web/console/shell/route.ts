@@ -2,7 +2,17 @@ import { signal } from '@preact/signals';
 import { escapedOf } from '../keys/key-text.ts';
 import { leave, leaving } from './unsaved.ts';
 
-export const views = ['cluster', 'keys', 'live', 'slow', 'access', 'quotas', 'backups'] as const;
+export const views = [
+  'cluster',
+  'keys',
+  'live',
+  'load',
+  'slow',
+  'storage',
+  'access',
+  'quotas',
+  'backups',
+] as const;
 export type View = (typeof views)[number];
 
 /** Query fields. Values stay percent-encoded, so they are identical in the console, the API and shared links. */
