@@ -93,7 +93,9 @@ test('one command starts a durable server for all protocols', { skip }, async ()
   assert.equal(await dev.stop('SIGTERM'), 0);
 
   const starting = await docker.run('kvraft');
-  assert.ok([0, 143].includes((await starting.stop('SIGTERM')) ?? -1), 'SIGTERM also ends a start');
+  // A signal that arrives before this would go to runc.
+  await eventually(starting, 'grep -x tini /proc/1/comm');
+  assert.match(String(await starting.stop('SIGTERM')), /^(?:0|143)$/, starting.log);
 });
 
 test('a single server has a password, and is restored from a continuous backup', { skip }, async () => {
