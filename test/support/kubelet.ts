@@ -95,12 +95,13 @@ export interface RunningPod {
   fault: 'crashed' | 'lost' | null;
 }
 
-/** The environment variables that the image sets. */
-export const imageVariables: Readonly<Record<string, string>> = Object.fromEntries(
-  [...readFileSync(join(root, 'deploy', 'Dockerfile'), 'utf8').matchAll(/\b(KVRAFT_\w+)=(\S+)/g)].map(
-    ([, name = '', value = '']) => [name, value],
-  ),
-);
+/** The environment variables that the image of a build sets. */
+export const imageVariables = (build = root): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    [...readFileSync(join(build, 'deploy', 'Dockerfile'), 'utf8').matchAll(/\b(KVRAFT_\w+)=(\S+)/g)].map(
+      ([, name = '', value = '']) => [name, value],
+    ),
+  );
 
 export class Kubelet {
   readonly #api: KubernetesApi;
@@ -301,7 +302,7 @@ export class Kubelet {
 
   async #setVariables({ env, container, metadata, ip }: RunningPod): Promise<void> {
     this.#publish('localhost', '127.0.0.1');
-    Object.assign(env, imageVariables, {
+    Object.assign(env, imageVariables(this.#images[container.image]), {
       ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(this.#apiPort) },
       ...{ HOSTNAME: metadata.name, HOME: this.#directory, KVRAFT_BIND: ip },
       NODE_OPTIONS: `--import=${pathToFileURL(join(import.meta.dirname, 'pod-network.js')).href}`,

@@ -14,12 +14,13 @@ import { loadCommands } from '#dist/cli/commands.js';
 import { ownId } from '#dist/cli/own-id.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
 import { Authority } from '../../support/base/tls/authority.ts';
-import { imageVariables as environment } from '../../support/kubelet.ts';
+import { imageVariables } from '../../support/kubelet.ts';
 import { freePorts } from '../../support/ports.ts';
 import { root } from '../../support/root.ts';
 
 const read = (name: string): string => readFileSync(join(root, 'deploy', name), 'utf8');
 
+const environment = imageVariables();
 const dockerfile = read('Dockerfile');
 const exposed = /^EXPOSE (.*)$/m.exec(dockerfile)?.[1]?.split(' ').map(Number);
 
