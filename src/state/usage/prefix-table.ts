@@ -13,6 +13,8 @@ const COLON = 0x3a;
 export class UsageRow implements UsageCounts {
   readonly key: string;
   readonly kind: 'prefix' | 'database' | 'key';
+  /** The length of the key that the name was cut from, which a slice keeps in memory. */
+  readonly heldChars: number;
   keys = 0;
   bytes = 0;
   historyBytes = 0;
@@ -25,7 +27,8 @@ export class UsageRow implements UsageCounts {
   prefixes: Map<string, UsageRow> | null = null;
   leaves: Map<string, UsageRow> | null = null;
 
-  constructor(key: string, kind: UsageRow['kind']) {
+  constructor(key: string, kind: UsageRow['kind'], heldChars = key.length) {
+    this.heldChars = heldChars;
     this.key = key;
     this.kind = kind;
   }
@@ -85,16 +88,15 @@ export class PrefixTable {
   /** Evicts rows if there are too many. The prefixes of `current`, the last key that was counted, stay. */
   trim(current: string): void {
     if (this.#rows <= ROWS_MAX && this.#chars <= CHARS_MAX) return;
-    const weights = new Float64Array(this.#rows);
+    const weights = new Float64Array(this.#rows + 1);
     let count = 0;
     const collect = (row: UsageRow): void => {
-      for (const child of row.children) {
-        weights[count++] = child.weight;
-        collect(child);
-      }
+      weights[count++] = row.weight;
+      row.prefixes?.forEach(collect);
+      row.leaves?.forEach(collect);
     };
     collect(this.root);
-    const median = weights.subarray(0, count).sort()[count >>> 1] as number;
+    const median = weights.sort()[count >>> 1] as number;
     this.#rows = this.#chars = 0;
     this.errorBytes += this.#evict(this.root, median, current);
   }
@@ -102,20 +104,24 @@ export class PrefixTable {
   /** Returns the weight of the heaviest evicted row that had history. */
   #evict(row: UsageRow, weightMax: number, current: string): number {
     let lost = 0;
-    for (const children of [row.prefixes, row.leaves]) {
-      for (const [name, child] of children ?? []) {
+    // Copying the survivors is much faster than deleting the others.
+    const survivors = (children: Map<string, UsageRow>): Map<string, UsageRow> => {
+      const kept = new Map<string, UsageRow>();
+      children.forEach((child, name) => {
         if (child.weight > weightMax || (child.kind !== 'key' && current.startsWith(child.key))) {
+          kept.set(name, child);
           this.#rows++;
-          this.#chars += child.key.length;
+          this.#chars += child.heldChars;
           lost = Math.max(lost, this.#evict(child, weightMax, current));
-          continue;
+        } else if (child.historyBytes > 0) {
+          lost = Math.max(lost, child.weight);
+          this.hasLostHistory ||= child.kind !== 'key';
         }
-        children?.delete(name);
-        if (child.historyBytes === 0) continue;
-        lost = Math.max(lost, child.weight);
-        this.hasLostHistory ||= child.kind !== 'key';
-      }
-    }
+      });
+      return kept;
+    };
+    row.prefixes &&= survivors(row.prefixes);
+    row.leaves &&= survivors(row.leaves);
     return lost;
   }
 
@@ -124,12 +130,10 @@ export class PrefixTable {
     const name = kind === 'key' ? key : key.slice(parent.key.length, end);
     let child: UsageRow | undefined = children.get(name);
     if (child === undefined) {
-      // A slice would keep the whole key in memory.
-      const own = kind === 'key' ? key : Buffer.from(key, 'latin1').toString('latin1', 0, end);
-      child = new UsageRow(own, kind);
-      children.set(kind === 'key' ? key : own.slice(parent.key.length), child);
+      child = new UsageRow(key.slice(0, end), kind, key.length);
+      children.set(name, child);
       this.#rows++;
-      this.#chars += end;
+      this.#chars += child.heldChars;
     }
     return child;
   }

@@ -79,7 +79,10 @@ function rankingOf(root: UsageRow, measure: (row: UsageRow) => number): UsageRow
     const children = row.children.filter(
       (child) => (isTop && child.kind !== 'key') || measure(child) >= MINOR_SHARE * own,
     );
-    const isReplaced = children.some((child) => measure(child) >= MAIN_SHARE * own);
+    const shares = children.map(measure);
+    // A database is worth naming only if its prefixes do not explain the measure.
+    const explained = shares.reduce((all, share) => (isTop ? all + share : Math.max(all, share)), 0);
+    const isReplaced = explained >= MAIN_SHARE * own;
     if (row !== root && own > 0 && !isReplaced) ranked.push(row);
     children.forEach(visit);
   };
