@@ -107,6 +107,12 @@ export interface Protocol<Connection extends Disposable = Disposable> {
   connect(ports: Ports, credentials: Credentials | null): Promise<Connection>;
 }
 
+/** Removes the times from a reply of `kvraft du`, so that the rest can be compared exactly. */
+export const withoutTimes = ({ verdict, text }: Reply): Reply => ({
+  verdict,
+  text: text.replaceAll(/"(at|growthMs|recentMs)\\?":\d+/g, '"$1"'),
+});
+
 export const baseName = (name: string): string => name.split(',')[0] ?? name;
 
 /** JSON with bytes as text. */

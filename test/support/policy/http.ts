@@ -7,6 +7,7 @@ import {
   READS,
   STORES,
   verdictOf,
+  withoutTimes,
   type Entry,
   type Fixture,
   type Protocol,
@@ -112,10 +113,9 @@ const entries: Readonly<Record<string, Row>> = {
   'GET /v1/cluster/holders, leases': holders('leases'),
   'GET /v1/cluster/holders, sessions': page('login', '/v1/cluster/holders?what=sessions'),
   'GET /v1/cluster/holders, clients': page('login', '/v1/cluster/holders?what=clients'),
-  'GET /v1/cluster/usage': route('login', [...LISTS, 'totals'], (f) => [
-    'GET',
-    `/v1/cluster/usage?prefix=${f.prefix}`,
-  ]),
+  'GET /v1/cluster/usage': entry('login', LISTS, async (http, f) =>
+    withoutTimes(await http.send('GET', `/v1/cluster/usage?prefix=${f.prefix}`)),
+  ),
   'GET /v1/cluster/disks': page('login', '/v1/cluster/disks'),
   'POST /v1/cluster/compact': route('admin', ['alone', 'totals'], () => [
     'POST',

@@ -23,6 +23,7 @@ import {
   show,
   STORES,
   verdictOf,
+  withoutTimes,
   type Entry,
   type Fixture,
   type Protocol,
@@ -232,7 +233,9 @@ const entries: Readonly<
   status: request('login', ['totals'], () => ({ type: 'status' })),
   describe: request('login', ['totals'], () => ({ type: 'describe' })),
   admin: request('login', ['totals'], () => admin('cluster-disks', {})),
-  'admin, usage': request('login', [...LISTS, 'totals'], ({ prefix }) => admin('cluster-usage', { prefix })),
+  'admin, usage': entry('login', LISTS, async (rpc, { prefix }) =>
+    withoutTimes(await rpc.send(admin('cluster-usage', { prefix }))),
+  ),
   'admin, compact': request('admin', ['alone', 'totals'], () => admin('cluster-compact', { version: 0 })),
   get: request('read', READS, ({ key }) => ({ type: 'get', stale: false, keys: [key] })),
   'get, past': request('read', READS, ({ key, version }) => ({
