@@ -2,7 +2,7 @@
 
 /** A key, or a prefix of keys. */
 export interface UsageName {
-  /** As the store has it, such as `redis/0/session:`. Bytes that are not UTF-8 are replaced, and `…` hides a session ID or the end of a long key. */
+  /** As the store has it, such as `redis/0/session:`. Bytes that are not UTF-8 are replaced, and `...` hides a session ID or the end of a long key. */
   readonly key: string;
   /** The exact bytes of `key`. Present only if they are not UTF-8. */
   readonly keyBase64?: string;
@@ -41,7 +41,7 @@ export interface LargeKey extends UsageName {
 
 /**
  * `GET /v1/cluster/usage?prefix=&database=&depth=&limit=&sinceMs=`: what the keys that the user can read take, according to the
- * server that responds. It scans them, which takes a few seconds for a million keys, so do not poll it.
+ * server that responds. It scans them, which takes several seconds for a million keys, so do not poll it.
  */
 export interface KeyUsage {
   readonly answeredBy: number;

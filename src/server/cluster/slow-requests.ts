@@ -1,7 +1,7 @@
 import { escapeBytes } from '../listeners/escaped-bytes.ts';
 import { causeOf, type SlowRequest, type Step } from '../../replication/replica/traces/slow-request.ts';
 import type { Principal } from '../service/access/principal.ts';
-import { withoutSessionId } from '../service/activity/executed.ts';
+import { withoutSessionId } from '../../api/session-keys.ts';
 import { namedKey } from './top.ts';
 import type { ServerResponse, Silent } from '../admin/client.ts';
 

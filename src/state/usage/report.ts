@@ -1,6 +1,7 @@
 /** Selects the rows of a finished scan that are worth showing. */
 import type { KeyUsage, PrefixUsage, UsageCounts, UsageName } from '../../api/http/usage.ts';
 import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
+import { withoutSessionId } from '../../api/session-keys.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
 import type { UsageRow } from './prefix-table.ts';
 import type { UsageScan } from './usage-scan.ts';
@@ -10,8 +11,6 @@ const MAIN_SHARE = 0.8;
 const MINOR_SHARE = 0.1;
 /** Longer keys are cut, so that a response stays small. */
 const SHOWN_BYTES_MAX = 1_024;
-/** The keys of express-session and connect-redis end with the session's ID, with which the reader could log in as its user. */
-const SESSION_PREFIX = 'sess:';
 
 export type UsageReport = Omit<KeyUsage, 'answeredBy' | 'at' | 'isPartial'>;
 
@@ -105,9 +104,9 @@ function countsOf(row: UsageRow): UsageCounts {
 function nameOf(key: string): UsageName {
   const database = databaseOf(key);
   const nameAt = database === null ? 0 : databasePrefix(database).length;
-  const end = key.startsWith(SESSION_PREFIX, nameAt) ? nameAt + SESSION_PREFIX.length : SHOWN_BYTES_MAX;
-  const bytes =
-    key.length <= end ? bytesOf(key) : Buffer.concat([bytesOf(key.slice(0, end)), Buffer.from('…')]);
+  const bytes = bytesOf(
+    withoutSessionId(key.length > SHOWN_BYTES_MAX ? `${key.slice(0, SHOWN_BYTES_MAX)}...` : key),
+  );
   const text = bytes.toString();
   const isExact = Buffer.from(text).equals(bytes);
   return {

@@ -123,7 +123,7 @@ test('Redis keys have the names of their applications, and a collection counts w
     [3, 'bull:mail:wait', 'list', 5_000],
   );
   assert(list !== undefined && list.bytes >= 500_000 && list.bytes < 550_000);
-  assert.equal(session?.name, 'sess:…');
+  assert.equal(session?.name, 'sess:secret...');
   assert.doesNotMatch(JSON.stringify(report), /secret-id/);
   assert.deepEqual(
     report.prefixes.map(({ name }) => name),

@@ -3,6 +3,7 @@ import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import type { ClientIdentity } from '../../../api/http/top.ts';
 import type { Op } from '../../../api/ops.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
+import { withoutSessionId } from '../../../api/session-keys.ts';
 import { describeOp } from '../../../state/describe.ts';
 import { rowOf } from '../../../state/redis/table.ts';
 import type { Peer } from '../access/peer.ts';
@@ -41,11 +42,6 @@ export const clientId = ({ name, user, address, protocol }: ClientIdentity): str
 
 /** A part of a string can keep the whole request in memory, which a copy does not. */
 export const copied = (bytes: string): string => textOf(bytesOf(bytes));
-
-/** The default prefix of express-session's stores. The rest of such a key lets its reader take over the session. */
-const SESSION_KEY = /^((?:redis\/\d+\/)?sess:[^]{6})[^]+/;
-
-export const withoutSessionId = (key: string): string => key.replace(SESSION_KEY, '$1...');
 
 const KEY_BYTES_MAX = 256;
 
