@@ -9,7 +9,7 @@ import type { Kubernetes } from './kubernetes.ts';
 import { programFile } from './programs.ts';
 import { root } from './root.ts';
 
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 600_000;
 
 /** The code blocks of one language directly under a heading of the page. */
 export function blocksUnder(heading: string, language = 'sh'): string[] {

@@ -108,6 +108,7 @@ serviceAccount:
   annotations: {}
 
 # How long a pod that was told to stop can keep running while the quorum depends on it.
+# Kubernetes can take half as long to delete a namespace that still has these pods.
 terminationGracePeriodSeconds: 1800
 
 # Added to the pods of the servers, in the format of a pod's spec.
