@@ -81,8 +81,9 @@ export class ApiStatefulSet implements StatefulSet {
       throw failure(path, messageOf(error));
     });
     if (status === 200 && body.kind === kind) return body;
-    // A 404 that names no object comes from a proxy, or from an API server that does not serve the path yet.
-    if (status === 404 && body.kind === 'Status' && typeof body.details?.name === 'string') return null;
+    // An API server that does not serve the path yet also responds with a 404, but its error names no object.
+    const isAboutPath = body.message !== undefined && body.details?.name === undefined;
+    if (status === 404 && body.kind === 'Status' && !isAboutPath) return null;
     throw failure(path, typeof body.message === 'string' ? body.message : `unexpected response (${status})`);
   }
 
