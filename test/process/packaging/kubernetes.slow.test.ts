@@ -15,7 +15,7 @@ import { Redis } from 'ioredis';
 import { connect } from 'kvraft';
 import { ApiStatefulSet } from '#dist/server/pod/stateful-set.js';
 import { programVersion } from '#dist/server/program-version.js';
-import { faults } from '../../support/api-proxy.ts';
+import { faults, isFromPod } from '../../support/api-proxy.ts';
 import { Authority } from '../../support/base/tls/authority.ts';
 import { startKvraft, type EtcdCluster } from '../../support/etcd.ts';
 import { chart, valueArguments } from '../../support/helm.ts';
@@ -265,7 +265,8 @@ describe('Kubernetes', { skip }, () => {
     const proxied = new ApiStatefulSet({ ...location, port: proxy.port, credentials: directory });
     const askedMs: number[] = [];
     for (const fault of faults.filter((each) => each !== 'delay')) {
-      proxy.plan = () => {
+      proxy.plan = (request) => {
+        if (!isFromPod(request)) return null;
         askedMs.push(performance.now());
         return fault;
       };
@@ -275,7 +276,7 @@ describe('Kubernetes', { skip }, () => {
         fault,
       );
     }
-    proxy.plan = () => 'unrouted';
+    proxy.plan = (request) => (isFromPod(request) ? 'unrouted' : null);
     await assert.rejects(proxied.hasVolume(3), /could not find the requested resource/);
     const [refusedMs = 0, nextMs = 0] = askedMs;
     assert.ok(nextMs - refusedMs > 900, 'the request after a 429 respects Retry-After');
