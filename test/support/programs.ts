@@ -12,6 +12,7 @@ export const programNames = [
   ...['chromium', 'nginx', 'redis-server', 'valkey-server'],
   ...['redis-server-6', 'redis-server-8'],
   ...['buildah', 'runc', 'docker-compose', 'debian-bookworm.tar'],
+  ...['qemu-aarch64-static', 'node-arm64'],
   ...['weed', 'age', 'age-keygen'],
   ...['memcached', 'memccat', 'php', 'systemd-analyze', 'zsh', 'fish'],
 ] as const;
