@@ -1,6 +1,7 @@
+import { constants } from 'node:os';
 import { open, type RootDatabase } from 'lmdb';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { mapBytesFor } from './lmdb-map-size.ts';
+import { mapBytesFor, mapRefused } from './lmdb-map-size.ts';
 import { diskError, UNREAD } from './backend.ts';
 import {
   checkDataFile,
@@ -76,6 +77,7 @@ export function openEnv(directory: string, readOnly: boolean): Env {
     }
     return open<Uint8Array, StateKey>(options);
   } catch (error) {
+    if ((error as { code?: unknown }).code === constants.errno.ENOMEM) throw mapRefused(mapSize);
     throw diskError(error, `cannot open the state in ${directory}`);
   }
 }

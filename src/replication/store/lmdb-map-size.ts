@@ -33,3 +33,10 @@ export function mapBytesFor(fileBytes: number): number {
     `the address space is limited to ${Math.floor(limit / GIB)} GiB, but this state needs ${(RUNTIME_BYTES + MAPS * wanted) / GIB} GiB, little of which is memory: raise ulimit -v, or LimitAS in systemd`,
   );
 }
+
+/** The error for a map that the system refuses although no limit is set. Emulators such as QEMU do that. */
+export const mapRefused = (mapBytes: number): KvraftError =>
+  new KvraftError(
+    'INVALID_CONFIG',
+    `the system refused to reserve ${mapBytes / GIB} GiB of address space for the state: to reserve less, start the server under "ulimit -v ${(64 * GIB) / 1_024}"`,
+  );
