@@ -50,8 +50,9 @@ test('an arm64 server computes the same state as others, and opens their data', 
   );
   const emulated = join(folder, 'node');
   const command = `${programFile('qemu-aarch64-static')} -L ${LIBRARIES} ${programFile('node-arm64')}`;
-  // With this variable, the server does not execute Node.js again, which would leave the emulator.
-  writeFileSync(emulated, `#!/bin/sh\nGLIBC_TUNABLES= exec ${command} "$@"\n`, { mode: 0o755 });
+  // QEMU refuses a map of the default size. The variable keeps the server from executing Node.js again, outside the emulator.
+  const script = `#!/bin/sh\nulimit -v ${64 * 2 ** 20}\nGLIBC_TUNABLES= exec ${command} "$@"\n`;
+  writeFileSync(emulated, script, { mode: 0o755 });
   assert.equal(await run(folder, emulated, ['-p', 'process.arch']), 'arm64\n');
 
   const ports = await freePorts(3);
@@ -81,4 +82,5 @@ test('an arm64 server computes the same state as others, and opens their data', 
   await write(2, 2);
   const { keys } = await cluster.converged(180_000);
   assert.ok(keys > 0);
+  assert.equal(cluster.running.length, 3, cluster.logs.get(2));
 });
