@@ -33,7 +33,7 @@ export function registerStatus(program: Command): void {
       4: 'no server responds',
     }),
   )
-    .summary('show cluster status and problems')
+    .summary('show cluster status')
     .description('show the status of every server and monitor, and each problem with its next step')
     .option('--json', 'print {"servers": […], "problems": […]} as JSON, with "monitors" if there are any')
     .action(async (options: ServerOptions & { readonly json?: true }) => {

@@ -33,7 +33,7 @@ interface TopOptions extends ServerOptions {
 
 export function registerTop(program: Command): void {
   addClusterOptions(withExitCodes(program.command('top'), { ...basicExitCodes, 4: 'no server responds' }))
-    .summary('show who causes the load')
+    .summary('show the current load')
     .description(
       'show the busiest commands, keys, prefixes and clients of all servers, and the clients whose requests are refused',
     )

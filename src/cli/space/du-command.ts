@@ -24,7 +24,7 @@ interface DuOptions extends ServerOptions {
 
 export function registerDu(program: Command): void {
   addClusterOptions(withExitCodes(program.command('du'), { ...basicExitCodes, 4: 'no server responds' }))
-    .summary('show what fills the disk')
+    .summary('show disk usage')
     .description(
       'show the size, growth and history of the keys by prefix, the largest keys, and the live data, history, log and garbage of each server',
     )
