@@ -9,6 +9,7 @@ import { busyCluster } from './busy-cluster.mjs';
 const root = join(import.meta.dirname, '..');
 
 let servers = null;
+let troubled = null;
 
 /** Opens the console of a demo cluster, which is started on first use. */
 async function openConsole(page, route) {
@@ -34,11 +35,15 @@ const PICTURES = [
     open: (page) => openConsole(page, '#/keys?in=shop%2F&key=shop%2Fsettings'),
   },
   {
-    file: 'docs/pictures/console-slow.png',
-    size: { width: 1180, height: 560 },
+    file: 'docs/pictures/console-load.png',
+    size: { width: 1400, height: 800 },
     open: async (page) => {
-      await openConsole(page, '#/slow');
-      await page.getByRole('group').first().click();
+      const { TroubledCluster, logInAt } = await import('../dist/test/support/troubled-cluster.js');
+      troubled = await TroubledCluster.open();
+      await page.goto(`${troubled.fixture.address(0)}#/load`);
+      await logInAt(page, 'ada');
+      // The charts fill while the page is open.
+      await sleep(120_000);
     },
   },
   {
@@ -69,3 +74,4 @@ for (const { file, size, open } of PICTURES) {
 }
 await browser.close();
 await servers?.[Symbol.asyncDispose]();
+await troubled?.[Symbol.asyncDispose]();
