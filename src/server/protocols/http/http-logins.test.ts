@@ -274,3 +274,17 @@ for (const [when, credentialOf] of Object.entries(revocations)) {
     assert.deepEqual([await userOf(cookie), tokenIds()], [null, []]);
   });
 }
+
+test('without a leader, Redis reads and the history can be stale, but Redis writes cannot', async (t) => {
+  const { ask, login, cookieOf } = await openWithoutLeader(t);
+  const headers = { ...json, cookie: cookieOf(await login('ada', 'secret')) };
+  const run = async (...command: readonly string[]): Promise<number> =>
+    (
+      await ask('POST', '/v1/redis?consistency=stale', {
+        headers,
+        body: JSON.stringify({ commands: [command] }),
+      })
+    ).status;
+  assert.deepEqual([await run('HLEN', 'a'), await run('HSET', 'a', 'b', 'c')], [200, 400]);
+  assert.equal((await ask('GET', '/v1/history/a?consistency=stale', { headers })).status, 200);
+});
