@@ -1,5 +1,7 @@
+import type { Command } from 'commander';
 import { parseReply } from '../api/rpc/rpc-replies.ts';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { nodeClock } from '../base/node-clock.ts';
 import { outgoingTls } from '../base/tls/tls-mode.ts';
 import { addressText, parseAddress } from '../client/address.ts';
 import { Link, type LinkOptions } from '../client/link.ts';
@@ -8,6 +10,7 @@ import { openClusterKeys } from '../server/cluster-secret.ts';
 import { linkOptions } from './ask-description.ts';
 import { findCredentials, tryLogin } from './client/credentials.ts';
 import { findCluster, type ServerOptions } from './client/servers.ts';
+import { addClusterOptions, durationOption } from './options.ts';
 import { explainRefusal } from './refusals.ts';
 
 /** The errors after which the next server is tried. */
@@ -22,11 +25,25 @@ const ELSEWHERE = [
 /** A busy server can be slow to answer a ping, and a command has no other request to fail over with. */
 const TICK_MS = 5 * timings.tickMs;
 
+export interface AdminOptions extends ServerOptions {
+  readonly timeout?: number;
+}
+
+/** Adds the options of a command that uses an `AdminLink`. */
+export const addAdminOptions = (command: Command): Command =>
+  addClusterOptions(command).addOption(
+    durationOption(
+      '--timeout <duration>',
+      'timeout for each request (default: none, while the server responds)',
+    ),
+  );
+
 /** A connection to a client port for administrative requests, which run with the user's permissions and need no quorum. */
 export class AdminLink {
   readonly #link: Link;
   readonly #timer: NodeJS.Timeout;
   #error: KvraftError | null = null;
+  #timeoutMs: number | undefined;
 
   private constructor(options: Omit<LinkOptions, 'handler'>, opened: (error: KvraftError | null) => void) {
     this.#link = new Link({
@@ -46,7 +63,7 @@ export class AdminLink {
 
   /** Sends a request that changes nothing to each server in turn. Returns the first response, with its connection for further requests. */
   static async ask<Response>(
-    options: ServerOptions,
+    options: AdminOptions,
     name: string,
     request: object,
   ): Promise<[Response, AdminLink]> {
@@ -59,6 +76,7 @@ export class AdminLink {
       try {
         return await tryLogin(credentials, async (login) => {
           const link = await AdminLink.#open(linkOptions(address, tls, login));
+          link.#timeoutMs = options.timeout;
           const response = await link.request<Response>(name, request).catch((error: unknown) => {
             link[Symbol.dispose]();
             throw error;
@@ -88,8 +106,17 @@ export class AdminLink {
     });
   }
 
-  /** Waits for as long as the server answers pings. */
+  /** Without a timeout, waits for as long as the server answers pings. */
   request<Response>(name: string, request: object): Promise<Response> {
+    if (this.#timeoutMs === undefined) return this.#send(name, request);
+    const message = `server ${addressText(this.#link.server.address)} did not finish in time: raise --timeout`;
+    const timer = nodeClock.setTimer(this.#timeoutMs, () =>
+      this.#link.close(new KvraftError('TIMEOUT', message)),
+    );
+    return this.#send<Response>(name, request).finally(() => timer.cancel());
+  }
+
+  #send<Response>(name: string, request: object): Promise<Response> {
     return new Promise((resolve, reject) =>
       this.#link.send({ type: 'admin', name, json: JSON.stringify(request) }, parseReply.admin, (reply) => {
         if (reply.kind === 'ok') resolve(JSON.parse(reply.value) as Response);

@@ -7,11 +7,10 @@ import { bytesText } from '../base/input/parse-bytes.ts';
 import { durationText } from '../replication/replica/traces/slow-request.ts';
 import { mapKeys, TOP_ROWS_MAX } from '../server/cluster/top.ts';
 import { unescapeBytes } from '../server/listeners/escaped-bytes.ts';
-import { AdminLink } from './admin-link.ts';
+import { addAdminOptions, AdminLink, type AdminOptions } from './admin-link.ts';
 import { jsonBytes } from './client/output.ts';
-import type { ServerOptions } from './client/servers.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
-import { addClusterOptions, durationOption, parseCount } from './options.ts';
+import { durationOption, parseCount } from './options.ts';
 import { clientText, keyText } from './request-text.ts';
 import { tableOf } from './table.ts';
 
@@ -24,7 +23,7 @@ const BUSY_SHARE_MIN = 0.2;
 const BUSY_MS_PER_SECOND_MIN = 10;
 const CLEAR_SCREEN = '\x1b[H\x1b[J';
 
-interface TopOptions extends ServerOptions {
+interface TopOptions extends AdminOptions {
   readonly limit: number;
   readonly since: number;
   readonly sort: string;
@@ -32,7 +31,7 @@ interface TopOptions extends ServerOptions {
 }
 
 export function registerTop(program: Command): void {
-  addClusterOptions(withExitCodes(program.command('top'), { ...basicExitCodes, 4: 'no server responds' }))
+  addAdminOptions(withExitCodes(program.command('top'), { ...basicExitCodes, 4: 'no server responds' }))
     .summary('show the current load')
     .description(
       'show the busiest commands, keys, prefixes and clients of all servers, and the clients whose requests are refused',

@@ -2,15 +2,14 @@ import { Option, type Command } from 'commander';
 import type { Compaction, CompactRequest } from '../../api/http/usage.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { bytesText } from '../../base/input/parse-bytes.ts';
-import { AdminLink } from '../admin-link.ts';
-import type { ServerOptions } from '../client/servers.ts';
+import { addAdminOptions, AdminLink, type AdminOptions } from '../admin-link.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../help.ts';
-import { addClusterOptions, durationOption, parseCount } from '../options.ts';
+import { durationOption, parseCount } from '../options.ts';
 import { readAnswer } from '../read-answer.ts';
 import { diskTable, missingText } from './disk-table.ts';
 
-interface CompactOptions extends ServerOptions {
+interface CompactOptions extends AdminOptions {
   readonly keep?: number;
   readonly to?: number;
   readonly keepHistory?: true;
@@ -19,7 +18,7 @@ interface CompactOptions extends ServerOptions {
 }
 
 export function registerCompact(program: Command): void {
-  addClusterOptions(
+  addAdminOptions(
     withExitCodes(program.command('compact'), {
       ...basicExitCodes,
       1: 'the history was not compacted, or a server did not free all that it could',

@@ -4,10 +4,9 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { bytesText } from '../../base/input/parse-bytes.ts';
 import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
-import { AdminLink } from '../admin-link.ts';
-import type { ServerOptions } from '../client/servers.ts';
+import { addAdminOptions, AdminLink, type AdminOptions } from '../admin-link.ts';
 import { basicExitCodes, withExitCodes } from '../help.ts';
-import { addClusterOptions, durationOption, parseCount } from '../options.ts';
+import { durationOption, parseCount } from '../options.ts';
 import { tableOf } from '../table.ts';
 import { lineText } from '../terminal.ts';
 import { diskTable, missingText } from './disk-table.ts';
@@ -15,7 +14,7 @@ import { diskTable, missingText } from './disk-table.ts';
 /** Compacting is worth a hint if it would free this much, and more than the live data takes. */
 const HINT_BYTES_MIN = 64 * 1024 * 1024;
 
-interface DuOptions extends ServerOptions {
+interface DuOptions extends AdminOptions {
   readonly db?: number;
   readonly depth: number;
   readonly limit: number;
@@ -23,7 +22,7 @@ interface DuOptions extends ServerOptions {
 }
 
 export function registerDu(program: Command): void {
-  addClusterOptions(withExitCodes(program.command('du'), { ...basicExitCodes, 4: 'no server responds' }))
+  addAdminOptions(withExitCodes(program.command('du'), { ...basicExitCodes, 4: 'no server responds' }))
     .summary('show disk usage')
     .description(
       'show the size, growth and history of the keys by prefix, the largest keys, and the live data, history, log and garbage of each server',

@@ -115,6 +115,15 @@ test('du finds a growing prefix, agrees with the keys and the files, and shows a
   await cluster.kill('SIGKILL', 0, 1);
   const alone = await du(cluster, asAdmin, 'files/');
   assert.deepEqual([alone.answeredBy, alone.total.keys, alone.silent.length], [2, 20, 2]);
+  const late = await kvraftIn(
+    { env: asAdmin },
+    'compact',
+    '--timeout',
+    '1ms',
+    '--config',
+    cluster.configFile,
+  );
+  assert.deepEqual([late.code, /raise --timeout/.test(late.stderr)], [4, true], late.stderr);
   const { historyError, servers: cleaned } = await json<Compaction>(cluster, asAdmin, 'compact --yes', 1);
   assert.match(historyError ?? '', /no quorum/);
   assert.deepEqual(
