@@ -71,7 +71,7 @@ test(
       await show(page, 'Storage');
       await firstRow(page, 'Largest prefixes', /^events:/);
       const heading = table(page, 'Largest prefixes').getByRole('columnheader', { name: 'Prefix' });
-      const names = ['config:', 'events:', 'product:', 'report:'];
+      const names = ['config:', 'events:', 'product:', 'report:', 'sess:'];
       await table(page, 'Largest prefixes').focus();
       await page.keyboard.press('Tab');
       for (const [key, order] of [
@@ -83,6 +83,13 @@ test(
         const shown = await rowsOf(page, 'Largest prefixes').getByRole('link').allInnerTexts();
         assert.deepEqual(shown, order === 'ascending' ? names : names.toReversed());
       }
+    });
+
+    await t.test('a hidden session ID leads to the keys with its prefix', async () => {
+      await page.evaluate(`location.hash = '#/storage?in=redis%2F0%2Fsess%3A'`);
+      await (await firstRow(page, 'Largest keys', /^sess:012345\.\.\. db 0/)).getByRole('link').click();
+      await page.getByRole('link', { name: /^0123456789abcdef/ }).waitFor();
+      await show(page, 'Storage');
     });
 
     await t.test('a compaction discards the history only if that is chosen', async () => {

@@ -75,6 +75,7 @@ export class TroubledCluster implements AsyncDisposable {
     const [web, collector] = [this.#client('shop', 'storefront'), this.#client('shop', 'collector')];
     const dashboard = this.#client('viewer', 'dashboard');
     for (let id = 0; id < 50; id++) await web.set(`product:${id}`, 'x'.repeat(200));
+    await web.set('sess:0123456789abcdef', '{}');
     for (const colour of ['grey', 'teal']) await web.hset('config:theme', 'colour', colour);
     await this.#client('shop', 'nightly-report').eval(SLOW_SCRIPT, 1, 'report:daily');
     let events = 0;

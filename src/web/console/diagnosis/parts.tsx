@@ -34,9 +34,9 @@ export const Fault = ({ fault }: { readonly fault: unknown }) =>
 export const storeKeyOf = ({ key, database }: NamedKey): string =>
   (database === undefined ? '' : prefixOfDatabase(database)) + escapedOf(rawOf(key));
 
-/** The server ends a key with `…` if it has cut it, for example to hide a session ID. The link then leads to the keys with that prefix. */
+/** The server ends a key with an ellipsis if it has cut it, for its length or to hide a session ID. The link then leads to the keys with that prefix. */
 export function linkToKey(key: string): string {
-  const prefix = key.replace(/%E2%80%A6$/, '');
+  const prefix = key.replace(/(%E2%80%A6|\.{3})$/, '');
   return linkTo('keys', { in: prefix, key: prefix === key ? key : undefined });
 }
 
