@@ -36,7 +36,7 @@ export const storeKeyOf = ({ key, database }: NamedKey): string =>
 
 /** The server ends a key with an ellipsis if it has cut it, for its length or to hide a session ID. The link then leads to the keys with that prefix. */
 export function linkToKey(key: string): string {
-  const prefix = key.replace(/(%E2%80%A6|\.{3})$/, '');
+  const prefix = key.replace(/\.{3}$/, '');
   return linkTo('keys', { in: prefix, key: prefix === key ? key : undefined });
 }
 
