@@ -143,7 +143,7 @@ export interface ServerStatus {
   readonly arePlacesReplicated?: boolean;
   /** One message for each server whose address in this server's configuration differs from the cluster's record. */
   readonly differences?: readonly string[];
-  /** True in a Kubernetes pod that was told to stop and still serves. Otherwise absent. */
+  /** True in a terminating Kubernetes pod that still serves. Otherwise absent. */
   readonly isDraining?: boolean;
   /** Absent without TLS, and before version 0.3.0. */
   readonly tls?: TlsStatus;

@@ -107,7 +107,7 @@ statefulSetAnnotations: {}
 serviceAccount:
   annotations: {}
 
-# How long a pod that was told to stop can keep running while the quorum depends on it.
+# How long a terminating pod can keep running while the quorum depends on it.
 # Kubernetes can take half as long to delete a namespace that still has these pods.
 terminationGracePeriodSeconds: 1800
 

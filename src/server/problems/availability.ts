@@ -57,15 +57,17 @@ export const noLeader = perCluster((_, facts) => {
 export const serverDown: Rule = (facts) =>
   facts.servers.flatMap((row) => {
     if (row.up || row.refused || isOutsider(row.id, facts)) return [];
-    const tolerance =
-      facts.leader === undefined || lacksQuorum(facts)
-        ? ''
-        : `; ${describeCurrentTolerance(facts.servers, facts.engine)}`;
+    const hasQuorum = facts.leader !== undefined && !lacksQuorum(facts);
+    const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
+    const replacement =
+      hasQuorum && facts.engine === 'raft'
+        ? `; if its machine is gone, replace it with \`kvraft member move ${row.id} <host>\``
+        : '';
     return {
       severity: 'warning',
       servers: [row.id],
       summary: absenceOf('server', row) + tolerance,
-      nextStep: `read the end of its log, and start it; if its machine is gone, replace it with \`kvraft member move ${row.id} <host>\``,
+      nextStep: `read the end of its log, and start it${replacement}`,
     };
   });
 

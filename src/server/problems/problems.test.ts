@@ -125,8 +125,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'server-down': [
     [
       cluster({}, 'down', {}),
-      /^warning \[1\] server 1 is not responding; 2 of 3 voters are up, so the cluster tolerates no failure/,
+      /^warning \[1\] server 1 is not responding; 2 of 3 voters are up, so the cluster tolerates no failure.*member move 1/,
     ],
+    // A member cannot be moved without a quorum.
+    [cluster('down'), /and start it$/, 'no-quorum'],
   ],
   'monitor-down': [
     [primaryBackup([{}, {}], {}, {}, 'down'), /^warning \[\] monitor 2 is not responding =>/],

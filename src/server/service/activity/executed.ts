@@ -1,4 +1,4 @@
-/** The requests that `Activity` is told about, and how they are shown. */
+/** The requests that `Activity` observes, and how they are shown. */
 import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import type { ClientIdentity } from '../../../api/http/top.ts';
 import type { Op } from '../../../api/ops.ts';
