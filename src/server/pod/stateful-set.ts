@@ -69,7 +69,7 @@ export class ApiStatefulSet implements StatefulSet {
     const read = (): Promise<ApiObject | null> => this.#get(path, 'PersistentVolumeClaim');
     let reading = read();
     for (let retry = 0; retry < CLAIM_RETRIES; retry++)
-      reading = reading.catch(() => sleep(RETRY_MS).then(read));
+      reading = reading.catch(() => pause(RETRY_MS).then(read));
     const claim = await reading;
     // A claim that was never bound, such as that of a pod which could not be scheduled, holds no data.
     return claim?.spec?.volumeName !== undefined;
@@ -90,7 +90,7 @@ export class ApiStatefulSet implements StatefulSet {
   async #send(path: string): Promise<{ readonly status: number; readonly body: ApiObject }> {
     const { host, port, credentials } = this.#location;
     const waitMs = this.#retryAtMs - nodeClock.monotonicMs();
-    if (waitMs > 0) await sleep(waitMs);
+    if (waitMs > 0) await pause(waitMs);
     // The kubelet replaces the token before it expires.
     const token = await readFile(join(credentials, 'token'), 'utf8');
     const request = get({
@@ -114,7 +114,7 @@ export class ApiStatefulSet implements StatefulSet {
   }
 }
 
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ms, resolve));
+const pause = (ms: number): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ms, resolve));
 
 const failure = (path: string, reason: string): KvraftError =>
   new KvraftError('UNREACHABLE', `cannot read ${path} from the Kubernetes API: ${reason}`, {
