@@ -139,7 +139,7 @@ export class ReadView {
 
   /** The size of a Redis database, or null if the principal cannot read all of it. */
   redisDatabase(database: number): (DatabaseExpiries & { readonly keys: number }) | null {
-    const { reply: keys } = this.redis({ database, resp: 2, commands: [['dbsize']] });
+    const { reply: keys } = this.#redis({ database, resp: 2, commands: [['dbsize']] }, false, false);
     return typeof keys === 'number'
       ? { keys, ...this.#source.machine.redis.expiriesOf(database, this.stampMs) }
       : null;
@@ -217,7 +217,8 @@ export class ReadView {
     return versionOf(past, this.#source.machine, this.stampMs);
   }
 
-  #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
+  /** Diagnostics show only the requests that a client has sent. */
+  #redis(request: RedisRequest, stopsIfLong: boolean, isFromClient = true): RedisAnswer {
     const { machine, policy, gate, originOf, clock, activity } = this.#source;
     const principal = this.#principal;
     if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
@@ -232,7 +233,8 @@ export class ReadView {
       stopsIfLong,
     );
     if (stopsIfLong && answer.isLong) return answer;
-    activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
+    if (isFromClient)
+      activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
     if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
     if (answer.exceeded !== undefined) principal.refused(answer.exceeded, describeRedis(request));
     return answer;

@@ -16,6 +16,8 @@ test('SLOWLOG shortens commands as Redis does, and follows its settings', async 
     ],
     ['GET sess:0123456789', '$-1'],
     ['SLOWLOG GET', / GET \$14 sess:012345\.\.\. /],
+    ['INFO keyspace', /db0:keys=1/],
+    ['SLOWLOG GET', /^(?!.*dbsize).* info /],
     ['SLOWLOG LEN', ':2'],
     ['CONFIG SET slowlog-log-slower-than -1', '+OK'],
     ['SLOWLOG RESET', '+OK'],
