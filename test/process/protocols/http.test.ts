@@ -39,7 +39,7 @@ function metricsIn(text: string): Map<string, number> {
     if (type !== undefined) family = type;
     if (line.startsWith('#')) continue;
     const [, name = '', value] =
-      /^([a-z_]+(?:\{[a-z]+="[^"]+"\})?) (\d+(?:\.\d+)?(?:e-?\d+)?)$/.exec(line) ?? [];
+      /^([a-z_]+(?:\{[a-z]+="[^"]+"(?:,[a-z]+="[^"]+")*\})?) (\d+(?:\.\d+)?(?:e-?\d+)?)$/.exec(line) ?? [];
     assert.ok(name.startsWith(family) && family !== '' && !values.has(name), line);
     values.set(name, Number(value));
   }
