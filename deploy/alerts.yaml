@@ -246,7 +246,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: >-
-            Replace the certificate and key files with new ones. No restart is needed.
+            Replace the certificate and key files. Only the systemd units of kvraft init --secure need a restart.
 
       - alert: KvraftAuthorityExpires
         expr: min(kvraft_ca_expiry_timestamp_seconds{job="kvraft"}) - time() < 30 * 86400

@@ -34,7 +34,7 @@ export const connectionRefused: Rule = (facts) =>
   });
 
 const RENEWALS = {
-  cert: 'renew it, with `kvraft cert server <host>` if `kvraft init --secure` created it, and replace the file; no restart is needed',
+  cert: 'renew it and replace the file; after `kvraft init --secure`, run `kvraft cert server <host>` and restart the systemd unit',
   ca: 'add a new CA to tls.ca on all members and clients, then replace the certificates (see docs/tls.md)',
 };
 
