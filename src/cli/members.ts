@@ -8,6 +8,7 @@ import { openClusterKeys } from '../server/cluster-secret.ts';
 import { secretOfEnvironment } from '../server/config-security.ts';
 import { askAt, statusRow } from '../server/admin/client.ts';
 import { absenceOf } from '../server/status.ts';
+import { namesTlsFault } from '../base/tls/tls-faults.ts';
 import { outgoingTls } from '../base/tls/tls-mode.ts';
 import { askDescription, type Described } from './ask-description.ts';
 import { findCredentials, tryLogin } from './client/credentials.ts';
@@ -173,8 +174,18 @@ async function askServer(
   const known = described.find(({ status }) => status.id === server.id);
   if (known !== undefined) return { ...known.status, up: true };
   const address = first.clientAddresses.find(({ id }) => id === server.id);
-  const response = address && (await ask(address).catch(() => null));
-  if (response?.status.id === server.id) return { ...response.status, up: true };
+  const response = address && (await ask(address).catch((error: unknown) => messageOf(error)));
+  if (typeof response === 'object' && response.status.id === server.id)
+    return { ...response.status, up: true };
   const [row = { id: server.id, up: false as const }] = await askStatus([server], keys);
-  return row;
+  if (row.up || row.reason === undefined || typeof response !== 'string' || namesTlsFault(response))
+    return row;
+  // A client needs no credentials for the peer port, so a refusal there shows only that the process runs.
+  const attempt = { addresses: [serverAddress(server, keys)], usesTls: outgoingTls(keys.tls) !== null };
+  return (await refusalIn(row.reason, attempt)) === null
+    ? row
+    : {
+        ...row,
+        reason: 'it is running, but does not serve this client: it may be rebuilding, or be overloaded',
+      };
 }

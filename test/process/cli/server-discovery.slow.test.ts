@@ -43,6 +43,23 @@ test('administrative commands discover the cluster through any of its servers', 
   assert.match(unreachable.stderr, /^kvraft: server 127\.0\.0\.1:\d+ is unreachable: .*\n$/);
 });
 
+test('status does not blame the credentials of a client for a server that cannot serve it', async () => {
+  await using cluster = await ProcessCluster.create(3, {
+    clusterSecret: 's'.repeat(64),
+  });
+  cluster.configure(2, { connectionsMax: 1 });
+  cluster.startAll();
+  const occupant = await until('server 2 listens', () => cluster.client(2).catch(() => null));
+  const address = `127.0.0.1:${cluster.address(0).ClientPort}`;
+  const shown = await until('the cluster has a leader', async () => {
+    const { code, stdout } = await kvraft('status', '--servers', address);
+    return code === 0 && stdout;
+  });
+  occupant.close();
+  assert.match(shown, /server 2 is not responding: it is running, but does not serve this client/);
+  assert.doesNotMatch(shown, /secret/);
+});
+
 test('leader transfer and its released spelling both move the leadership', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
