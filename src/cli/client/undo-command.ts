@@ -116,7 +116,8 @@ async function runOnKey(
       'NOT_FOUND',
       `the earlier value of ${name} has expired; to bring it back, add --expired-ttl`,
     );
-  const written = await revert(client, reversal, undo);
+  const timer = setInterval(() => printNotice(`still working on ${name}`, run), PROGRESS_MS);
+  const written = await revert(client, reversal, undo).finally(() => clearInterval(timer));
   if (reversal.action === 'delete') return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
   // Redis commands report no version.
   const entry = written ?? (await client.get(key, { signal }));
