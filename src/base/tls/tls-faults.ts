@@ -78,7 +78,7 @@ export const certificateFault = (code: string): string =>
 /** Messages for a server that closed the connection without sending any data. */
 export const silenceFaults = {
   handshake:
-    'the peer closed the connection during the TLS handshake: it is at its connection limit or does not use TLS',
+    'the peer closed the connection during the TLS handshake: it has stopped, is at its connection limit or does not use TLS',
   secured:
     'the peer closed the connection after the TLS handshake: the client certificate may be missing or untrusted',
 } as const;

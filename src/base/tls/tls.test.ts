@@ -114,7 +114,7 @@ test('a client is told why the TLS handshake failed', async (t) => {
   await once(mute, 'listening');
   assert.match(
     await call((mute.address() as AddressInfo).port, client),
-    /it is at its connection limit or does not use TLS/,
+    /is at its connection limit or does not use TLS/,
   );
 });
 
