@@ -25,6 +25,10 @@ export function parseToken(text: string): { readonly id: string; readonly secret
   return id === undefined || secret === undefined ? null : { id, secret };
 }
 
+/** Hides the secret of a token that a client has sent in place of a user name. */
+export const withoutSecret = (name: string): string =>
+  name.replace(/(kvraft_[0-9a-z]{1,32}_)[\w-]{43}/g, '$1...');
+
 export function isSecretOf(secret: string, hash: string): boolean {
   const wanted = Buffer.from(hash, 'base64');
   const found = digest(secret);

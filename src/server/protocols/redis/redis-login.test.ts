@@ -164,4 +164,6 @@ test('ACL shows permissions without credentials, predicts denials and logs them'
     ['ACL LOG 1', / lua \$6 object \$1 y /],
     ['INFO stats', /_cmd:3 \w+_key:3 \w+_channel:2 /],
   );
+  await app.expect([`AUTH kvraft_ab_${'x'.repeat(43)} app`, /^-WRONGPASS/]);
+  await ada.expect(['ACL LOG 1', / username \$13 kvraft_ab_\.\.\. /]);
 });

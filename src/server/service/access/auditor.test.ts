@@ -93,6 +93,15 @@ test('a rejected token is audited with its id, and with its user if the token is
   ]);
 });
 
+test('a token that is sent in place of a user name is audited without its secret', async () => {
+  const store = new GuardedStore(nodeClock);
+  const { text } = store.addToken('app');
+  await new Promise((resolve) =>
+    store.gate.enter(store.gate.principal(), { user: text, password: 'app' }, Infinity, resolve),
+  );
+  assert.deepEqual(store.audited, [`nobody may not login kvraft_${text.split('_')[1]}_...`]);
+});
+
 test('the denial of a range names its prefix or both of its ends', async () => {
   const store = new GuardedStore(nodeClock);
   const app = await enter(store, 'app', 'pässword');

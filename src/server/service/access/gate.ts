@@ -3,7 +3,7 @@ import { Refusals } from '../refusals.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
 import type { PasswordHash, PasswordHasher } from '../../../base/password-hash.ts';
-import { isSecretOf, parseToken } from '../../../base/token.ts';
+import { isSecretOf, parseToken, withoutSecret } from '../../../base/token.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import type { QuotaView } from '../../../state/keys/quotas.ts';
@@ -153,7 +153,8 @@ export class Gate implements PrincipalHost {
   #recordFailure(principal: Principal, credentials: Credentials): void {
     // The name is not shown, because a misconfigured client can send a password in its place.
     principal.wasDenied('authentication', { command: 'login' });
-    if (!('token' in credentials)) return this.auditor?.recordFailedLogin(principal, credentials.user);
+    if (!('token' in credentials))
+      return this.auditor?.recordFailedLogin(principal, withoutSecret(credentials.user));
     const { token } = credentials;
     this.auditor?.recordFailedLogin(principal, this.#ownerOf(token) ?? '', parseToken(token)?.id ?? null);
   }

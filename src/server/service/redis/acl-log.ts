@@ -1,5 +1,6 @@
 import { copyText } from '../../../api/redis/encoding.ts';
 import { limits } from '../../../base/limits.ts';
+import { withoutSecret } from '../../../base/token.ts';
 
 /** Equal denials within this time share an entry. */
 const GROUPED_MS = 60_000;
@@ -30,7 +31,11 @@ export class AclLog {
   #nextId = 0;
 
   add(request: DeniedRequest, nowMs: number): void {
-    const denial = { ...request, object: shortened(request.object), user: shortened(request.user) };
+    const denial = {
+      ...request,
+      object: shortened(request.object),
+      user: shortened(withoutSecret(request.user)),
+    };
     const entries = this.newestFirst;
     const at = entries.findIndex(
       (entry) =>
