@@ -10,6 +10,8 @@ const REPAIR_SHOWN_MS = 24 * 3_600_000;
 const BACKUP_LAG_MS_MAX = 120_000;
 const BACKUP_AGE_MS_MAX = 26 * 3_600_000;
 
+const FIRST_BACKUP_MS_MAX = 10 * 60_000;
+
 export const isRestoring = ({ waiting }: ServerStatus): boolean => waiting === halfRestored().message;
 
 /** Whether a server's data directory is empty, an older copy, or that of a cluster which `kvraft recover` has replaced. */
@@ -120,6 +122,22 @@ export const backupOverdue = perCluster(({ backupSchedule: schedule }, { nowMs, 
     nextStep: `check that \`kvraft backup --every\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
   };
 });
+
+/** TLS and several voters distinguish a production cluster from a trial. The delay leaves time to start the backups. */
+export const backupMissing = perCluster(({ lastBackupAt, backupLagMs, tls, voters, keys, uptimeMs }) =>
+  lastBackupAt === null &&
+  backupLagMs == null &&
+  tls !== undefined &&
+  voters.length > 1 &&
+  keys > 0 &&
+  uptimeMs > FIRST_BACKUP_MS_MAX
+    ? {
+        severity: 'notice',
+        summary: 'no backup of this cluster has been taken',
+        nextStep: 'start `kvraft backup --continuous`; if it should be running, read its log',
+      }
+    : null,
+);
 
 /** The cluster does not know the schedule of a cron job, nor whether there is one. */
 export const backupOld = perCluster(({ lastBackupAt, backupLagMs, backupSchedule }, { nowMs }) => {

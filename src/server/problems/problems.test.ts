@@ -201,6 +201,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(schedule(3 * HOUR, HOUR)), /^warning \[\] .* 3 hours old, but their interval is 60 minutes/],
     [cluster(schedule(27 * HOUR, DAY)), /27 hours old/],
   ],
+  'backup-missing': [
+    [
+      cluster({ lastBackupAt: null, keys: 1, uptimeMs: HOUR, ...mode('require') }, mode('require')),
+      /^notice \[\] no backup/,
+    ],
+  ],
   'backup-old': [
     [cluster({ lastBackupAt: NOW - 27 * HOUR }), /^notice \[\] the last backup is 27 hours old/],
   ],

@@ -32,6 +32,7 @@ export const RULES = {
   'requests-refused': limits.requestsRefused,
   'backup-lagging': data.backupLagging,
   'backup-overdue': data.backupOverdue,
+  'backup-missing': data.backupMissing,
   'backup-old': data.backupOld,
   'clock-skew': maintenance.clockSkew,
   'certificate-expiring': maintenance.certificateExpiring,
