@@ -103,7 +103,11 @@ async function runOnKey(
   const name = JSON.stringify(key);
   const now = await client.get(key, { signal });
   const target = await targetOf(client, key, run);
-  if (target === null) return refuse('COMPACTED', `the history contains no change to ${name}`);
+  if (target === null)
+    return refuse(
+      'COMPACTED',
+      `the history contains no change to ${name}; for one that has been compacted, ${RESTORE_HINT}`,
+    );
   const undo = { ...run, at: target.at };
   const reversal = await reversalOf(client, { key: Buffer.from(key), before: target.before, now }, undo);
   if (reversal.action === 'unavailable')
