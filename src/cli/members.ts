@@ -33,7 +33,7 @@ export async function findMembers(options: ServerOptions): Promise<FoundMembers>
   const file = findConfig(options, process.env);
   if (file === null) return askNamed(options);
   const config = readConfig(file, { environment: process.env });
-  const keys = await openClusterKeys({ ...config, ...tlsOf(options) });
+  const keys = await openClusterKeys({ ...config, ...tlsOf(options, config.tls) });
   return found({ ...config, file }, keys, async () => {
     const rows = await askStatus(config.servers, keys);
     return askMoved(rows, config.servers, keys);
@@ -146,7 +146,13 @@ export async function reachPeerPorts(
   const absent = atPeerPorts.flatMap((row) => (row.up ? [] : [row]));
   if (absent.length < atPeerPorts.length) return { rows, monitors, addresses };
   const refusing = absent.find(({ refused }) => refused);
-  if (refusing !== undefined) throw new KvraftError('INVALID_CONFIG', absenceOf('server', refusing));
+  if (refusing !== undefined) {
+    const advice =
+      members.file === null
+        ? "; this command uses the peer ports: pass a server's configuration with --config"
+        : '';
+    throw new KvraftError('INVALID_CONFIG', absenceOf('server', refusing) + advice);
+  }
   const reasons = absent.flatMap(({ reason }) => reason ?? []).join('; ');
   const message =
     members.file === null

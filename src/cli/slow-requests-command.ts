@@ -9,21 +9,24 @@ import {
   type Step,
   type StepName,
 } from '../replication/replica/traces/slow-request.ts';
-import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
+import { askAll, askAt } from '../server/admin/client.ts';
 import {
   joinRequests,
   SLOW_QUESTION,
   withShownKey,
   type ExplainedRequest,
   type SlowAnswer,
+  type SlowRequests,
 } from '../server/cluster/slow-requests.ts';
+import { unescapeBytes } from '../server/listeners/escaped-bytes.ts';
+import { AdminLink } from './admin-link.ts';
 import { jsonBytes } from './client/output.ts';
 import { clientText, keyText } from './request-text.ts';
 import { tableOf } from './table.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
-import { findMembers, reachPeerPorts } from './members.ts';
+import { findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
 import { addClusterOptions, parseCount } from './options.ts';
 
 const SHOWN = 5;
@@ -51,7 +54,7 @@ export function registerSlowRequests(program: Command): void {
 
 async function explain(options: ExplainOptions): Promise<void> {
   const { limit, json } = options;
-  const all = joinRequests(await ask(options)).map(withShownKey);
+  const all = await collect(options);
   const requests = all.slice(0, limit);
   // The requests that waited for these can have taken longer in total, and fill the list.
   const longRunning = all
@@ -67,9 +70,33 @@ async function explain(options: ExplainOptions): Promise<void> {
   console.log(requests.map(textOf).join('\n\n'));
 }
 
-/** Collects the slow requests from every server. Unreachable servers are reported and skipped. */
-async function ask(options: ServerOptions): Promise<readonly ServerResponse<SlowAnswer>[]> {
-  const reached = await reachPeerPorts(await findMembers(options));
+/**
+ * Collects the slow requests of all servers. Their peer ports need no login, and work with earlier releases. A user who cannot reach
+ * those gets what their permissions allow from a client port.
+ */
+async function collect(options: ServerOptions): Promise<readonly ExplainedRequest[]> {
+  const members = await findMembers(options);
+  const { requests, silent } = await askPeerPorts(members).catch(async (error: unknown) => {
+    if (members.file !== null) throw error;
+    return askClientPort(options).catch((other: unknown) => {
+      throw other instanceof KvraftError && other.code !== 'UNSUPPORTED_VERSION' ? other : error;
+    });
+  });
+  for (const { server, why } of silent)
+    console.error(`server ${server} ${why}: its requests are not included`);
+  return requests;
+}
+
+async function askClientPort(options: ServerOptions): Promise<SlowRequests> {
+  const [{ requests, silent }, link] = await AdminLink.ask<SlowRequests>(options, 'cluster-slow', {});
+  using _ = link;
+  const unescaped = ({ key, ...request }: ExplainedRequest): ExplainedRequest =>
+    key === undefined ? request : { ...request, key: unescapeBytes(key) };
+  return { requests: requests.map(unescaped), silent };
+}
+
+async function askPeerPorts(members: FoundMembers): Promise<SlowRequests> {
+  const reached = await reachPeerPorts(members);
   const addresses = new Map(reached.addresses.map(({ id, ...address }) => [id, address]));
   const askOne = (server: number): Promise<unknown> => askAt(addresses.get(server) as Address)(SLOW_QUESTION);
   const { responses, silent } = await askAll<SlowAnswer>([...addresses.keys()], askOne, 'requests');
@@ -81,9 +108,7 @@ async function ask(options: ServerOptions): Promise<readonly ServerResponse<Slow
         )
       : new KvraftError('UNREACHABLE', 'no server responded');
   }
-  for (const { server, why } of silent)
-    console.error(`server ${server} ${why}: its requests are not included`);
-  return responses;
+  return { requests: joinRequests(responses).map(withShownKey), silent };
 }
 
 const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({

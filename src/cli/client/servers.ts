@@ -37,7 +37,8 @@ export interface ClusterLocation {
  * order, and otherwise uses localhost:8000. The TLS files come from the command line, or else from the same source as the servers.
  */
 export function findCluster(options: ServerOptions, environment: Environment): ClusterLocation {
-  return { ...findServers(options, environment), ...tlsOf(options) };
+  const location = findServers(options, environment);
+  return { ...location, ...tlsOf(options, location.tls) };
 }
 
 /** Returns the configuration file to use, or null if the servers are specified directly or there is no file. */
@@ -88,12 +89,13 @@ function configuredServers(file: string, environment: Environment): ClusterLocat
   return { servers: addresses, ...(files !== null && { tls: files }) };
 }
 
-/** Returns the specified TLS files, or an empty object if there are none. */
-export function tlsOf(named: { readonly [File in keyof TlsFiles]: string | undefined }): Pick<
-  ClusterLocation,
-  'tls'
-> {
+/** Returns the specified TLS files, or an empty object if there are none. If they lack a CA, they keep that of `replaced`. */
+export function tlsOf(
+  named: { readonly [File in keyof TlsFiles]: string | undefined },
+  replaced?: TlsFiles | null,
+): Pick<ClusterLocation, 'tls'> {
   const { ca = '', cert = '', key = '' } = named;
   const tls = { ...(ca !== '' && { ca }), ...(cert !== '' && { cert }), ...(key !== '' && { key }) };
-  return Object.keys(tls).length === 0 ? {} : { tls };
+  if (Object.keys(tls).length === 0) return {};
+  return { tls: replaced?.ca === undefined ? tls : { ca: replaced.ca, ...tls } };
 }

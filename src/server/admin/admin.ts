@@ -29,6 +29,7 @@ const RPC_REQUESTS = [
   'cluster-usage',
   'cluster-disks',
   'cluster-top',
+  'cluster-slow',
   'cluster-compact',
 ] as const satisfies ClientRequestName[];
 

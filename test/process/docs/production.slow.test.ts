@@ -136,6 +136,9 @@ for (const [family, subnet] of [
     await site.node(
       `${IMPORTS}${section(printed, 'The typed client')} await db.put('greeting', 'hello'); await db.close();`,
     );
+    assert.match(await asAdmin('kvraft slow-requests'), /, at server \d/);
+    await site.shell('kvraft cert client reports');
+    await asAdmin('kvraft get greeting --cert ../reports/client.pem --key ../reports/client.key');
     const asApp = (script: string): Promise<string> => site.shell(script, 'kvraft-cluster/clients/app');
     assert.equal(await asApp(section(printed, 'etcd clients')), 'greeting\nhello\n');
     const ping = section(printed, 'Other Redis clients');
