@@ -139,8 +139,9 @@ test('the console pages through collections of large elements by size', { skip: 
   }
   const page = await fixture.page(0);
   const next = page.getByRole('button', { name: 'Next', exact: true });
+  // This reads the table in one step. Rows that were located first could belong to two pages.
   const shown = async (): Promise<string[]> =>
-    (await page.getByRole('row').allInnerTexts()).flatMap((text) => /element-\d+\./.exec(text) ?? []);
+    (await page.getByRole('region', { name: 'Elements' }).innerText()).match(/element-\d+\./g) ?? [];
   for (const type of ['hash', 'list', 'set', 'zset', 'stream']) {
     await page.goto(`${fixture.address(0)}#/keys?key=redis%2F0%2F${type}`);
     await page.getByRole('heading', { name: `redis/0/${type}` }).waitFor();
