@@ -107,10 +107,13 @@ export interface Protocol<Connection extends Disposable = Disposable> {
   connect(ports: Ports, credentials: Credentials | null): Promise<Connection>;
 }
 
-/** Removes the times from a reply of `kvraft du`, so that the rest can be compared exactly. */
+/** Removes from a reply of `kvraft du` what depends on the time, including the ranking by recent growth, so that the rest can be compared exactly. */
 export const withoutTimes = ({ verdict, text }: Reply): Reply => ({
   verdict,
-  text: text.replaceAll(/"(at|growthMs|recentMs)\\?":\d+/g, '"$1"'),
+  text: text.replaceAll(
+    /"(at|growthMs|recentMs|recentGrowthBytes)\\?":-?\d+|"growing\\?":\[.*?\],\\?"history/g,
+    '"$1"',
+  ),
 });
 
 export const baseName = (name: string): string => name.split(',')[0] ?? name;
