@@ -108,7 +108,16 @@ export function registerRestore(program: Command, session: ClientSession): void 
         const isQuiet = options.quiet ?? options.json;
         const progress = isQuiet ? noProgress : createProgress('restoring', 'keys');
         try {
-          const reading = { ...options, signal, isRepeatable: true };
+          const beforeReplay = async (): Promise<void> => {
+            // An interrupted restore has keys, and can be resumed. The cluster then refuses this request.
+            const isServing = (): Promise<boolean> =>
+              client.access.list({ signal }).then(
+                () => true,
+                () => false,
+              );
+            if (options.prefix === undefined && (await isServing())) await requireEmpty(client, signal);
+          };
+          const reading = { ...options, signal, isRepeatable: true, beforeReplay };
           await withSource(file, reading, async (source) => {
             if (source.isSelected && !isQuiet)
               console.error(`${options.dryRun ? 'reading' : 'restoring'} ${source.name}`);
@@ -173,6 +182,13 @@ async function warnOfLostProtection(
   for (const warning of warnings) warn(warning);
 }
 
+async function requireEmpty(client: Restoring['client'], signal: AbortSignal): Promise<void> {
+  const { keys } = await client.status({ signal });
+  if (keys === 0) return;
+  const message = `the cluster has ${counted(keys, 'key')}, but a full restore requires an empty cluster`;
+  throw explained(new KvraftError('EXISTS', message));
+}
+
 /** Fails if the cluster would refuse the restore because of its keys or the user's permissions. */
 async function previewWhole({ client, signal, backup, warn }: Restoring): Promise<RestoreReport> {
   const access = await client.access.list({ signal }).catch((error: unknown) => {
@@ -180,11 +196,7 @@ async function previewWhole({ client, signal, backup, warn }: Restoring): Promis
   });
   if (access.isOn && !isAdministrator(access))
     throw new KvraftError('PERMISSION_DENIED', 'a full restore requires an administrator');
-  const { keys } = await client.status({ signal });
-  if (keys > 0) {
-    const message = `the cluster has ${counted(keys, 'key')}, but a full restore requires an empty cluster`;
-    throw explained(new KvraftError('EXISTS', message));
-  }
+  await requireEmpty(client, signal);
   const takesUsers = access.users.length === 0 && access.roles.every(({ name }) => name === ADMIN);
   if (!takesUsers)
     for (const warning of await protectionWarnings(client, backup, true, signal)) warn(warning);

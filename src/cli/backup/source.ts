@@ -20,6 +20,8 @@ export interface BackupSource {
 }
 
 interface SourceOptions extends ReplayOptions {
+  /** Called before the log of a continuous backup is replayed, which can take minutes. */
+  readonly beforeReplay?: () => Promise<void>;
   readonly identity?: readonly string[] | undefined;
   readonly signal?: AbortSignal;
   /** Copies a pipe to a temporary file, still encrypted, so that it can be opened more than once. */
@@ -74,6 +76,7 @@ export async function withSource<T>(
     if (newest !== undefined && newest.takenAtMs > archive.endMs)
       return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
     if (archive.highestVersion === 0 && !isPointInTime) throw withoutBackup(storage);
+    await options.beforeReplay?.();
     await using state = await archive.replay(options);
     return await useStream(state.name, () => state.backup(archive.highestVersion), true);
   };

@@ -314,3 +314,14 @@ test(
     assert.deepEqual([verified.version, verified.keys], [version, keys]);
   },
 );
+
+test('a full restore into a cluster with keys is refused before the backup is replayed', async (t) => {
+  const { cluster, redis, location, stored } = await backedUp(t);
+  await redis.set('key', 'value');
+  await stored();
+  // A replay would fail without its temporary directory.
+  const env = { TMPDIR: join(cluster.folder, 'missing') };
+  const { code, stderr } = await kvraftIn({ env }, 'restore', location, '--config', cluster.configFile);
+  assert.equal(code, 1);
+  assert.match(stderr, /has 1 key, but a full restore requires an empty cluster/);
+});
