@@ -13,7 +13,8 @@ test('after random operations and a random crash, the log recovers everything th
   const faults: Record<string, number> = {};
   for (let seed = 1; seed <= seeds; seed++) {
     try {
-      const bench = new WalBench({ seed, segmentBytes: 1_500 + 500 * (seed % 5) });
+      const blockBytes = [1, 512, 1_024][seed % 3] as number;
+      const bench = new WalBench({ seed, segmentBytes: 1_500 + 500 * (seed % 5), blockBytes });
       for (let incarnation = 0; incarnation < 6; incarnation++) {
         runIncarnation(bench);
         crashes++;

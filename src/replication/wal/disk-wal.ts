@@ -18,7 +18,7 @@ import type { HardStateSlots } from './hard-state-slots.ts';
 import type { LogState } from './log-state.ts';
 import { scrubSegment, verifySlots } from './scrub.ts';
 import { SegmentReserver } from './segment-reserver.ts';
-import { dropEntriesFrom, type OpenSegment, type Segment } from './segment.ts';
+import { dropEntriesFrom, paddedToBlock, type OpenSegment, type Segment } from './segment.ts';
 import type { Done, Vfs, VfsDirectory } from './vfs.ts';
 import type { Wal, WalBatch, WalEvents } from './wal-types.ts';
 import { WriteQueue, type PendingWrite } from './write-queue.ts';
@@ -348,7 +348,7 @@ export class DiskWal implements Wal {
       segment.end += bytes;
       this.#unsynced = true;
       segment.file.write(
-        buffers,
+        paddedToBlock(segment, position, buffers),
         position,
         this.#unlessFailed(() => this.#written(cycle)),
       );

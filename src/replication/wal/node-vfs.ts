@@ -293,6 +293,8 @@ class BulkFile extends NodeFile {
 
 /** A file that was opened with `LOG_FLAGS`. */
 class LogFile extends NodeFile {
+  readonly blockBytes = 4_096;
+
   override sync(done: Done): void {
     if (WRITES_ARE_DURABLE) nodeClock.defer(() => done(null));
     else super.sync(done);

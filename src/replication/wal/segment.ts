@@ -37,3 +37,21 @@ export interface OpenSegment extends Segment {
 export function dropEntriesFrom(segments: readonly { lastIndex: number }[], index: number): void {
   for (const segment of segments) segment.lastIndex = Math.min(segment.lastIndex, index - 1);
 }
+
+let zeroes = new Uint8Array(0);
+
+/**
+ * Extends a write from `position` to the segment's end with zeroes, if it starts a block. The unused part of a segment is the first
+ * thing to leave the page cache, and a commit would otherwise wait for the kernel to read the rest of that block.
+ */
+export function paddedToBlock(
+  { file, end, size }: OpenSegment,
+  position: number,
+  buffers: readonly Uint8Array[],
+): readonly Uint8Array[] {
+  const { blockBytes = 1 } = file;
+  const blockStart = end - (end % blockBytes);
+  if (blockStart === end || blockStart < position) return buffers;
+  if (zeroes.length < blockBytes) zeroes = new Uint8Array(blockBytes);
+  return [...buffers, zeroes.subarray(0, Math.min(blockStart + blockBytes, size) - end)];
+}

@@ -9,6 +9,8 @@ import {
   hardState,
   summary,
 } from '#test/support/replication/wal/wal-bench.js';
+import { SEGMENT_HEADER_BYTES } from './format.ts';
+import { DiskFile } from '#dist/verification/sim/disk-file.js';
 
 const segmentFiles = (bench: WalBench): string[] =>
   [...bench.disk.image().keys()].filter((path) => path.endsWith('.wal')).sort();
@@ -224,4 +226,30 @@ test('the first segments are small, and a large entry waits for a larger one', (
   bench.wal.compact(6, 1);
   bench.rest();
   assert.ok(sizes().every((size) => size === 2 ** 20));
+});
+
+test('the first write to a block covers all of it, and the padding never reaches records or extends a file', (t) => {
+  const blockBytes = 512;
+  const bench = new WalBench({ segmentBytes: 4_000, blockBytes });
+  const writes = t.mock.method(DiskFile.prototype, 'write');
+  const all = entries(1, 60).map(({ index }) => entry(index, 1, 'x'.repeat((index * 37) % 700)));
+  const writtenEnds = new Map<unknown, number>();
+  for (const each of all) {
+    writes.mock.resetCalls();
+    bench.append([each]);
+    // The disk gets one call for each buffer of a write. Headers and the slots of the hard state are not appended.
+    for (const { this: file, arguments: parts } of writes.mock.calls) {
+      const [{ length }, position] = parts;
+      if ((file as DiskFile).size === 4_000 && position >= SEGMENT_HEADER_BYTES)
+        writtenEnds.set(file, Math.max(position + length, writtenEnds.get(file) ?? 0));
+    }
+    for (const end of writtenEnds.values())
+      assert.ok(end % blockBytes === 0 || end === 4_000, `the writes end at ${end}`);
+  }
+  assert.ok(writtenEnds.size > 5);
+  for (const path of segmentFiles(bench)) assert.equal(bench.disk.image().get(path)?.length, 4_000);
+  assert.deepEqual(
+    bench.powerLost().entries.map(({ data }) => data.length),
+    all.map(({ data }) => data.length),
+  );
 });

@@ -7,6 +7,8 @@
 export type Done = (error: Error | null) => void;
 
 export interface VfsFile {
+  /** If present, a write that covers only part of a block of this size first reads that block, unless it is cached. */
+  readonly blockBytes?: number;
   /** The size of the file in bytes, including preallocated space. */
   size(): number;
   /** Reads up to `length` bytes; shorter at the end of the file. */

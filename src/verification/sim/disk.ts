@@ -31,6 +31,8 @@ export interface SimDiskOptions {
    * `SimDisk.capacityBytes`.
    */
   readonly capacityBytes?: number;
+  /** See `VfsFile.blockBytes`. Default: 1. */
+  readonly blockBytes?: number;
   readonly faults?: Partial<DiskFaults>;
 }
 
@@ -113,6 +115,7 @@ export const isByDiskFault = (error: unknown): boolean =>
 export class SimDisk {
   readonly faults: DiskFaults;
   capacityBytes: number;
+  readonly #blockBytes: number;
   readonly counts: DiskCounts = {
     writes: 0,
     syncs: 0,
@@ -144,6 +147,7 @@ export class SimDisk {
     this.#prng = options.prng;
     this.#schedule = options.schedule;
     this.capacityBytes = options.capacityBytes ?? Infinity;
+    this.#blockBytes = options.blockBytes ?? 1;
     this.faults = { ...QUICK, ...options.faults };
   }
 
@@ -458,6 +462,7 @@ export class SimDisk {
   #handle(mount: number, file: DiskFile): VfsFile {
     const alive = (): void => assert(mount === this.#mount, 'a crashed process must not use the disk');
     return {
+      blockBytes: this.#blockBytes,
       size: () => file.size,
       read: (position, length) => file.read(position, length),
       write: (buffers, position, done) => {
