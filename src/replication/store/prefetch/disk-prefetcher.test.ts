@@ -40,6 +40,11 @@ test('prefetching is active only while reads wait for the disk', () => {
   assert.equal(prefetcher.isActive, false, 'fast reads, while a scrub uses the disk');
   read(100, 5, { diskReads: 0 });
   assert.equal(prefetcher.isActive, false, 'a busy processor');
+  for (let stalls = 0; stalls < 20; stalls++) {
+    read(1_000, 0.005);
+    read(1, 4);
+    assert.equal(prefetcher.isActive, false, 'a busy processor, while a scrub uses the disk');
+  }
   read(100, 0.5, { bytes: MIB });
   assert.equal(prefetcher.isActive, false, 'large values');
   read(20, 0.2);
@@ -48,6 +53,15 @@ test('prefetching is active only while reads wait for the disk', () => {
   assert.equal(prefetcher.isActive, false);
   read(1, 5);
   assert.equal(prefetcher.isActive, false, 'a single miss');
+});
+
+test('rare misses start prefetching if each takes long', () => {
+  const { prefetcher, read } = start();
+  for (let misses = 0; misses < 2; misses++) {
+    read(200, 0.005, { diskReads: 0 });
+    read(1, 10);
+  }
+  assert.equal(prefetcher.isActive, true);
 });
 
 test('slow fetches keep prefetching active', () => {

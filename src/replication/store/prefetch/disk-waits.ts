@@ -12,14 +12,16 @@ export function diskReadsOfProcess(): number {
 }
 
 /**
- * Detects that reads miss the page cache. A busy processor also makes reads slow, so the kernel must confirm that the
- * process has read from a disk between two slow windows.
+ * Detects that reads miss the page cache. A busy processor also makes some windows slow. So between two slow windows, the reads must
+ * be slow on average, and the kernel must confirm that the process has read from a disk.
  */
 export class DiskWaits {
   readonly #clock: Clock;
   readonly #diskReads: () => number;
   #reads = 0;
   #waitMs = 0;
+  /** The reads since the last slow window, and their total duration. */
+  #sinceSlow = { reads: 0, waitMs: 0 };
   /** When the last slow window ended, and the kernel's count at that time. */
   #lastSlow = { atMs: -Infinity, diskReads: 0 };
   #isSlow = false;
@@ -36,6 +38,8 @@ export class DiskWaits {
 
   /** Records one read. */
   add(waitMs: number): void {
+    this.#sinceSlow.reads++;
+    this.#sinceSlow.waitMs += waitMs;
     this.#waitMs += waitMs;
     if (this.#waitMs >= WINDOW.waitMs) this.#confirm();
     else if (++this.#reads < WINDOW.reads) return;
@@ -45,7 +49,10 @@ export class DiskWaits {
   #confirm(): void {
     const before = this.#lastSlow;
     const now = { atMs: this.#clock.monotonicMs(), diskReads: this.#diskReads() };
+    const { reads, waitMs } = this.#sinceSlow;
     this.#lastSlow = now;
+    this.#sinceSlow = { reads: 0, waitMs: 0 };
+    if (waitMs / reads < WINDOW.waitMs / WINDOW.reads) return;
     if (now.atMs - before.atMs > SLOW_FOR_MS || now.diskReads === before.diskReads) return;
     this.#isSlow = true;
     this.#slowUntilMs = now.atMs + SLOW_FOR_MS;
