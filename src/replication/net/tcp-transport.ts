@@ -190,10 +190,16 @@ export class TcpTransport implements Transport {
     }
     sender.push(this.#encoder.encode(message));
     this.counters.messagesSent++;
-    if (this.#unsent.size === 0) this.#options.clock.defer(this.#sendWaiting);
+    if (this.#unsent.size === 0) this.#options.clock.defer(this.flush);
     this.#unsent.add(sender);
     return true;
   }
+
+  readonly flush = (): void => {
+    for (const sender of this.#unsent) sender.send();
+    this.#unsent.clear();
+    this.#encoder.forget();
+  };
 
   #drop(to: MemberId): false {
     this.dropped.set(serverOf(to), (this.dropped.get(serverOf(to)) ?? 0) + 1);
@@ -204,7 +210,7 @@ export class TcpTransport implements Transport {
     const standby = this.#linksTo(serverOf(to)).find(({ standby }) => standby?.member === to)?.standby;
     if (standby) standby.repeat(messages, this.#encoder, repetition);
     else for (const message of messages) this.send(to, message);
-    this.#sendWaiting();
+    this.flush();
   }
 
   connected(serverId: number): boolean {
@@ -232,12 +238,6 @@ export class TcpTransport implements Transport {
     this.#acceptor?.close();
     this.#listening.close(done);
   }
-
-  readonly #sendWaiting = (): void => {
-    for (const sender of this.#unsent) sender.send();
-    this.#unsent.clear();
-    this.#encoder.forget();
-  };
 
   readonly #tick = (): void => {
     this.#tickTimer = this.#options.clock.setTimer(netLimits.tickMs, this.#tick);

@@ -167,6 +167,8 @@ export interface Transport {
   start(handler: TransportHandler): void;
   /** Queues a message to be sent at the end of this event-loop iteration. Returns false if it was dropped. */
   send(to: MemberId, message: PeerMessage): boolean;
+  /** Sends the queued messages now. Absent in transports that send every message at once. */
+  flush?(): void;
   /**
    * Sends messages, and the queued ones as far as possible, while the event loop is blocked. Call it once per interval. Calls
    * between two renewals can be skipped, because the peer repeats the last message. Absent in transports that send every message at once.

@@ -120,7 +120,7 @@ export interface AppendEntriesResponse extends Envelope {
   readonly hintTerm: number;
   /** How long the disk sync delayed this response, in milliseconds. For diagnostics only. Since release 2. */
   readonly syncMs?: number;
-  /** The sender has active watches, so the leader sends it each new commit index at once. Since release 2. */
+  /** The sender has active watches or slow entries, so the leader sends it each new commit index at once. Since release 2. */
   readonly isWatched?: boolean;
 }
 

@@ -2,8 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../base/limits.ts';
 import { silentLogger } from '../../base/logger.ts';
+import { RELEASE } from '../../base/releases.ts';
 import { MessageEncoder } from '../net/peer-codec.ts';
+import type { PeerMessage } from '../net/transport.ts';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
+import { ClusterRelease } from './cluster-release.ts';
 import { inRelease1 } from './replica.ts';
 
 test('a message that was waiting for a disk write is dropped if its term has ended', () => {
@@ -108,4 +111,52 @@ test('entries that are committed together are applied in separate turns if each 
   assert.equal(store.position.index, 3);
   assert.equal(new Set(turns).size, 3);
   assert.deepEqual([...new Set(sentWhileBlocked.map(({ type }) => type))], ['HeartbeatResponse']);
+});
+
+/** Appends one empty entry from the leader 1, which has committed the one before. */
+function appendAt(replica: { onMessage(from: number, message: PeerMessage): void }, index: number): void {
+  const entries = [{ index, term: 1, type: 'normal' as const, stampMs: 0, data: new Uint8Array(0) }];
+  const before = { prevLogIndex: index - 1, prevLogTerm: Math.min(1, index - 1), leaderCommit: index - 1 };
+  replica.onMessage(1, { type: 'AppendEntries', from: 1, to: 0, term: 1, ...before, entries });
+}
+
+test('a follower asks to learn of commits at once while its entries take long to apply', (t) => {
+  const { start, run, clockOf, sent } = lonelyServer();
+  const { replica, store } = start(0, 1, 2);
+  t.mock.method(ClusterRelease.prototype, 'tick', function (this: ClusterRelease) {
+    this.current = RELEASE;
+  });
+  run();
+  const clock = clockOf();
+  let [busyMs, applyMs] = [0, 0];
+  const [monotonicMs, advance] = [clock.monotonicMs.bind(clock), store.advance.bind(store)];
+  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + busyMs);
+  t.mock.method(store, 'advance', (...position: Parameters<typeof advance>) => {
+    busyMs += applyMs;
+    advance(...position);
+  });
+  const asked = [0, 0.1, 5, 5, 0.1].map((ms, at) => {
+    applyMs = ms;
+    appendAt(replica, at + 1);
+    run(20);
+    return sent.findLast((message) => message.type === 'AppendEntriesResponse')?.isWatched;
+  });
+  assert.deepEqual(asked, [false, false, true, true, false]);
+});
+
+test('the messages of a turn are sent before its entries are applied', (t) => {
+  const { start, run, sent, flushed } = lonelyServer();
+  const { replica, store } = start(0, 1, 2);
+  appendAt(replica, 1);
+  run(20);
+  const advance = store.advance.bind(store);
+  const lastFlushed: unknown[] = [];
+  t.mock.method(store, 'advance', (...position: Parameters<typeof advance>) => {
+    lastFlushed.push(flushed().at(-1)?.type);
+    advance(...position);
+  });
+  sent.length = 0;
+  replica.onMessage(1, { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 1 });
+  run(20);
+  assert.deepEqual(lastFlushed, ['HeartbeatResponse']);
 });

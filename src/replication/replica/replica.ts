@@ -34,6 +34,12 @@ import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
 import { isFull, Unapplied } from './unapplied.ts';
 
+/**
+ * A follower normally learns of a commit with the next entry, and acknowledges that entry only after it has applied the committed one.
+ * Leader and follower would then take turns. From this duration, applying at the same time is worth another message.
+ */
+const SLOW_APPLY_MS = 2;
+
 export interface ReplicaParts<Result> extends EngineParts {
   readonly node: Core;
   readonly machine: StateMachine<Result>;
@@ -85,6 +91,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   /** The clusters that this one has replaced through a recovery. */
   formerClusterIds: readonly string[];
   #executedIndex = 0;
+  /** Whether the last entries took at least `SLOW_APPLY_MS` to apply. */
+  #isApplySlow = false;
 
   constructor(parts: ReplicaParts<Result>, engineOf: (loop: Loop) => Engine) {
     const { node, clock, prng, store, options } = parts;
@@ -484,8 +492,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   #apply(): void {
+    if (this.#unapplied.isEmpty) return;
+    const { clock, transport } = this.#parts;
+    // The other servers can work on these messages while this one applies entries.
+    transport.flush?.();
+    const startMs = clock.monotonicMs();
     this.runLong(this.#applyEntries);
     this.#longWork.stampMs = Infinity;
+    this.#isApplySlow = clock.monotonicMs() - startMs >= SLOW_APPLY_MS;
   }
 
   readonly #applyEntries = (): void => this.#unapplied.apply(this.#longWork);
@@ -592,11 +606,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   /**
    * Adds the sync time to an acknowledgement, so that the leader can tell a slow disk from a slow network,
-   * and whether this server has watchers. Since release 2.
+   * and whether this server wants to learn of the commit at once. Since release 2.
    */
   #withSyncInfo(message: CoreMessage, syncMs: number): CoreMessage {
     if (!isAcknowledgement(message)) return message;
-    return { syncMs, isWatched: this.#parts.machine.isWatched === true, ...message };
+    const isWatched = this.#isApplySlow || this.#parts.machine.isWatched === true;
+    return { syncMs, isWatched, ...message };
   }
 
   /**

@@ -23,6 +23,10 @@ export class Unapplied {
     this.#execute = execute;
   }
 
+  get isEmpty(): boolean {
+    return this.#entries.length === 0;
+  }
+
   add(entries: readonly Entry[]): void {
     for (const entry of entries) this.#entries.push(entry);
   }

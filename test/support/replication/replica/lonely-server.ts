@@ -20,6 +20,8 @@ export function lonelyServer(logger = silentLogger) {
   const sent: PeerMessage[] = [];
   /** The heartbeats that it sent during a long apply. */
   const sentWhileBlocked: PeerMessage[] = [];
+  /** How many of `sent` the last flush covered. */
+  let flushedCount = 0;
   const scheduler = new Scheduler();
   const prng = createPrng(1);
   const disk = new SimDisk({ prng, schedule: (delayMs, callback) => scheduler.schedule(delayMs, callback) });
@@ -40,6 +42,7 @@ export function lonelyServer(logger = silentLogger) {
       transport: {
         start() {},
         send: (_to, message) => sent.push(message) > 0,
+        flush: () => void (flushedCount = sent.length),
         sendWhileBlocked: (_to, messages) => void sentWhileBlocked.push(...messages),
         connected: () => false,
         dismiss() {},
@@ -66,6 +69,7 @@ export function lonelyServer(logger = silentLogger) {
     scheduler,
     sent,
     sentWhileBlocked,
+    flushed: () => sent.slice(0, flushedCount),
     clockOf,
     run: (ms = 10_000) => scheduler.runFor(ms),
   };
