@@ -8,6 +8,16 @@ export interface LeafMemory {
   readonly isReusable: boolean;
 }
 
+/**
+ * Creates the `starts` for a number of entries. V8 has several representations of arrays, and code that writes to more than one of
+ * them is several times slower, so all are created here.
+ */
+export function newStarts(entries: number): number[] {
+  const starts = new Array<number>(entries + 1);
+  starts[0] = 0;
+  return starts;
+}
+
 const STEP_BYTES = 512;
 export const REUSED_BYTES_MAX = 16 * STEP_BYTES;
 /** The limit for the unused memory of each size. */
@@ -22,16 +32,16 @@ const spares = /* @__PURE__ */ Array.from(
 /** Memory that is not for a page can be part of a buffer that Node.js shares, which is cheaper but must not be held for long. */
 export function allocate(bytes: number, isForPage: boolean): LeafMemory {
   if (bytes > REUSED_BYTES_MAX)
-    return { bytes: Buffer.allocUnsafeSlow(bytes), starts: [0], isReusable: false };
+    return { bytes: Buffer.allocUnsafeSlow(bytes), starts: newStarts(0), isReusable: false };
   if (!isForPage) {
     const size = Math.min(REUSED_BYTES_MAX, bytes + 64 + (bytes >>> 2));
-    return { bytes: Buffer.allocUnsafe(size), starts: [0], isReusable: false };
+    return { bytes: Buffer.allocUnsafe(size), starts: newStarts(0), isReusable: false };
   }
   const steps = Math.max(1, Math.ceil(bytes / STEP_BYTES));
   return (
     (spares[steps] as LeafMemory[]).pop() ?? {
       bytes: Buffer.allocUnsafeSlow(steps * STEP_BYTES),
-      starts: [0],
+      starts: newStarts(0),
       isReusable: true,
     }
   );

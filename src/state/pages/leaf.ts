@@ -1,9 +1,13 @@
 import { copyBytes, Malformed, writeChars, type Writer } from '../../api/redis/encoding.ts';
 import { textOfPart } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
-import { allocate, recycle, REUSED_BYTES_MAX, type LeafMemory } from './leaf-memory.ts';
+import { allocate, newStarts, recycle, REUSED_BYTES_MAX, type LeafMemory } from './leaf-memory.ts';
 
-const NO_MEMORY: LeafMemory = { bytes: /* @__PURE__ */ new Uint8Array(0), starts: [0], isReusable: false };
+const NO_MEMORY: LeafMemory = {
+  bytes: /* @__PURE__ */ new Uint8Array(0),
+  starts: /* @__PURE__ */ newStarts(0),
+  isReusable: false,
+};
 
 /** A value above this size stays a string, because splits and copies of its leaf would copy it several times. */
 const VALUE_BYTES_MAX = 4 * 1024;
@@ -36,7 +40,7 @@ export class Leaf {
     const length = reader.number();
     const first = reader.at;
     if (2 * length > reader.bytes.length - first) throw new Malformed();
-    const starts = new Array<number>(length + 1);
+    const starts = newStarts(length);
     let ownBytes = 0;
     let shortestBytes = 0;
     let hasLarge = false;
