@@ -24,6 +24,7 @@ import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../values/stand-in.ts';
+import { KnownSlots } from './known-slots.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, costOfSorting, OVERHEAD_BYTES, type Work } from './work.ts';
@@ -59,9 +60,6 @@ export interface Slot {
 
 /** What other protocols have attached to a key. */
 export type Attachments = Readonly<Pick<Slot, 'flags' | 'lease'>>;
-
-/** The slots of each database, by the key without its prefix. Consecutive requests of a batch share them. */
-export type KnownSlots = (Map<string, Slot> | undefined)[];
 
 /** What a request runs on. */
 export interface Context {
@@ -137,7 +135,7 @@ export class Database {
   isInReadOnlyScript = false;
   /** True for the writes of a live import, whose keys stay until the source deletes them. */
   isImport = false;
-  readonly #known: KnownSlots;
+  readonly #known: KnownSlots<Slot>;
   #prng: Prng | undefined;
   /**
    * The sizes of the databases that the request has asked for, and the keys that it may have created. Both are kept up to date from their
@@ -153,7 +151,7 @@ export class Database {
   #stringBytes = 0;
   #dropped: Set<Slot> | null = null;
 
-  constructor(context: Context, index: number, resp: RespVersion, known: KnownSlots = []) {
+  constructor(context: Context, index: number, resp: RespVersion, known = new KnownSlots<Slot>()) {
     this.#known = known;
     this.context = context;
     this.work = context.work;
@@ -240,7 +238,7 @@ export class Database {
 
   /** Counts a hit or a miss for INFO, if the request has looked up the key. A command that `hasChanged` it counts its stored record. */
   countLookup(key: string, hasChanged: boolean): void {
-    const slot = this.#known[this.index]?.get(key);
+    const slot = this.#known.get(this.index, key);
     if (slot?.usedBy !== this) return;
     const { keyStatistics } = this.context.state;
     if (hasChanged ? slot.record === undefined : slot.type === null) keyStatistics.misses++;
@@ -507,7 +505,7 @@ export class Database {
     for (const [key, record] of isFlushed ? [] : this.#stored(range, continuesAfter)) {
       while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
         yield created.pop() as [string, KeyType];
-      const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));
+      const slot = this.#known.get(this.index, key.slice(this.prefix.length));
       const type = slot?.usedBy === this ? slot.type : (collectionType(record) ?? 'string');
       this.work.charge(this.work.costOfUnusedValue(record));
       if (type !== null) yield [key, type];
@@ -520,7 +518,7 @@ export class Database {
 
   /** Whether a key that a scan has found was there before the request. */
   #isStored(key: string): boolean {
-    const slot = this.#known[this.index]?.get(key.slice(this.prefix.length));
+    const slot = this.#known.get(this.index, key.slice(this.prefix.length));
     return slot?.usedBy !== this || slot.record !== undefined;
   }
 
@@ -580,20 +578,14 @@ export class Database {
   }
 
   #slot(key: string): Slot {
-    const known = (this.#known[this.index] ??= new Map<string, Slot>());
-    let slot = known.get(key);
+    let slot = this.#known.get(this.index, key);
     if (slot?.usedBy === this) return slot;
     this.require('read', key);
     if (slot === undefined || this.isFlushed(slot.key)) {
       const stored = this.prefix + key;
-      known.set(
-        key,
-        (slot = slotOf(
-          stored,
-          this.isFlushed(stored) ? undefined : this.context.record(stored),
-          this.context.offsets,
-        )),
-      );
+      const record = this.isFlushed(stored) ? undefined : this.context.record(stored);
+      slot = slotOf(stored, record, this.context.offsets);
+      this.#known.set(this.index, key, slot);
     }
     this.work.hold(OVERHEAD_BYTES.key + key.length);
     if (slot.record !== undefined) this.work.earnKey();

@@ -30,9 +30,10 @@ import type { Txn } from '../txn/txn.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
-import { Database, type Context, type KnownSlots, type Slot } from './database.ts';
+import { Database, type Context, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
+import { KnownSlots } from './known-slots.ts';
 import type { LiveImport } from './live-import.ts';
 import { scriptCount } from './lua/script-store.ts';
 import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from '../../api/redis/reply.ts';
@@ -98,7 +99,7 @@ export class RedisExecutor {
    * The keys that consecutive requests of a batch have used, with their decoded collections. Nothing else writes between those
    * requests, so this is never stale.
    */
-  #known: KnownSlots = [];
+  #known = new KnownSlots<Slot>();
   /** Each lookup in the storage lets the replica send a heartbeat that is due. */
   readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
   /** Counts the work of each request in the log. The collections in `#known` refer to it. */
@@ -207,7 +208,7 @@ export class RedisExecutor {
   /** Must follow the last of consecutive calls of `run`, before anything else uses the state. */
   finish(): void {
     this.#parts.state.pages.endBatch();
-    this.#known = [];
+    this.#known = new KnownSlots();
   }
 
   /**
@@ -353,7 +354,7 @@ export class RedisExecutor {
       work.charge(costOfPlainSet(args));
       work.end();
     } else if (!txn.beginSingle(key, true)) return failed('deferred');
-    this.#known[database]?.delete(name);
+    this.#known.delete(database, name);
     put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });
     return txn.commit(DONE);
   }
