@@ -1,20 +1,12 @@
 import type { Clock } from '../../../base/clock.ts';
 import { isKeyOp, type Op } from '../../../api/ops.ts';
+import { copyText } from '../../../api/redis/encoding.ts';
 import type { OpResult } from '../../../api/replies.ts';
 import type { Subject, Subjects, Traces } from '../../../replication/replica/traces/traces.ts';
 import { describeOp, keysOfOp, keysReadIn, scriptOf, summarize } from '../../../state/describe.ts';
 import { opBytes } from '../calls.ts';
 import { CommandFeed } from './command-feed.ts';
-import {
-  argumentsOf,
-  asOp,
-  copied,
-  endpoint,
-  identityOf,
-  keptKey,
-  type Caller,
-  type Executed,
-} from './executed.ts';
+import { argumentsOf, asOp, endpoint, identityOf, keptKey, type Caller, type Executed } from './executed.ts';
 import { LoadTotals, type LoadOrder, type LoadReport, type Sample } from './load.ts';
 import { Monitors, type ReadFeeds } from './monitors.ts';
 import { OperationTimes } from './operation-times.ts';
@@ -225,7 +217,7 @@ function sampleOf(
   return {
     client,
     command: keptKey(describeOp(op).command),
-    script: script && copied(script),
+    script: script && copyText(script),
     keys: [...keys],
     isWrite,
     durationMs,
@@ -246,7 +238,7 @@ function subjectOf(
       : summarize(asOp(request));
   return {
     ...described,
-    ...(described.key !== undefined && { key: copied(described.key) }),
+    ...(described.key !== undefined && { key: copyText(described.key) }),
     ...(count > 1 && { operations: count }),
     executionMs,
     client: identityOf(caller),

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
-import { copied, shortened } from './executed.ts';
+import { copyText } from '../../../api/redis/encoding.ts';
+import { shortened } from './executed.ts';
 
 /** The feed stops if no server has read it for this long. */
 const LEASE_MS = 5_000;
@@ -51,7 +52,7 @@ export class CommandFeed {
     // The clock counts milliseconds. The microseconds keep the lines in order.
     this.#lastUs = Math.max(this.#lastUs + 1, Math.floor(this.#clock.wallMs()) * 1_000);
     const shown = shortened(args, ARGUMENTS_MAX, ARGUMENT_BYTES_MAX);
-    const line = copied(feedLine(this.#lastUs, database, source, shown));
+    const line = copyText(feedLine(this.#lastUs, database, source, shown));
     this.#lines.push(line);
     this.#next++;
     this.#bytes += line.length;

@@ -1,7 +1,7 @@
 /** The requests that `Activity` observes, and how they are shown. */
-import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import type { ClientIdentity } from '../../../api/http/top.ts';
 import type { Op } from '../../../api/ops.ts';
+import { copyText } from '../../../api/redis/encoding.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { withoutSessionId } from '../../../api/session-keys.ts';
 import { describeOp } from '../../../state/describe.ts';
@@ -40,14 +40,11 @@ export const identityOf = ({ clientName, user, peer, protocol }: Caller): Client
 export const clientId = ({ name, user, address, protocol }: ClientIdentity): string =>
   `${protocol}\n${address}\n${name}\n${user}`;
 
-/** A part of a string can keep the whole request in memory, which a copy does not. */
-export const copied = (bytes: string): string => textOf(bytesOf(bytes));
-
 const KEY_BYTES_MAX = 256;
 
 /** A key as it is kept and shown. */
 export const keptKey = (key: string): string =>
-  copied(withoutSessionId(key.length > KEY_BYTES_MAX ? `${key.slice(0, KEY_BYTES_MAX)}...` : key));
+  copyText(withoutSessionId(key.length > KEY_BYTES_MAX ? `${key.slice(0, KEY_BYTES_MAX)}...` : key));
 
 /** The arguments of a Redis request. Other operations show only their key, because some carry passwords or tokens. */
 export function argumentsOf(request: Executed, key: string): readonly string[] {

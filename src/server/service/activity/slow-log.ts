@@ -1,16 +1,8 @@
 /** What SLOWLOG and LATENCY report: the requests of all protocols that ran for long, without the time that they waited. */
 import type { Clock } from '../../../base/clock.ts';
 import { describeOp } from '../../../state/describe.ts';
-import {
-  argumentsOf,
-  asOp,
-  copied,
-  endpoint,
-  keptKey,
-  shortened,
-  type Caller,
-  type Executed,
-} from './executed.ts';
+import { copyText } from '../../../api/redis/encoding.ts';
+import { argumentsOf, asOp, endpoint, keptKey, shortened, type Caller, type Executed } from './executed.ts';
 
 /** As in Redis. */
 const ARGUMENTS_MAX = 32;
@@ -104,7 +96,7 @@ export class SlowLog {
       id: this.#lastId,
       atMs,
       durationUs: Math.round(durationMs * 1_000),
-      args: shortened(argumentsOf(request, key), ARGUMENTS_MAX, ARGUMENT_BYTES_MAX).map(copied),
+      args: shortened(argumentsOf(request, key), ARGUMENTS_MAX, ARGUMENT_BYTES_MAX).map(copyText),
       key: keptKey(typeof request === 'string' ? key : (describeOp(asOp(request)).key ?? '')),
       address: endpoint(caller.peer.address, caller.peer.port),
       name: caller.clientName,
