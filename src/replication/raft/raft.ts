@@ -187,10 +187,9 @@ export class Raft extends CoreState<Message> {
     this.appendOwn('normal', new Uint8Array(0), this.log.lastStampMs);
   }
 
-  resetElectionTimer(): void {
-    const { prng, electionTicks } = this.config;
+  resetElectionTimer(ticks = this.config.electionTicks): void {
     this.electionElapsed = 0;
-    this.electionTimeout = electionTicks + prng.below(electionTicks);
+    this.electionTimeout = ticks + this.config.prng.below(ticks);
   }
 
   #reset(term: number): void {

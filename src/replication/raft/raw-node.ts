@@ -230,6 +230,12 @@ export class RawNode extends CoreNode<Message> {
     );
   }
 
+  /** Before the first term, restarts the election timer once with `ticks` in place of a longer `electionTicks`. */
+  shortenFirstTimeout(ticks: number): void {
+    const raft = this.#raft;
+    if (raft.term === 0 && ticks < raft.config.electionTicks) raft.resetElectionTimer(ticks);
+  }
+
   // Output of the core.
 
   override hasReady(): boolean {

@@ -9,6 +9,11 @@ export interface ReplicaOptions {
   /** A follower starts an election after a random time without a leader, between this and twice this. */
   readonly electionTimeoutMs: number;
   /**
+   * If it is shorter, this replaces `electionTimeoutMs` once, when all servers of a new cluster have connected. A long
+   * timeout protects a leader, and a new cluster has none.
+   */
+  readonly firstElectionTimeoutMs?: number;
+  /**
    * The number of ticks between heartbeats while idle; 1 keeps the normal interval. Default: half of the
    * election timeout.
    */
@@ -39,10 +44,14 @@ export interface ReplicaOptions {
   readonly finishUpgradeMs: number;
 }
 
+/** No shorter than `netLimits.stableMsMin`, because peers are slow to notice a crash over a younger connection. */
+export const FIRST_ELECTION_TIMEOUT_MS = 1_000;
+
 export const defaultReplicaOptions: ReplicaOptions = {
   tickMs: 25,
   heartbeatIntervalMs: 50,
   electionTimeoutMs: 500,
+  firstElectionTimeoutMs: FIRST_ELECTION_TIMEOUT_MS,
   diskStallMsMax: 2_000,
   logBytesMax: limits.logBytesMax,
   dirtyBytesMax: limits.unflushedBytesMax,

@@ -202,7 +202,9 @@ export class RaftEngine implements ReplicaEngine {
   }
 
   onConnected(peer: MemberId): void {
-    this.#founding.onConnected(peer);
+    const { firstElectionTimeoutMs = Infinity, tickMs } = this.#parts.options;
+    if (this.#founding.onConnected(peer))
+      this.node.shortenFirstTimeout(Math.ceil(firstElectionTimeoutMs / tickMs));
     this.#joining.onConnected(peer);
   }
 

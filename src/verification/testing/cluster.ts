@@ -50,6 +50,7 @@ const WORLD: MachineWorld = {
     tickMs: 10,
     heartbeatIntervalMs: 30,
     electionTimeoutMs: ELECTION_TIMEOUT_MS,
+    firstElectionTimeoutMs: ELECTION_TIMEOUT_MS,
     diskStallMsMax: 2_000,
     logBytesMax: 8 * MIB,
     dirtyBytesMax: 32 * MIB,

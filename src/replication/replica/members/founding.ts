@@ -141,9 +141,9 @@ export class Founding {
     );
   }
 
-  /** Called when both sides have accepted a connection. */
-  onConnected(peer: MemberId): void {
-    this.#missing.delete(peer);
+  /** Called when both sides have accepted a connection. Returns whether it was the last configured server to connect. */
+  onConnected(peer: MemberId): boolean {
+    return this.#missing.delete(peer) && this.#missing.size === 0;
   }
 
   /** Pins the data directory of an admitted peer that the log has not bound yet. */
