@@ -41,12 +41,13 @@ const modified = (path) => (existsSync(path) ? statSync(path).mtimeMs : 0);
 /** The compiler prints its errors to standard output, which is discarded while npm installs and thereby builds the checkout. */
 const runCompiler = (...args) => run(process.execPath, [tsc, ...args], { stdio: ['ignore', 2, 2] });
 
-function newestBelow(folder) {
-  let newest = 0;
-  for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
-    newest = Math.max(newest, modified(join(entry.parentPath, entry.name)));
-  }
-  return newest;
+/** The files below a directory of the checkout, without the packages that are installed there for tests. */
+function filesBelow(folder) {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    if (entry.name === 'node_modules') return [];
+    const path = join(folder, entry.name);
+    return entry.isDirectory() ? filesBelow(path) : [path];
+  });
 }
 
 /** The development dependencies without which the server, the commands, the console and the lab cannot be built. */
@@ -143,8 +144,9 @@ function forgetLostSources() {
  * `installBuildTools`, it builds only the server and its pages, without type checks.
  */
 export function build() {
+  const files = SOURCE_FOLDERS.flatMap(filesBelow);
   const sources = Math.max(
-    ...SOURCE_FOLDERS.map((folder) => newestBelow(join(root, folder))),
+    ...files.map((file) => modified(join(root, file))),
     modified(join(root, 'tsconfig.base.json')),
     modified(join(root, 'package-lock.json')),
     modified(import.meta.filename),
@@ -156,7 +158,8 @@ export function build() {
     modified(join(import.meta.dirname, 'pages.mjs')),
   );
   const isWhole = hasAllTools();
-  if (modified(stamp) >= sources || (!isWhole && modified(serverStamp) >= sources)) return;
+  const isCurrent = (last) => modified(last) >= sources && readFileSync(last, 'utf8') === files.join('\n');
+  if (isCurrent(stamp) || (!isWhole && isCurrent(serverStamp))) return;
   forgetLostSources();
   if (isWhole) runCompiler('--build');
   else {
@@ -173,9 +176,6 @@ export function build() {
   }
   bundlePages();
   buildLabPage();
-  const files = SOURCE_FOLDERS.flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true }).map((file) => join(folder, file)),
-  );
   rmSync(serverStamp, { force: true });
   writeFileSync(isWhole ? stamp : serverStamp, files.join('\n'));
 }
