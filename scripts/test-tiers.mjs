@@ -14,6 +14,12 @@ const SLOW_IN_GATE = [
   'dist/test/released/stored.slow.test.js',
 ];
 
+/** The longest files of the smoke tier. If one of them started late, it would still run when all others have finished. */
+export const STARTS_FIRST = [
+  'dist/test/process/access/policy-matrix.slow.test.js',
+  'dist/test/released/stored.slow.test.js',
+];
+
 const isSlow = (file) => file.endsWith('.slow.test.js');
 const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);

@@ -12,11 +12,11 @@ import {
   statfsSync,
   writeFileSync,
 } from 'node:fs';
-import { delimiter, dirname, join, relative } from 'node:path';
+import { basename, delimiter, dirname, join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build, install } from './build.mjs';
 import { setup } from './setup.mjs';
-import { runsAlone, tiers } from './test-tiers.mjs';
+import { runsAlone, STARTS_FIRST, tiers } from './test-tiers.mjs';
 
 const root = join(import.meta.dirname, '..');
 const dist = join(root, 'dist');
@@ -46,6 +46,13 @@ function together(files) {
     writeFileSync(join(root, file), lines.join('\n'));
     return file;
   });
+}
+
+/** The runner starts files in the order of their paths. Returns a file that imports this one, and sorts before most others. */
+function sortedFirst(file) {
+  const first = join('dist', 'test-runs', `0-${basename(file, '.test.js')}.js`);
+  writeFileSync(join(root, first), `import '../../${file}';`);
+  return first;
 }
 
 const MEMORY = '/dev/shm';
@@ -80,11 +87,13 @@ function runFiles(files, concurrency, { node = process.execPath, env: more = {},
     `--test-concurrency=${concurrency}`,
     // The timeout applies per file. A failed test can leave handles open that keep its process alive.
     `--test-timeout=${('KVRAFT_TEST_FULL' in env ? 40 : 15) * 60_000}`,
-    '--enable-source-maps',
-    ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
+    ...['--test-reporter=./scripts/test-output.mjs', '--test-reporter-destination=stdout'],
     ...['--test-reporter=./scripts/test-reporter.mjs', `--test-reporter-destination=${report}`],
   ];
-  const runs = [...together(files.filter((file) => !hasOwnProcess(file))), ...files.filter(hasOwnProcess)];
+  const runs = [
+    ...together(files.filter((file) => !hasOwnProcess(file))),
+    ...files.filter(hasOwnProcess).map((file) => (STARTS_FIRST.includes(file) ? sortedFirst(file) : file)),
+  ];
   const { status, error } = spawnSync(node, ['--test', ...options, ...runs], {
     cwd: root,
     stdio: 'inherit',
