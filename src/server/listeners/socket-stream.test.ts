@@ -25,9 +25,12 @@ test('a small reply that the kernel cannot accept at once is reported when it is
   assert.equal(reported, 0, 'a write that completes at once is not reported');
   let bytes = reply.length;
   for (; stream.unsentBytes === 0; bytes += reply.length) stream.write(reply);
-  const sent = new Promise<number>((resolve) => (stream.onSent = () => resolve(stream.unsentBytes)));
+  // An earlier reply is reported first if the kernel refused it and then accepted the socket's own attempt.
+  const flushed = new Promise<void>(
+    (resolve) => (stream.onSent = () => stream.unsentBytes === 0 && resolve()),
+  );
   client.on('data', (chunk) => (bytes -= chunk.length));
-  assert.equal(await sent, 0);
+  await flushed;
   stream.end();
   await once(client, 'end');
   assert.equal(bytes, 0);
