@@ -35,7 +35,7 @@ test('lock() rejects with LOCK_LOST if the lock’s key was deleted', async () =
 test('closing a client marks its leases and locks as lost, and ends its lock waits', async () => {
   const [one, two] = await Promise.all([cluster.client(), cluster.client()]);
   const lease = await one.lease();
-  const leadership = await one.election('leader').campaign();
+  const leadership = await one.election('abandoned').campaign();
   await two.election('held').campaign();
   const waiting = assert.rejects(
     one.lock('held', {}, () => assert.fail('held by another')),

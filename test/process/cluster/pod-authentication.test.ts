@@ -34,11 +34,20 @@ async function createPod() {
   const request = (route: string, init?: RequestInit): Promise<Response> =>
     fetch(`http://127.0.0.1:${HttpPort}${route}`, { ...init, headers: { connection: 'close' } });
   let pod: Pod | undefined;
+  let update: Promise<void> | undefined;
+  let isStopping = false;
+  /** An update that lost its server would keep this process alive until its client times out. */
+  async function stop(): Promise<void> {
+    isStopping = true;
+    await update?.catch(() => undefined);
+    await pod?.stop();
+    isStopping = false;
+  }
   return {
     addPassword: () => writeFileSync(passwordFile, PASSWORD),
     /** Starts or restarts the pod, and waits until it leads. With `delayed`, it never gets to create the users. */
     async start(mode: 'without-users' | 'delayed' | 'with-users'): Promise<void> {
-      await pod?.stop();
+      await stop();
       const users = new DeclaredUsers(usersFile, logger);
       let isLeading = false;
       pod = new Pod({
@@ -47,7 +56,7 @@ async function createPod() {
         lacksPassword: () => users.lacksPassword,
         async onLeading(server) {
           isLeading = true;
-          if (mode === 'with-users') await users.update(server);
+          if (mode === 'with-users' && !isStopping) await (update = users.update(server));
         },
       });
       await until('the pod leads', async () => isLeading);
@@ -62,7 +71,7 @@ async function createPod() {
       return (await Promise.all([request('/readyz'), write, ...reads])).map(({ status }) => status);
     },
     async [Symbol.asyncDispose](): Promise<void> {
-      await pod?.stop();
+      await stop();
       rmSync(path, { recursive: true });
     },
   };

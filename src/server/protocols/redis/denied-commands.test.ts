@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { useCheapPasswords } from '#test/support/base/cheap-passwords.js';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { undeniable } from '../../../state/redis/command-names.ts';
 import { portCommands } from './dispatch.ts';
@@ -11,6 +12,7 @@ const refusal = (command: string, code = 'NOPERM'): RegExp =>
 
 /** The user `app` can write all keys by one role, and is denied commands by another. */
 async function withDenials(t: TestContext) {
+  useCheapPasswords(t);
   const stage = await redisStage(t);
   const db = await stage.cluster.client();
   await db.access.setRole('writer', { write: [''] });

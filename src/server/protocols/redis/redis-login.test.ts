@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { useCheapPasswords } from '#test/support/base/cheap-passwords.js';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
 
 /** The user `app` can write the keys and channels that start with `app:`, and read keyspace notifications. */
 async function withUsers(t: TestContext) {
+  useCheapPasswords(t);
   const stage = await redisStage(t);
   const db = await stage.cluster.client();
   await db.access.setRole('app', {

@@ -44,7 +44,10 @@ export async function play(
 /** Stops `Date.now`. Returns a function that advances it, and shortens the keys' lifetimes by as much. */
 export function controlTime(t: TestContext, client: Client, prefix: string): (ms: number) => Promise<void> {
   let nowMs = Date.now();
-  t.mock.method(Date, 'now', () => nowMs);
+  // `t.mock.method` would record a stack trace for each of the many calls.
+  const original = Date.now.bind(Date);
+  Date.now = () => nowMs;
+  t.after(() => void (Date.now = original));
   return async (ms) => {
     nowMs += ms;
     for await (const { keyBytes, ttl } of client.keys({ prefix })) {
