@@ -5,7 +5,9 @@ import { basename, join } from 'node:path';
 import { after, test } from 'node:test';
 import { openReplica } from 'kvraft/raft';
 import { unpack } from './stored/archive.ts';
+import { checkBackups } from './stored/backups.ts';
 import { checkKeys, checkLocks, checkRemoval, checkSessions, checkWatch } from './stored/checks.ts';
+import { examine } from './stored/cluster-state.ts';
 import { checkCollections, checkCopies } from './stored/collections.ts';
 import { checkBackup, checkFeatures } from './stored/features.ts';
 import { describeEntries, describeHistories } from './stored/files.ts';
@@ -34,13 +36,15 @@ for (const release of readdirSync(RELEASED)) {
       unpack(join(folder, `${name}.tar.br`), root);
       return root;
     };
-    test(`release ${release}, ${name}: ${saved.about}`, async (t) => {
+    test(`release ${release}, ${name}: ${saved.about}`, async () => {
       if ('entries' in saved) await checkExport(unpacked(), saved.entries);
       else if ('histories' in saved) assert.deepEqual(describeHistories(unpacked()), saved.histories);
       else if ('restored' in saved) await checkBackup(unpacked(), saved);
       else if ('observed' in saved) await checkFeatures(unpacked, saved);
       else if ('served' in saved) await checkCollections(unpacked, saved);
-      else if ('copied' in saved) await checkCopies(t, unpacked, saved);
+      else if ('copied' in saved) await checkCopies(unpacked, saved);
+      else if ('examined' in saved) assert.deepEqual(await examine(unpacked, saved), saved.examined);
+      else if ('points' in saved) await checkBackups(unpacked(), saved);
       else await checkFolders(unpacked, saved);
     });
   }

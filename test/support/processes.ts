@@ -21,7 +21,7 @@ export const STATUS_MS_MAX = 10_000;
 const START_MS_MAX = 15_000;
 
 /** Settings with which a busy machine does not cause an election. */
-const STEADY = { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 };
+export const STEADY = { electionTimeoutMs: 3_000, diskStallMsMax: 20_000 };
 let timeouts: object = STEADY;
 
 /**

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { TestContext } from 'node:test';
 import type { Client } from 'kvraft';
 import { withSource } from '#dist/cli/backup/source.js';
 import { verifyBackup } from '#dist/cli/backup/verify.js';
@@ -15,6 +14,7 @@ import { BACKUP_FILE, checkReplay, observeChanges } from './features.ts';
 import { describeEntries } from './files.ts';
 import { describeRedis, rewriteCollections } from './redis-keys.ts';
 import { ServedFolders, type Ports, type SavedConfig } from './served.ts';
+import { setWallClock } from './wall-clock.ts';
 
 export const EXPORT_FILE = 'export.jsonl';
 
@@ -33,6 +33,8 @@ export interface SavedCollections {
   readonly phases: readonly Phase[];
   readonly stateHash: string;
   readonly served: object;
+  /** From release 4, where downtime counts against the TTLs of Redis keys. */
+  readonly recordedAtMs?: number;
 }
 
 /** The contents of a backup and of an export of the same cluster. */
@@ -92,7 +94,8 @@ export async function observeServed(client: Client, ports: Ports, phases: readon
 
 /** `unpacked` returns a new copy of the data directories. */
 export async function checkCollections(unpacked: () => string, saved: SavedCollections): Promise<void> {
-  const { config, phases } = saved;
+  const { config, phases, recordedAtMs = Date.now() } = saved;
+  using _ = setWallClock(recordedAtMs);
   await checkReplay(unpacked(), saved);
   const ids = config.servers.map(({ Id }) => Id);
   await using cluster = await ServedFolders.start(unpacked(), config, ids);
@@ -112,18 +115,14 @@ export async function checkCollections(unpacked: () => string, saved: SavedColle
   await checkServer(1);
 }
 
-export async function checkCopies(
-  t: TestContext,
-  unpacked: () => string,
-  { copied }: SavedCopies,
-): Promise<void> {
+export async function checkCopies(unpacked: () => string, { copied }: SavedCopies): Promise<void> {
+  const { head } = await withSource(join(unpacked(), BACKUP_FILE), {}, verifyBackup);
+  using _ = setWallClock(Date.parse(head.takenAt));
   for (const [command, file] of [
     ['restore', BACKUP_FILE],
     ['load', EXPORT_FILE],
   ] as const) {
     const directory = unpacked();
-    // The age of a backup counts against the TTLs of Redis keys.
-    if (command === 'restore') await setClockToBackup(t, join(directory, file));
     await using cluster = await ServedFolders.start(directory, { servers: [{ Id: 0 }] }, [0]);
     const ports = cluster.ports(0);
     const options = ['--servers', `127.0.0.1:${ports.client}`, '--timeout', '60s'];
@@ -132,12 +131,4 @@ export async function checkCopies(
     await using client = await cluster.client(ports.client);
     assert.deepEqual(await observeCopied(client, ports), copied);
   }
-}
-
-/** Sets the wall clock of this process, and so of its servers, back to the time of a backup, until the test ends. */
-async function setClockToBackup(t: TestContext, file: string): Promise<void> {
-  const { head } = await withSource(file, {}, verifyBackup);
-  const now = Date.now.bind(Date);
-  const ageMs = now() - Date.parse(head.takenAt);
-  t.mock.method(Date, 'now', () => now() - ageMs);
 }

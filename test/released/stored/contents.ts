@@ -83,6 +83,7 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
         member: identity.member,
         incarnation: identity.incarnation,
         clusterId: identity.clusterId,
+        ...(identity.recovery !== null && { recovery: identity.recovery }),
         term: hardState.term,
         votedFor: hardState.votedFor,
         openings: wal.openings,

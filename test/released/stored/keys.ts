@@ -1,3 +1,6 @@
+import { DATABASES } from '#dist/api/redis/request.js';
+import { DEFAULT_SETTINGS, type SettingName } from '#dist/api/settings.js';
+import { supports } from '#dist/base/releases.js';
 import { parseSortableNumber } from '#dist/state/binary.js';
 import { checkState, checkValueFiles } from '#dist/state/check-state.js';
 import type { ChangeEvent } from '#dist/state/change-event.js';
@@ -5,14 +8,15 @@ import { decodeLease, type Lease } from '#dist/state/leases/leases.js';
 import type { KvStateMachine } from '#dist/state/machine.js';
 import { namespaces, prefixRange } from '#dist/state/namespaces.js';
 import { savedTombstones } from '#dist/state/keys/range-tombstones.js';
-import { decodeRecord, mark, type RecordView } from '#dist/state/keys/records.js';
+import { decodeRecord, isPagedString, mark, withPages, type RecordView } from '#dist/state/keys/records.js';
+import { joinPages } from '#dist/state/pages/string-pages.js';
 import type { OpResult } from '#dist/api/replies.js';
 import { loadSessions, type SavedSession } from '#dist/state/sessions/session-storage.js';
 import { loadHeader } from '#dist/state/state-header.js';
 import type { StateStorage } from '#dist/replication/store/store.js';
 import { listed, shown } from './shown.ts';
 
-/** The whole state of the key-value store. All times are log time. */
+/** The whole state of the key-value store. Times are log time, unless a record names another time base. */
 export interface KeyState {
   /** The timestamp of the last log entry. */
   readonly timeMs: number;
@@ -28,8 +32,10 @@ export interface KeyState {
   /** The last session and lease IDs issued. IDs are never reused. */
   readonly lastSession: number;
   readonly lastLease: number;
-  /** The numbers of deleted ranges and collections whose records or pages are still stored. */
+  /** The numbers of deleted ranges, and of collections and detached subtrees, whose records or pages are still stored. */
   readonly pending: { readonly ranges: number; readonly collections: number };
+  /** The rest of the state, from release 4. */
+  readonly metadata: object | null;
 }
 
 interface StoredRecord extends RecordView {
@@ -41,22 +47,28 @@ interface StoredRecord extends RecordView {
 /** Reads a saved state, and throws if it is inconsistent. The machine cannot be used afterwards. */
 export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: number): KeyState {
   const { version, changesCompactedThrough, flushAtMs, lastSession, lastLease } = loadHeader(below);
-  const changes = machine.changes(changesCompactedThrough + 1, Infinity);
+  const oldest = supports(machine.release, 'historyShares') ? machine.oldestVersion : 0;
+  const changes = machine.changes(Math.max(changesCompactedThrough + 1, oldest), Infinity);
   if (changes === 'compacted') throw new Error('the history lacks changes that the header lists as retained');
   const keys = entriesOf(below, namespaces.record).map(([key]) => key);
   const gone = new Set(keys.filter((key) => machine.get(key) === undefined));
+  const metadata = supports(machine.release, 'clusterClock') ? describeMetadata(machine, timeMs) : null;
   // The checks open the history and the value files again, which closes them for the machine.
   const { stateHash, savedStateHash } = checkState(below);
   if (stateHash !== savedStateHash)
     throw new Error(`the state hash is ${stateHash}, but ${savedStateHash} was saved`);
   const storage = checkValueFiles(below);
+  const withContents = (record: Uint8Array): Uint8Array =>
+    isPagedString(record)
+      ? withPages(new Uint8Array(record), () => joinPages(record, (page) => storage.get(page)))
+      : record;
   return {
     timeMs,
     stateHash,
     version,
     records: entriesOf(storage, namespaces.record).map(([key, bytes]) => ({
       key,
-      ...decodeRecord(bytes),
+      ...decodeRecord(withContents(bytes)),
       isGone: gone.has(key),
     })),
     leases: entriesOf(storage, namespaces.lease).map(([id, bytes]) => {
@@ -73,6 +85,32 @@ export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: n
       ranges: savedTombstones(storage).length,
       collections: entriesOf(storage, namespaces.discarded).length,
     },
+    metadata,
+  };
+}
+
+/** Omits what has its default value. */
+function describeMetadata(machine: KvStateMachine, timeMs: number): object {
+  const { epochMs, downtimeMs, backupSchedule, archived, importedDatabases, alarms, isNearlyFull } = machine;
+  const settings = Object.entries(machine.settings).filter(
+    ([name, value]) => value !== DEFAULT_SETTINGS[name as SettingName],
+  );
+  const expiries = Array.from({ length: DATABASES }, (_, database) => {
+    const { expiring, averageTtlMs } = machine.redis.expiriesOf(database, timeMs);
+    // The keys of an active import do not expire, so their average TTL has no meaning.
+    return { database, expiring, ...(!importedDatabases.includes(database) && { averageTtlMs }) };
+  }).filter(({ expiring }) => expiring > 0);
+  return {
+    epochMs,
+    downtimeMs,
+    oldestVersions: { all: machine.oldestVersionIn('all'), main: machine.oldestVersionIn('main') },
+    ...(settings.length > 0 && { settings: Object.fromEntries(settings) }),
+    ...(expiries.length > 0 && { expiries }),
+    ...(backupSchedule !== null && { backupSchedule }),
+    ...(archived !== null && { archived }),
+    ...(importedDatabases.length > 0 && { importedDatabases }),
+    ...(alarms.active.length > 0 && { alarms: alarms.active }),
+    ...(isNearlyFull && { isNearlyFull }),
   };
 }
 
@@ -89,6 +127,7 @@ export const describeKeys = (state: KeyState): object => ({
   lastSession: state.lastSession,
   lastLease: state.lastLease,
   ...(state.pending.ranges + state.pending.collections > 0 && { pending: state.pending }),
+  ...state.metadata,
   keys: listed(state.records, ({ key, isGone, ...record }) => ({
     key: shown(Buffer.from(key, 'latin1')),
     ...describeRecord(record),
@@ -115,11 +154,20 @@ export const describeKeys = (state: KeyState): object => ({
 });
 
 /** Describes a record, omitting fields that have their default value. */
-const describeRecord = ({ value, version, flags, expiresAtMs, lease, marks = 0 }: RecordView): object => ({
+const describeRecord = ({
+  value,
+  version,
+  flags,
+  expiresAtMs,
+  timeBase = 0,
+  lease,
+  marks = 0,
+}: RecordView): object => ({
   value: shown(value),
   version,
   ...(flags === 0 ? {} : { flags }),
   ...(expiresAtMs === 0 ? {} : { expiresAtMs }),
+  ...(timeBase === 0 ? {} : { timeBase }),
   ...(lease === 0 ? {} : { lease }),
   ...((marks & mark.stale) === 0 ? {} : { isStale: true }),
   ...((marks & mark.won) === 0 ? {} : { isWon: true }),

@@ -7,12 +7,14 @@ import {
   type RedisConnection,
   type Reply,
 } from '../interfaces/redis-connection.ts';
-import { shown } from './shown.ts';
+import { sha256, shown } from './shown.ts';
 
 /** The databases that are compared. */
 export const DATABASES = [0, 15];
 const DAY_MS = 86_400_000;
 const ALL = 100_000;
+/** Longer names are abbreviated. */
+const NAME_CHARS_MAX = 300;
 
 type Reader = (redis: RedisConnection, key: string) => Promise<unknown>;
 
@@ -82,7 +84,8 @@ export async function describeRedis(redis: RedisConnection): Promise<object> {
   for await (const { db, key, type } of keysOf(redis)) {
     const ttlMs = Number(textOf(await redis.ask('PTTL', key)));
     const contents = shown(Buffer.from(JSON.stringify(await readers[type]?.(redis, key))));
-    described[`${db}/${key}`] = { type, days: ttlMs < 0 ? null : Math.round(ttlMs / DAY_MS), contents };
+    const name = key.length > NAME_CHARS_MAX ? `${key.slice(0, 30)}… ${sha256(key)}` : key;
+    described[`${db}/${name}`] = { type, days: ttlMs < 0 ? null : Math.round(ttlMs / DAY_MS), contents };
   }
   return described;
 }

@@ -1,3 +1,5 @@
+import type { SavedBackups } from './backups.ts';
+import type { SavedState } from './cluster-state.ts';
 import type { SavedCollections, SavedCopies } from './collections.ts';
 import type { SavedBackup, SavedFeatures } from './features.ts';
 import type { ClusterContents } from './folders.ts';
@@ -22,6 +24,8 @@ export type Saved =
         | SavedBackup
         | SavedCollections
         | SavedCopies
+        | SavedState
+        | SavedBackups
         | { readonly entries: object }
         | { readonly histories: object }
       ));

@@ -5,6 +5,7 @@ import type { EngineName } from '#dist/replication/replica/members/identity.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
 import { startViewServer } from '#dist/server/view-server.js';
 import { startServer } from '#dist/server/start-server.js';
+import type { ServerStatus } from '#dist/server/status.js';
 import { freePorts } from '../../support/ports.ts';
 
 /** A configuration without paths, hosts and ports. */
@@ -27,6 +28,7 @@ export class ServedFolders implements AsyncDisposable {
   readonly #config: ClusterConfig;
   readonly #ids: readonly number[];
   readonly #running = new Map<string, Running>();
+  readonly #statuses = new Map<number, () => ServerStatus>();
 
   private constructor(config: ClusterConfig, ids: readonly number[]) {
     this.#config = config;
@@ -80,6 +82,12 @@ export class ServedFolders implements AsyncDisposable {
     };
   }
 
+  status(id: number): ServerStatus {
+    const status = this.#statuses.get(id);
+    if (status === undefined) throw new Error(`server ${id} is not running`);
+    return status();
+  }
+
   /** Connects to one server only, so that the client sees that server's state. */
   client(port: number, credentials: Credentials | null = null): Promise<Client> {
     return connect({ servers: `127.0.0.1:${port}`, learnServers: false, ...TIMEOUTS, ...credentials });
@@ -101,6 +109,7 @@ export class ServedFolders implements AsyncDisposable {
   async #startServer(serverId: number): Promise<void> {
     const server = await startServer({ ...START, config: this.#config, serverId });
     this.#running.set(`server ${serverId}`, server);
+    this.#statuses.set(serverId, () => server.status());
   }
 
   async #startViewServer(monitorId: number): Promise<void> {

@@ -21,7 +21,7 @@ import {
 import { BACKUP_FILE } from '../features.ts';
 import type { Ports } from '../served.ts';
 import { inFolder } from './files.ts';
-import { putRedisKeys, putScripts, run } from './redis-keys.ts';
+import { putLaterRedisKeys, putRedisKeys, putScripts, run } from './redis-keys.ts';
 import { LONG_MS, packWithLog, savedConfig, saveCluster, saveJson, stateStored } from './save.ts';
 
 const MIB = 1024 * 1024;
@@ -32,7 +32,7 @@ const MANY_KEYS = 2_100;
 const FIRST_VALUE_FILE = 'values-00000001';
 
 /** The HTTP, etcd and Redis ports of up to two servers. */
-class Listeners {
+export class Listeners {
   readonly #ports: readonly number[];
 
   constructor(ports: readonly number[]) {
@@ -54,7 +54,7 @@ class Listeners {
   }
 }
 
-const clientOf = ({ client }: Ports): Promise<Client> =>
+export const clientOf = ({ client }: Ports): Promise<Client> =>
   connect({ servers: `127.0.0.1:${client}`, name: 'recorder', timeout: 60_000 });
 
 /** Calls the etcd gateway, and returns the revision of the response. */
@@ -82,13 +82,14 @@ async function collectValues(
   ports: readonly Ports[],
 ): Promise<void> {
   const [first] = ports as [Ports];
-  // The history does not keep the pages of a collection, so they are garbage as soon as it is deleted.
+  // The history does not keep the pages that an edit removes, so they are garbage at once.
   using redis = new RedisConnection(first.redis);
   await run(redis, 'RPUSH', 'garbage', ...Array.from({ length: 20 }, () => large('garbage').toString()));
   for (const name of ['replaced', 'deleted', 'kept'])
     await client.put(`checkpointed/values/${name}`, large(name));
   await client.put('logged/values/replaced', large('in a file'));
   await stateStored(cluster);
+  await run(redis, 'LTRIM', 'garbage', 0, 0);
   await run(redis, 'DEL', 'garbage');
   await client.put('checkpointed/values/replaced', large('second'));
   await client.delete('checkpointed/values/deleted');
@@ -106,6 +107,7 @@ async function collectValues(
 async function addPhase(client: Client, ports: Ports, prefix: string): Promise<Phase> {
   using redis = new RedisConnection(ports.redis);
   await putRedisKeys(redis, prefix);
+  await putLaterRedisKeys(redis, prefix);
   const scripts = await putScripts(redis, prefix);
   await client.put(`${prefix}values/replaced`, large('third'));
   await client.put(`${prefix}values/deleted`, large('again'));
@@ -124,7 +126,7 @@ async function addPhase(client: Client, ports: Ports, prefix: string): Promise<P
 }
 
 /** Puts every data command into the log, so that the state hash shows whether they replay unchanged. */
-async function runAllCommands(ports: Ports): Promise<void> {
+export async function runAllCommands(ports: Ports): Promise<void> {
   using redis = new RedisConnection(ports.redis);
   await run(redis, 'SELECT', 2);
   for (const { command } of dataCalls) await redis.ask(...wordsOf(command));
@@ -162,7 +164,8 @@ async function record(
   await packWithLog(file, cluster, checkpointed);
   const about =
     'Redis keys and scripts, value files and large deletions, both in a checkpoint and in the log.';
-  await saveJson(file, { about, config: savedConfig(cluster.configFile), phases, stateHash, served });
+  const config = savedConfig(cluster.configFile);
+  await saveJson(file, { about, config, recordedAtMs: Date.now(), phases, stateHash, served });
 }
 
 export async function recordCollectionsRaft(file: string): Promise<void> {
@@ -180,9 +183,9 @@ export async function recordCollectionsPrimaryBackup(file: string): Promise<void
   await record(file, cluster.servers, listeners, cluster);
 }
 
-async function startOne(): Promise<{ cluster: ProcessCluster; ports: Ports }> {
+export async function startOne(config: object = {}): Promise<{ cluster: ProcessCluster; ports: Ports }> {
   const listeners = await Listeners.create();
-  const cluster = await ProcessCluster.create(1, {}, listeners.settingsOf);
+  const cluster = await ProcessCluster.create(1, config, listeners.settingsOf);
   cluster.startAll();
   await cluster.leader();
   return { cluster, ports: listeners.of(cluster, 0) };
@@ -209,7 +212,7 @@ export async function recordCopies(file: string): Promise<void> {
 }
 
 /** Each of these takes about ten expire commands to remove, and the commands are 20 ms apart. */
-const PENDING = { rangeKeys: 4_000, leasedKeys: 4_000, lists: 8, listMib: 4 };
+const PENDING = { rangeKeys: 9_000, leasedKeys: 4_000, lists: 8, listMib: 4 };
 
 /** Records a server that was stopped while it removed the records of a range and a lease, and the pages of collections. */
 export async function recordPendingDeletions(file: string): Promise<void> {

@@ -4,7 +4,17 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { recordBackups } from './backups.ts';
 import { recordClusterOfThree } from './cluster-of-three.ts';
+import {
+  recordClusterState,
+  recordHistoryDiscarded,
+  recordHistoryShares,
+  recordPendingTrims,
+  recordRecovered,
+  recordRecoveryBegun,
+  recordUpgraded,
+} from './cluster-state.ts';
 import {
   recordCollectionsPrimaryBackup,
   recordCollectionsRaft,
@@ -30,6 +40,14 @@ const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   'collections-primary-backup': recordCollectionsPrimaryBackup,
   'pending-deletions': recordPendingDeletions,
   copies: recordCopies,
+  'cluster-state': recordClusterState,
+  'pending-trims': recordPendingTrims,
+  'history-shares': recordHistoryShares,
+  'history-discarded': recordHistoryDiscarded,
+  recovered: recordRecovered,
+  'recovery-begun': recordRecoveryBegun,
+  upgraded: recordUpgraded,
+  backups: recordBackups,
   library: recordLibrary,
   export: recordExport,
   histories: recordHistories,

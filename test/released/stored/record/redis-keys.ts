@@ -40,6 +40,33 @@ export async function putRedisKeys(redis: RedisConnection, prefix: string): Prom
   await run(redis, 'MOVE', `${prefix}moved`, last);
 }
 
+/** Writes the kinds of keys that release 4 added. Their names start with `prefix`. */
+export async function putLaterRedisKeys(redis: RedisConnection, prefix: string): Promise<void> {
+  const numbers = Array.from({ length: 4_000 }, (_, i) => i);
+  const longKey = (bytes: number): string => `${prefix}long key `.padEnd(bytes, '.');
+  const commands: readonly Words[] = [
+    ['SELECT', 0],
+    ['SET', `${prefix}relative`, 'a', 'PX', LONG_MS],
+    ['SET', `${prefix}absolute`, 'a', 'PXAT', Date.now() + LONG_MS],
+    // The store cuts these into two, three and five chunks, and they share the first ones.
+    ['SET', longKey(2_000), 'a'],
+    ['HSET', longKey(4_000), 'field', 'a'],
+    ['SET', longKey(8_192), 'a', 'PX', LONG_MS],
+    ['SET', `${prefix}paged string`, ALL_BYTES.repeat(40)],
+    ['APPEND', `${prefix}paged string`, 'appended'],
+    // This leaves pages of only zeros, which are not stored.
+    ['SETRANGE', `${prefix}paged string`, 30_000, 'end'],
+    ['SETBIT', `${prefix}paged string`, 8 * 5_000, 0],
+    ['PFADD', `${prefix}sparse sketch`, 'a', 'b', 'c'],
+    ['PFADD', `${prefix}dense sketch`, ...numbers],
+    ['GEOADD', `${prefix}places`, 10.75, 59.91, 'Oslo', -77.04, -12.05, 'Lima'],
+    ['RPUSH', `${prefix}trimmed list`, ...numbers.slice(0, LARGE).map((i) => (i % 2 === 0 ? '' : i))],
+    ['LTRIM', `${prefix}trimmed list`, 200, -100],
+  ];
+  for (const words of commands) await run(redis, ...words);
+  await run(redis, 'RESTORE', `${prefix}restored`, 0, await run(redis, 'DUMP', `${prefix}places`));
+}
+
 async function putCollections(
   redis: RedisConnection,
   prefix: string,

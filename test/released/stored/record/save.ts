@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { format } from 'prettier';
-import { until, type ProcessCluster } from '../../../support/processes.ts';
+import { STEADY, until, type ProcessCluster } from '../../../support/processes.ts';
 import { pack, unpack } from '../archive.ts';
 import { readFolders } from '../folders.ts';
 import type { KeyState } from '../keys.ts';
@@ -47,13 +47,14 @@ export async function packWithLog(
   }
 }
 
-/** A cluster's configuration without its path, hosts and ports. */
+/** A cluster's configuration without its path, hosts and ports, and without the long timeouts that would delay each start. */
 export function savedConfig(configFile: string): SavedConfig {
   const config = JSON.parse(readFileSync(configFile, 'utf8')) as SavedConfig;
   const withoutPorts = ({ Id }: { readonly Id: number }): { Id: number } => ({ Id });
   const { path: _, servers, monitors, ...more } = config;
+  const isSteady = ([name, value]: [string, unknown]): boolean => Reflect.get(STEADY, name) === value;
   return {
-    ...more,
+    ...Object.fromEntries(Object.entries(more).filter((setting) => !isSteady(setting))),
     servers: servers.map(withoutPorts),
     ...(monitors !== undefined && { monitors: monitors.map(withoutPorts) }),
   };

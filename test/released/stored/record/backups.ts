@@ -1,0 +1,73 @@
+/** Records an encrypted backup, and continuous backups with and without encryption. */
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { restorable, startBackup, succeeds } from '../../../support/continuous-backup.ts';
+import { until } from '../../../support/processes.ts';
+import { observeRestored, type RestorePoint } from '../backups.ts';
+import { sendRedis, type Probes } from '../cluster-state.ts';
+import { addKeys, addRoles, completeImport, joinProbes } from './cluster-state.ts';
+import { clientOf, runAllCommands, startOne } from './collections.ts';
+import { inFolder } from './files.ts';
+import { saveJson } from './save.ts';
+
+const [PLAIN, ENCRYPTED, FILE, KEY] = ['continuous', 'encrypted', 'backup.kvb.age', 'key.txt'];
+/** The time to restore is this far from the writes on both sides, which is more than the cluster's clock can be off. */
+const MARGIN_MS = 100;
+
+export async function recordBackups(file: string): Promise<void> {
+  const { ports, ...started } = await startOne();
+  await using cluster = started.cluster;
+  const client = await clientOf(ports);
+  const identity = await generateIdentity();
+  const encryption = ['--recipient', await identityToRecipient(identity)];
+  const points: RestorePoint[] = [];
+  const addPoint = async (probes: Probes, ...restores: (readonly string[])[]): Promise<void> => {
+    // Backups have no history.
+    const reads = probes.reads.filter(({ at }) => at === undefined);
+    points.push({ restores, reads, data: await observeRestored(client, ports, reads) });
+  };
+
+  await inFolder(file, async (folder) => {
+    const stored = async (): Promise<number> => {
+      const { version } = await client.status();
+      for (const name of [PLAIN, ENCRYPTED]) await restorable(join(folder, name), version);
+      return version;
+    };
+    writeFileSync(join(folder, KEY), `${identity}\n`);
+    await addRoles(client);
+    await client.settings.set('redisWorkMsBase', 700);
+    const inSnapshot = joinProbes(await completeImport(client), await addKeys(client, ports, 'snapshot/'));
+    for (const name of [PLAIN, ENCRYPTED]) mkdirSync(join(folder, name));
+    const commands = [
+      startBackup(cluster, join(folder, PLAIN)),
+      startBackup(cluster, join(folder, ENCRYPTED), ...encryption),
+    ];
+    await stored();
+
+    await client.settings.set('etcdTransactionOpsMax', 256);
+    const probes = joinProbes(inSnapshot, await addKeys(client, ports, 'logged/'));
+    // The next write follows at once, so that this version is in the middle of a segment.
+    await addPoint(probes, [PLAIN, '--to', `${(await client.status()).version}`]);
+
+    await runAllCommands(ports);
+    await succeeds('compact', '--yes', '--config', cluster.configFile);
+    await client.put('before the mistake', 'a');
+    const timeMs = Date.now() + MARGIN_MS;
+    await succeeds('backup', join(folder, FILE), ...encryption, '--config', cluster.configFile);
+    await addPoint(probes, [PLAIN, '--to', new Date(timeMs).toISOString()], [FILE, '--identity', KEY]);
+    await until('the time to restore has passed', async () => Date.now() > timeMs + MARGIN_MS);
+
+    await sendRedis(client, 2, [['FLUSHDB']]);
+    await client.put('after the mistake', 'a');
+    await addPoint(probes, [ENCRYPTED, '--identity', KEY]);
+    await stored();
+    for (const command of commands) {
+      command.process.kill('SIGTERM');
+      assert.doesNotMatch((await command.ended()).stderr, /warning/);
+    }
+    const about = 'An encrypted backup, and continuous backups with and without encryption.';
+    await saveJson(file, { about, recordedAtMs: Date.now(), points });
+  });
+}
