@@ -2,18 +2,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Op } from '#dist/api/ops.js';
+import { supports } from '#dist/base/releases.js';
 import { decodeCommand } from '#dist/state/commands.js';
+import { finalReleases } from '../support/released.ts';
 import { CHECKOUT, readRecord, type Step } from './behavior/file.ts';
 import { isSuccess, observe, type Outcome } from './behavior/observer.ts';
 
-const RELEASE = 3;
-const { commands, logs } = readRecord(RELEASE);
-const open = await observe(CHECKOUT, RELEASE);
+const open = await observe(CHECKOUT);
 
 const bytesOf = ({ command }: Step): Buffer => Buffer.from(command, 'latin1');
 
-function opsOf(step: Step): readonly Op[] {
-  const command = decodeCommand(bytesOf(step), RELEASE);
+function opsOf(step: Step, release: number): readonly Op[] {
+  const command = decodeCommand(bytesOf(step), release);
   return command?.command === 'batch' ? command.ops : [];
 }
 
@@ -24,8 +24,8 @@ function describeOp(op: Op): string {
 }
 
 /** Describes the first operation of a step whose outcome differs from the record. Returns null if nothing differs. */
-function firstDifference(step: Step, actual: Outcome): string | null {
-  const ops = opsOf(step);
+function firstDifference(step: Step, release: number, actual: Outcome): string | null {
+  const ops = opsOf(step, release);
   const differs = (what: string, now: unknown, recorded: unknown): string =>
     `${what} is ${JSON.stringify(now)}, but was ${JSON.stringify(recorded)}. The batch: ${ops.map(describeOp).join(', ')}`;
   let request = 0;
@@ -40,28 +40,36 @@ function firstDifference(step: Step, actual: Outcome): string | null {
   return actual.hash === step.hash ? null : differs('the state hash', actual.hash, step.hash);
 }
 
-for (const [name, steps] of Object.entries(logs))
-  test(`${name} have the replies, work and state hashes of release ${RELEASE}`, () => {
-    const apply = open();
-    for (const [at, step] of steps.entries()) {
-      const difference = firstDifference(step, apply(bytesOf(step), step.stampMs, step.beginsEntry));
-      if (difference !== null) assert.fail(`step ${at}: ${difference}`);
-    }
-  });
+for (const { release } of finalReleases.filter((each) => supports(each.release, 'redis'))) {
+  const { commands, logs } = readRecord(release);
 
-test(`every command of release ${RELEASE} succeeds in the record, both alone and in a mixed batch`, () => {
-  const [alone, mixed] = [new Set<string>(), new Set<string>()];
-  for (const step of Object.values(logs).flat())
-    for (const [at, op] of opsOf(step).entries()) {
-      if (op.op !== 'redis' || op.request === null || op.request.watched !== undefined) continue;
-      if (!isSuccess(step.replies[at] ?? '')) continue;
-      const [name = '', subcommand = ''] = op.request.commands[0] ?? [];
-      const seen = step.replies.length === 1 ? alone : mixed;
-      seen.add(name.toLowerCase()).add(`${name}|${subcommand}`.toLowerCase());
-    }
-  assert(commands.length > 0);
-  assert.deepEqual(
-    commands.filter((name) => !alone.has(name) || !mixed.has(name)),
-    [],
-  );
-});
+  for (const [name, steps] of Object.entries(logs))
+    test(`${name} have the replies, work and state hashes of release ${release}`, () => {
+      const apply = open(release);
+      for (const [at, step] of steps.entries()) {
+        const difference = firstDifference(
+          step,
+          release,
+          apply(bytesOf(step), step.stampMs, step.beginsEntry, step.index),
+        );
+        if (difference !== null) assert.fail(`step ${at}: ${difference}`);
+      }
+    });
+
+  test(`every command of release ${release} succeeds in the record, both alone and in a mixed batch`, () => {
+    const [alone, mixed] = [new Set<string>(), new Set<string>()];
+    for (const step of Object.values(logs).flat())
+      for (const [at, op] of opsOf(step, release).entries()) {
+        if (op.op !== 'redis' || op.request === null || op.request.watched !== undefined) continue;
+        if (!isSuccess(step.replies[at] ?? '')) continue;
+        const [name = '', subcommand = ''] = op.request.commands[0] ?? [];
+        const seen = step.replies.length === 1 ? alone : mixed;
+        seen.add(name.toLowerCase()).add(`${name}|${subcommand}`.toLowerCase());
+      }
+    assert(commands.length > 0);
+    assert.deepEqual(
+      commands.filter((name) => !alone.has(name) || !mixed.has(name)),
+      [],
+    );
+  });
+}

@@ -16,6 +16,8 @@ export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
 export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 /** The commit of release 3, version 0.3.0. */
 export const RELEASE_3 = '9266c9b9e255957700542f84e1d2e1af544550b5';
+/** The commit of release 4, version 0.4.0. */
+export const RELEASE_4 = 'add239f7c2b3e415f859d2c4f7674c74871b0d1e';
 
 export interface Released {
   readonly release: number;
@@ -27,6 +29,7 @@ export const finalReleases: readonly Released[] = [
   { release: 1, commit: RELEASE_1 },
   { release: 2, commit: RELEASE_2 },
   { release: 3, commit: RELEASE_3 },
+  { release: 4, commit: RELEASE_4 },
 ];
 
 /** The releases that a cluster can upgrade from. This build's own release is left out, even if it is final. */

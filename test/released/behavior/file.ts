@@ -10,6 +10,8 @@ export interface Step extends Outcome {
   readonly command: string;
   readonly stampMs: number;
   readonly beginsEntry: boolean;
+  /** The index of the log entry, which seeds random commands. From release 4. */
+  readonly index?: number;
 }
 
 export interface BehaviorRecord {

@@ -17,7 +17,7 @@ export interface Outcome {
   readonly hash: string;
 }
 
-export type Apply = (command: Uint8Array, stampMs: number, beginsEntry: boolean) => Outcome;
+export type Apply = (command: Uint8Array, stampMs: number, beginsEntry: boolean, index?: number) => Outcome;
 
 const SHOWN_BYTES_MAX = 40;
 
@@ -48,17 +48,17 @@ async function meterWork(build: string): Promise<number[]> {
   return charged;
 }
 
-/** Returns a function that opens an empty state machine of the build at this cluster version. Call it once per process. */
-export async function observe(build: string, release: number): Promise<() => Apply> {
+/** Returns a function that opens an empty state machine of the build at a cluster version. Call it once per process. */
+export async function observe(build: string): Promise<(release: number) => Apply> {
   const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(build, 'state/machine.js');
   const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(build, 'state/memory-storage.js');
   const charged = await meterWork(build);
-  return () => {
+  return (release) => {
     const machine = new machines.KvStateMachine(new storages.MemoryStorage());
     machine.load();
     machine.upgrade(release, 0);
-    return (command, stampMs, beginsEntry) => {
-      const reply = machine.apply(command, stampMs, beginsEntry);
+    return (command, stampMs, beginsEntry, index) => {
+      const reply = machine.apply(command, stampMs, beginsEntry, index);
       const replies = reply.status === 'ok' ? reply.results.map(describeResult) : [reply.status];
       return { replies, work: charged.splice(0), hash: machine.stateHash() };
     };

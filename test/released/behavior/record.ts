@@ -3,20 +3,21 @@ import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import type { Op } from '#dist/api/ops.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import { encodeCommand } from '#dist/state/commands.js';
+import { supports } from '#dist/base/releases.js';
 import type * as Table from '#dist/state/redis/table.js';
 import { RedisCommands, type RedisProfile } from '#dist/verification/generators/redis-commands.js';
 import { moduleOf } from '../../support/built-module.ts';
 import { writeRecord, type Step } from './file.ts';
+import { ORIGIN, RecordedLog } from './log.ts';
 import { isSuccess, observe } from './observer.ts';
+import { scenarios } from './scenarios.ts';
 
 const [directory, releaseText] = process.argv.slice(2);
 assert(directory !== undefined && releaseText !== undefined, 'usage: record.js <built checkout> <release>');
 const [build, release] = [resolve(directory), Number(releaseText)];
 const { commandGroups } = await moduleOf<typeof Table>(build, 'state/redis/table.js');
-const open = await observe(build, release);
+const open = await observe(build);
 
-const ORIGIN = { user: '', epochMs: 1_800_000_000_000, isLeader: true };
 const ATTEMPTS_MAX = 200;
 
 /** Collections that fit into their record, and collections of several pages. */
@@ -32,15 +33,13 @@ const FILLERS: Readonly<Record<string, (member: string, index: number) => string
   set: (member) => ['sadd', 'e0', member],
   'sorted-set': (member, index) => ['zadd', 'z0', String(index), member],
   stream: (member, index) => ['xadd', 'x0', `0-${index + 1}`, member, 'v'],
+  geo: (member, index) => ['geoadd', 'g0', String(index / 50), String(index / 70), member],
 };
 
 class Log {
-  readonly steps: Step[] = [];
-  readonly #apply = open();
+  readonly #log: RecordedLog;
   readonly #prng: Prng;
   readonly #generator: RedisCommands;
-  #stampMs = 0;
-  #number = 0;
 
   constructor(seed: number, group: string, size: Partial<RedisProfile>) {
     this.#prng = createPrng(seed);
@@ -52,8 +51,12 @@ class Log {
       hasOnlyIntegers: false,
       mistakes: 0.1,
     });
-    this.#append(encodeCommand({ command: 'register' }), true);
-    this.#batch([this.#request(['sadd', 'pool', ...Array.from({ length: 120 }, (_, i) => String(i))])]);
+    this.#log = new RecordedLog(open(release), release, () => this.#prng.below(10));
+    this.#log.batch([this.#request(['sadd', 'pool', ...Array.from({ length: 120 }, (_, i) => String(i))])]);
+  }
+
+  get steps(): readonly Step[] {
+    return this.#log.steps;
   }
 
   /** Runs a command until it has succeeded alone and in a batch, and then once in each kind of mixed batch. */
@@ -64,21 +67,26 @@ class Log {
       for (let attempt = 1; ; attempt++) {
         const request = this.#request(draw());
         const ops = batchOf(request);
-        if (isSuccess(this.#batch(ops)[ops.indexOf(request)] ?? '')) return;
+        if (isSuccess(this.#log.batch(ops)[ops.indexOf(request)] ?? '')) return;
         assert(attempt < ATTEMPTS_MAX, `${name} does not succeed`);
-        if (attempt % 3 === 0) this.#batch(this.#random(6));
+        if (attempt % 3 === 0) this.#log.batch(this.#random(6));
         if (attempt % 10 === 0) this.#fill();
       }
     };
     for (let i = 0; i < 3; i++) succeed((request) => [request]);
     succeed((request) => [...this.#random(1), request, ...this.#probe()]);
     const repeated = this.#request(draw());
-    const set = this.#request(['set', 's0', String(this.#number)]);
+    const set = this.#request(['set', 's0', String(this.#log.number)]);
     const script = this.#request(['eval', 'return redis.pcall(unpack(ARGV))', '0', ...draw()]);
-    this.#batch([set, repeated, repeated, ...this.#probe()]);
-    this.#batch([repeated, this.#put(), this.#request(draw()), set, ...this.#probe()]);
-    this.#batch([this.#block([draw(), this.#generator.next(), draw()]), script, script, ...this.#probe()]);
-    this.#batch([...this.#random(3), repeated, ...this.#probe()], false);
+    this.#log.batch([set, repeated, repeated, ...this.#probe()]);
+    this.#log.batch([repeated, this.#put(), this.#request(draw()), set, ...this.#probe()]);
+    this.#log.batch([
+      this.#block([draw(), this.#generator.next(), draw()]),
+      script,
+      script,
+      ...this.#probe(),
+    ]);
+    this.#log.batch([...this.#random(3), repeated, ...this.#probe()], false);
   }
 
   #fill(): void {
@@ -87,7 +95,7 @@ class Log {
       `m${i}`.padStart(i % 4 === 0 ? 0 : memberBytes, '.'),
     );
     const fillers = groups.flatMap((group) => FILLERS[group] ?? []);
-    this.#batch([
+    this.#log.batch([
       this.#block([
         ...fillers.flatMap((filler) => names.map(filler)),
         ...this.#generator.growth().slice(0, 3),
@@ -100,7 +108,7 @@ class Log {
     return [
       ['srandmember', 'pool', '2'],
       ['spop', 'pool'],
-      ['sadd', 'pool', 'a', 'b', 'c', `n${this.#number}`],
+      ['sadd', 'pool', 'a', 'b', 'c', `n${this.#log.number}`],
     ].map((args) => this.#request(args));
   }
 
@@ -129,20 +137,6 @@ class Log {
   #block(commands: string[][]): Op {
     return { op: 'redis', request: { database: 0, resp: 2, origin: ORIGIN, commands, watched: [] } };
   }
-
-  #batch(ops: Op[], beginsEntry = true): readonly string[] {
-    const number = ++this.#number;
-    const batch = { command: 'batch', session: 1, number, lowest: number, atomic: false, ops } as const;
-    return this.#append(encodeCommand(batch), beginsEntry);
-  }
-
-  #append(bytes: Uint8Array, beginsEntry: boolean): readonly string[] {
-    if (beginsEntry) this.#stampMs += this.#prng.below(10);
-    const command = Buffer.from(bytes).toString('latin1');
-    const outcome = this.#apply(Buffer.from(bytes), this.#stampMs, beginsEntry);
-    this.steps.push({ command, stampMs: this.#stampMs, beginsEntry, ...outcome });
-    return outcome.replies;
-  }
 }
 
 const logs: Record<string, readonly Step[]> = {};
@@ -151,6 +145,12 @@ for (const [group, rows] of Object.entries(commandGroups))
     const log = new Log(1 + Object.keys(logs).length, group, size);
     for (const row of rows) log.cover(row.name);
     logs[`${group} commands with ${name} collections`] = log.steps;
+  }
+if (supports(release, 'clusterClock'))
+  for (const [name, write] of Object.entries(scenarios)) {
+    const log = new RecordedLog(open(release), release, () => 1);
+    write(log);
+    logs[name] = log.steps;
   }
 const commands = Object.values(commandGroups).flatMap((rows) => rows.map(({ name }) => name));
 writeRecord(release, { commands, logs });

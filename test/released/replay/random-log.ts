@@ -1,7 +1,8 @@
 /** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
 import { createPrng, type Prng } from '#dist/base/prng.js';
+import { supports } from '#dist/base/releases.js';
 import type { AccessChange } from '#dist/api/access-change.js';
-import { encodeCommand, SERVER } from '#dist/state/commands.js';
+import { encodeCommand, SERVER, type Command } from '#dist/state/commands.js';
 import { EXPIRED } from '#dist/api/fields.js';
 import { drawOp, type Draws } from '#dist/verification/generators/op-draws.js';
 import { RedisCommands } from '#dist/verification/generators/redis-commands.js';
@@ -15,6 +16,7 @@ import type { Twins } from './twins.ts';
 
 const KEYS = ['a', 'a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'];
 const PREFIXES = ['', 'a', 'a/', 'b/'];
+const EPOCH_MS = 1_800_000_000_000;
 
 /** Limits that a few small values reach. */
 export function drawOptions(prng: Prng): Partial<KvOptions> {
@@ -86,6 +88,7 @@ export class RandomLog {
 
   #command(): Uint8Array {
     const prng = this.#prng;
+    if (this.#hasRelease4 && prng.chance(0.04)) return encodeCommand(this.#commandOfRelease4());
     if (prng.chance(0.07)) return this.#twins.machine.deadlineCommand(this.#stampMs);
     if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
     if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
@@ -94,6 +97,42 @@ export class RandomLog {
     if (prng.chance(0.05) && bytes.length > 16) bytes[16 + prng.below(bytes.length - 16)] = prng.below(256);
     this.#lastBatch = bytes;
     return bytes;
+  }
+
+  get #hasRelease4(): boolean {
+    return supports(this.#twins.release, 'clusterClock');
+  }
+
+  /** These are also drawn before the upgrade, where both builds must reject them. */
+  #commandOfRelease4(): Command {
+    const prng = this.#prng;
+    const { version, access } = this.#twins.machine;
+    const managing = access.version > 0 ? { access: access.version } : {};
+    const epochMsMin = EPOCH_MS + prng.below(100);
+    const epochMsMax = this.#pick([null, epochMsMin, epochMsMin + 30]);
+    const clock = { command: 'clock', epochMsMin, epochMsMax, isAfterDowntime: prng.chance(0.5) } as const;
+    return this.#pick<Command>([
+      clock,
+      clock,
+      { command: 'expire', isNearlyFull: prng.chance(0.5) },
+      { command: 'expire', oldestRedis: prng.below(version + 2) },
+      { command: 'compact', version: version + 1, ...managing },
+      { command: 'note-backup', takenAtMs: epochMsMin, everyMs: 1_000, ...managing },
+      { command: 'note-archive', index: prng.below(3), timeMs: epochMsMin, ...managing },
+    ]);
+  }
+
+  #changeOfRelease4(): AccessChange {
+    const type = this.#pick(['NOSPACE', 'CORRUPT']);
+    return this.#pick<AccessChange>([
+      { action: 'set-alarm', type, member: 1, on: this.#prng.chance(0.2) },
+      { action: 'set-settings', settings: { redisWorkMsBase: this.#pick([10, null]) } },
+      {
+        action: 'set-role',
+        role: 'jobs',
+        grants: { read: [], write: [], manage: [], backup: true, deny: ['keys'] },
+      },
+    ]);
   }
 
   #batch(): BatchCommand {
@@ -130,7 +169,7 @@ export class RandomLog {
   #redisRequest(): RedisRequest | null {
     const redis = this.#redis;
     if (redis === null) return null;
-    const origin = { user: '', epochMs: 1_800_000_000_000, isLeader: true };
+    const origin = { user: '', epochMs: EPOCH_MS, isLeader: true };
     const request = { database: 0, resp: this.#pick([2, 3]), origin };
     if (this.#prng.chance(0.85)) return { ...request, commands: [redis.next()] };
     return { ...request, commands: [...redis.growth().slice(0, 20), redis.next()], watched: [] };
@@ -138,6 +177,7 @@ export class RandomLog {
 
   #change(): AccessChange | null {
     const prng = this.#prng;
+    if (this.#hasRelease4 && prng.chance(0.25)) return this.#changeOfRelease4();
     const prefix = this.#pick(PREFIXES);
     return this.#pick<AccessChange | null>([
       { action: 'set-quota', prefix, keys: 1 + prng.below(5) },
