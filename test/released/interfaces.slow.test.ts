@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
+import { whyWithout } from '../support/programs.ts';
 import { interfaces } from './interfaces/all.ts';
 import { answersTo } from './interfaces/interface.ts';
 import { answersOf, lost, recordOf, releases, THIS_BUILD, type Answered } from './interfaces/releases.ts';
@@ -31,8 +32,8 @@ for (const release of releases) {
     // Replay in the order of the recording: some metrics exist only after earlier requests.
     const positionOf = (name: string): number => interfaces.findIndex((each) => each.name === name);
     for (const name of recorded.toSorted((a, b) => positionOf(a) - positionOf(b))) {
-      test(name, async () => {
-        const asked = interfaces[positionOf(name)];
+      const asked = interfaces[positionOf(name)];
+      test(name, { skip: whyWithout(...(asked?.programs ?? [])) }, async () => {
         assert.ok(asked, `no interface replays the requests of ${name}.json`);
         const answered = answersOf(release, name);
         const requests = answered.map(({ request }) => request);

@@ -1,17 +1,40 @@
 import { askAdmin } from '#dist/replication/net/admin-client.js';
-import { shapeOf, type Interface } from './interface.ts';
+import { setOf, statusShapeOf, type Interface } from './interface.ts';
 
 const TIMEOUT_MS = 5_000;
 
-/** The requests that the CLI sends to the peer port (LogPort). */
-export const administration: Interface<object> = {
+/** The responses to these depend on the server's recent activity, so only their own fields are compared. */
+const activity = [
+  { ask: 'slow', withClients: true },
+  { ask: 'top', seconds: 60, sort: 'rate', limit: 1 },
+  { ask: 'slow-log', limit: 1 },
+  { ask: 'command-feed' },
+  { ask: 'series' },
+  { ask: 'disk' },
+  { ask: 'integrity' },
+  { ask: 'verify', restart: false },
+];
+
+/** The requests that the CLI and other servers send to the peer port (LogPort). */
+export const administration: Interface<{ readonly ask: string }> = {
   name: 'administration',
-  users: '`kvraft status` and `kvraft remove` of another version',
-  requests: () => [{ ask: 'status' }, { ask: 'remove', server: 99 }],
-  open: ({ cluster }) => ({
+  users: 'commands and servers of another version',
+  requests: () => [
+    { ask: 'status' },
+    { ask: 'remove', server: 99 },
+    { ask: 'serving' },
+    { ask: 'survivor' },
+    { ask: 'recover', clusterId: '' },
+    { ask: 'seal-history' },
+    ...activity,
+  ],
+  open: (subject) => ({
     async answer(request) {
-      const { LogPort: port, Hostname: host } = cluster.address(0);
-      return shapeOf(await askAdmin({ host, port, timeoutMs: TIMEOUT_MS }, request));
+      const { LogPort: port, Hostname: host } = subject.cluster.address(subject.server('leader').id);
+      const response = await askAdmin({ host, port, timeoutMs: TIMEOUT_MS }, request);
+      return activity.some(({ ask }) => ask === request.ask)
+        ? setOf(Object.keys(response as object))
+        : statusShapeOf(JSON.stringify(response));
     },
   }),
 };

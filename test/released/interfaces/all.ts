@@ -1,8 +1,10 @@
 import { administration } from './administration.ts';
+import { backups } from './backups.ts';
 import { collections } from './collections.ts';
 import { commandLine } from './command-line.ts';
 import { commands } from './commands.ts';
 import { configuration } from './configuration.ts';
+import { diagnosis, problemCodes } from './diagnosis.ts';
 import { environment } from './environment.ts';
 import { etcdGateway, etcdGrpc } from './etcd.ts';
 import { exitCodes } from './exit-codes.ts';
@@ -15,8 +17,13 @@ import { memcachedProtocol } from './memcached-protocol.ts';
 import { monitorStatus } from './monitor-status.ts';
 import { openApi } from './openapi.ts';
 import { peerMessages } from './peer-messages.ts';
+import { recovery } from './recovery.ts';
+import { redisMigration } from './redis-migration.ts';
 import { redisResp2, redisResp3 } from './redis.ts';
 import { rpc } from './rpc.ts';
+import { secureCluster } from './secure-cluster.ts';
+import { sentinelPort } from './sentinel-port.ts';
+import { settings } from './settings.ts';
 import { textProtocol } from './text-protocol.ts';
 import { typedClient } from './typed-client.ts';
 import { users } from './users.ts';
@@ -26,6 +33,7 @@ export const interfaces = [
   exportedNames,
   commandLine,
   exitCodes,
+  problemCodes,
   environment,
   configuration,
   peerMessages,
@@ -42,8 +50,15 @@ export const interfaces = [
   commands,
   collections,
   users,
+  settings,
   administration,
   monitorStatus,
   checkedHistories,
   log,
+  diagnosis,
+  backups,
+  redisMigration,
+  sentinelPort,
+  secureCluster,
+  recovery,
 ] as readonly Interface<unknown>[];

@@ -1,4 +1,4 @@
-import { commands, type Call as CommandCall } from './commands.ts';
+import { commands, run, type Call as CommandCall } from './commands.ts';
 import { base64, call, etcdGateway } from './etcd.ts';
 import { http, post, type Asked } from './http.ts';
 import type { Interface } from './interface.ts';
@@ -27,6 +27,13 @@ get ${KEY}
 get ${KEY} --json
 `;
 
+const undoShell = `
+redis DEL user
+undo ${KEY}
+get ${KEY}
+redis DEL jobs --db 2
+`;
+
 const steps: readonly Step[] = [
   ...via(redisResp2, ...redisCalls('HSET user name Ada; SET text value')),
   ...via<Call>(
@@ -39,6 +46,7 @@ const steps: readonly Step[] = [
     http,
     { path: `/v1/keys/${KEY}` },
     { path: `/v1/keys?prefix=${KEY}&values=text` },
+    { path: '/metrics?queue=0/jobs' },
     { path: `/v1/changes?prefix=${KEY}&from=#1`, events: 1 },
     { method: 'PATCH', path: `/v1/keys/${KEY}?op=getset`, body: 'a' },
     post('/v1/redis', { commands: [['HGETALL', 'user']], ifVersion: '#1' }),
@@ -58,6 +66,7 @@ const steps: readonly Step[] = [
     [1],
     [5, false, [KEY]],
     [27, block('HGET', 'user', 'name')],
+    [27, block('HGET', 'user', 'name'), '#1'],
     [27, block('DEL', 'user')],
     batch(1, [
       [18, null, block('SADD', 'tags', 'a')],
@@ -84,6 +93,11 @@ const steps: readonly Step[] = [
         ...['--exec', 'echo $KVRAFT_EVENT_COLLECTION'],
       ],
     },
+    run('export --format rdb dump.rdb', 'code'),
+    { arguments: ['shell'], input: undoShell },
+    run('load dump.rdb', 'code'),
+    run('redis LRANGE jobs 0 -1 --db 2'),
+    run('load input --format rdb', 'code', { input: 'REDIS0009 truncated' }),
   ),
 ];
 

@@ -1,13 +1,13 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { executableOf } from '../../support/processes.ts';
-import { fieldsOf, shapeOf, type Interface } from './interface.ts';
+import { Program, type CommandResult } from '../../support/command.ts';
+import { executableOf, until } from '../../support/processes.ts';
+import { fieldsOf, statusShapeOf, valuesOf, type Interface } from './interface.ts';
+import type { Role, Subject } from './subject.ts';
 import { roundTime, Versions } from './versions.ts';
 
 export interface Call {
+  /** `$leader` and `$follower` stand for the IDs of these servers. */
   readonly arguments: readonly string[];
   /** The content of standard input, and of the file `input`. */
   readonly input?: string;
@@ -17,7 +17,28 @@ export interface Call {
    * messages. `fields`: the names of the JSON fields. `code`: only the exit code, because the output is for people.
    */
   readonly compare?: 'json' | 'fields' | 'code';
+  /** With `fields`: also compare the values at these paths, such as `problems[].code`. */
+  readonly values?: readonly string[];
+  /** Repeat the command until its output contains this text. In the background: wait until it has printed the text. */
+  readonly until?: string;
+  /** `start` leaves the command running. `interrupt` sends SIGINT to that command, and compares its result. */
+  readonly background?: 'start' | 'interrupt';
 }
+
+/** A command whose arguments are separated by spaces. */
+export const run = (line: string, compare?: Call['compare'], more: Partial<Call> = {}): Call => ({
+  arguments: line.split(' '),
+  ...(compare && { compare }),
+  ...more,
+});
+
+/** Compares the fields of a command's JSON, and the values at these paths. */
+export const runForJson = (line: string, ...values: readonly string[]): Call =>
+  run(`${line} --json`, 'fields', values.length > 0 ? { values } : {});
+
+export const interrupt: Call = { arguments: [], background: 'interrupt', compare: 'code' };
+
+const TIMEOUT_MS = 120_000;
 
 /** The shell runs all client commands in a single process. */
 const script = `
@@ -47,6 +68,16 @@ delete hash
 delete user --json
 exit
 get none
+`;
+
+const undoScript = `
+put undone/a old --json
+put undone/b old --json
+delete undone/a --json
+undo undone/a --dry-run --json
+undo undone/a --expired-ttl 5m --json
+undo --prefix undone/ --to #1 --keep-newer --json
+undo undone/b --keep-newer --json
 `;
 
 /** Each call takes about a third of a second, mostly for startup. */
@@ -84,6 +115,8 @@ const calls: readonly Call[] = [
   { arguments: ['probe', '0', '--local', '--config', 'config.json'], compare: 'code' },
   { arguments: ['load', 'input'], input: '[{"key":"consul/a","flags":5,"value":"YQ=="}]' },
   { arguments: ['shell'], input: 'get consul/a --json\ndelete --prefix consul/\n' },
+  { arguments: ['shell'], input: undoScript, compare: 'json' },
+  run('get user --at 2000-01-01T00:00:00Z', 'code'),
   { arguments: ['upgrade', '--check', '--config', 'config.json'], compare: 'code' },
   { arguments: ['upgrade', '--finish', '--config', 'config.json'], compare: 'code' },
 ];
@@ -94,39 +127,76 @@ export const commands: Interface<Call> = {
   requests: () => calls,
   open(subject) {
     const versions = new Versions();
-    const named = (version: string): string => versions.nameOf(Number(version));
+    let running: Program | undefined;
     return {
-      async answer(call) {
-        const { arguments: words, input = '', environment, compare } = versions.fill(call);
-        writeFileSync(join(subject.cluster.folder, 'input'), input);
-        const child = spawn(process.execPath, [executableOf(subject.build), ...words], {
-          cwd: subject.cluster.folder,
-          env: { ...process.env, KVRAFT_SERVERS: `127.0.0.1:${subject.port('kvraft')}`, ...environment },
-          stdio: ['pipe', 'pipe', 'pipe'],
-        });
-        child.stdin.end(input);
-        const exit = once(child, 'close');
-        const [output, errors] = await Promise.all([text(child.stdout), text(child.stderr)]);
-        const [code] = (await exit) as [number];
-        if (words[0] === 'status') return { code, output: shapeOf(JSON.parse(output)) };
-        if (compare === 'code' || words[0] === 'load') return { code };
-        if (compare === 'fields') return { code, output: fieldsOf(jsonLines(output)) };
-        if (compare === 'json') {
-          const failures = jsonLines(errors).filter((line) => 'error' in line);
-          return { code, output: versions.mask(jsonLines(output)), errors: versions.mask(failures) };
+      async answer(request) {
+        const call = versions.fill(request);
+        const { background, until: text = '' } = call;
+        if (background === undefined) return comparable(call, await finish(subject, call), versions);
+        if (background === 'start') {
+          const started = (running = subject.cluster.adopt(start(subject, call)));
+          const hasPrinted = async (): Promise<boolean> => {
+            if (started.process.exitCode !== null)
+              throw new Error(`the command has ended: ${started.stderr}`);
+            return contains(started, text);
+          };
+          await until(`the command prints ${text}`, hasPrinted, TIMEOUT_MS);
+          return null;
         }
-        return {
-          code,
-          output: output
-            .replace(/^\d+\.\d+\.\S+\n$/, '<version>')
-            .replaceAll(/(?<=^OK |^VALUE |^(put|delete)\t|"version":)\d+/gm, named)
-            .replaceAll(/(?<="ttl":)\d+/g, (left) => String(roundTime(Number(left), 100_000)))
-            .replaceAll(/(?<=^VALUE \S+ )\d+/gm, (left) => String(roundTime(Number(left), 100))),
-        };
+        if (running === undefined) throw new Error('no command runs in the background');
+        running.process.kill('SIGINT');
+        return comparable(call, await running.ended(TIMEOUT_MS), versions);
       },
     };
   },
 };
+
+const contains = ({ stdout, stderr }: Pick<CommandResult, 'stdout' | 'stderr'>, text: string): boolean =>
+  (stdout + stderr).includes(text);
+
+function start(subject: Subject, { arguments: words, input = '', environment }: Call): Program {
+  const cwd = subject.cluster.folder;
+  writeFileSync(join(cwd, 'input'), input);
+  // A placeholder for a version has become a number.
+  const filled = words
+    .map(String)
+    .map((word) => word.replace(/^\$(leader|follower)$/, (_, role: Role) => String(subject.server(role).id)));
+  const env = { KVRAFT_SERVERS: `127.0.0.1:${subject.port('kvraft')}`, ...environment };
+  return new Program(executableOf(subject.build), filled, { cwd, env, input });
+}
+
+function finish(subject: Subject, call: Call): Promise<CommandResult> {
+  const { until: text = '' } = call;
+  const attempt = async (): Promise<CommandResult | false> => {
+    const result = await start(subject, call).ended(TIMEOUT_MS);
+    return contains(result, text) && result;
+  };
+  return until(`the command prints ${text}`, attempt, TIMEOUT_MS);
+}
+
+function comparable(call: Call, { code, stdout, stderr }: CommandResult, versions: Versions): object {
+  const { arguments: words, compare, values } = call;
+  if (compare === 'code' || words[0] === 'load') return { code };
+  if (compare === 'fields') {
+    const lines = jsonLines(stdout);
+    return { code, output: fieldsOf(lines), ...(values && { values: valuesOf(lines.at(-1), values) }) };
+  }
+  if (compare === 'json') {
+    const failures = jsonLines(stderr).filter((line) => 'error' in line);
+    return { code, output: versions.mask(jsonLines(stdout)), errors: versions.mask(failures) };
+  }
+  if (words[0] === 'status') return { code, output: statusShapeOf(stdout) };
+  return {
+    code,
+    output: stdout
+      .replace(/^\d+\.\d+\.\S+\n$/, '<version>')
+      .replaceAll(/(?<=^OK |^VALUE |^(put|delete)\t|"version":)\d+/gm, (version) =>
+        versions.nameOf(Number(version)),
+      )
+      .replaceAll(/(?<="ttl":)\d+/g, (left) => String(roundTime(Number(left), 100_000)))
+      .replaceAll(/(?<=^VALUE \S+ )\d+/gm, (left) => String(roundTime(Number(left), 100))),
+  };
+}
 
 const jsonLines = (output: string): object[] =>
   (output.match(/^[[{].*$/gm) ?? []).map((line) => JSON.parse(line) as object);

@@ -8,6 +8,9 @@ import type { Interface } from './interface.ts';
 /** The pretended location of the file. Relative paths are resolved against it. */
 const FILE = '/etc/kvraft/config.json';
 
+/** Some defaults are smaller on a machine with less memory. */
+export const AMPLE_MEMORY = { KVRAFT_MEMORY_BYTES_MAX: '8GiB' };
+
 /** A configuration that sets every option. */
 const everyName = {
   path: 'state',
@@ -23,6 +26,7 @@ const everyName = {
       httpPort: 8080,
       etcdPort: 2379,
       redisPort: 6379,
+      sentinelPort: 26379,
       dialect: 'redirect-legacy',
       listen: [
         'kvraft:8200',
@@ -33,6 +37,7 @@ const everyName = {
         'http:8205',
         'etcd:8206',
         'redis:8207',
+        'sentinel:8208',
       ],
     },
   ],
@@ -52,6 +57,7 @@ const everyName = {
   heartbeatIntervalMs: 60,
   electionTimeoutMs: 700,
   diskStallMsMax: 3_000,
+  memoryBytesMax: 1_000_000_000,
   logBytesMax: 100_000_000,
   unflushedBytesMax: 90_000_000,
   uncommittedBytesMax: 80_000_000,
@@ -62,20 +68,24 @@ const everyName = {
   scrubIntervalMs: 3_600_000,
   etcdMemberPrefix: 'etcd-',
   redisVersion: '7.4.0',
+  redisAnnounce: ['3=localhost:16379', 'kv-{id}.example'],
+  sentinelAnnounce: ['[::1]:36379'],
   founding: 'all',
   finishUpgrade: 'manual',
   tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true, mode: 'prefer' },
   clusterSecretFile: 'secret',
   clusterSecretRequired: false,
+  initialUsersFile: 'users.json',
   auditLog: { file: 'audit.log', reads: ['secrets/'], writes: ['config/'] },
 } satisfies ConfigInput;
 
-/** Settings that conflict with those in `everyName`, and durations as strings. */
+/** Settings that conflict with those in `everyName`, and durations and sizes as strings. */
 const alternatives = {
   servers: [{ id: 0, clientPort: 8000, logPort: 9000 }],
   clusterSecret: '0123456789abcdef0123456789abcdef',
   requestTimeoutMs: '20s',
   historyMsMax: '2h',
+  memoryBytesMax: '4GiB',
 };
 
 /** A handwritten style: only the required settings, with comments and trailing commas. */
@@ -121,7 +131,8 @@ export const configuration: Interface<string | object> = {
     return {
       answer(config) {
         const text = typeof config === 'string' ? config : JSON.stringify(config);
-        const parsed = parseConfig(text, FILE);
+        const environment = text.includes('memoryBytesMax') ? {} : AMPLE_MEMORY;
+        const parsed = parseConfig(text, FILE, { environment });
         // Before release 4, the default depended on the machine.
         const threads = text.includes('clientThreads') && { clientThreads: parsed.clientThreads };
         return { ...settingsOf(parsed), ...threads };
@@ -131,11 +142,15 @@ export const configuration: Interface<string | object> = {
 };
 
 /** Leaves out the fields that are internal to the server. */
-function settingsOf(config: Config.ClusterConfig): object {
+export function settingsOf(config: Config.ClusterConfig): object {
   const { replica, history, secret, audit } = config;
   return {
     ...pick(config, 'path', 'engine', 'requestTimeoutMs', 'keyBytesMax', 'valueBytesMax', 'connectionsMax'),
     ...pick(config, 'httpHosts', 'publicMetrics', 'etcdCompacts', 'redisMasterName', 'tls'),
+    ...pick(config, 'scrubIntervalMs', 'etcdMemberPrefix', 'redisVersion', 'initialUsersFile'),
+    memoryBytesMax: config.memory.bytesMax,
+    redisAnnounce: config.redisAnnounce.map((entry) => pick(entry, 'id', 'host', 'port')),
+    sentinelAnnounce: config.sentinelAnnounce.map((entry) => pick(entry, 'id', 'host', 'port')),
     servers: config.servers.map((server) =>
       pick(server, 'id', 'hostname', 'bind', 'clientPort', 'logPort', 'listeners'),
     ),

@@ -5,6 +5,7 @@ import type * as History from '#dist/cli/client/shell-history.js';
 import type * as OwnId from '#dist/cli/own-id.js';
 import type * as Config from '#dist/server/config.js';
 import { moduleOf } from '../../support/built-module.ts';
+import { AMPLE_MEMORY, settingsOf } from './configuration.ts';
 import type { Interface } from './interface.ts';
 
 type Environment = Readonly<Record<string, string>>;
@@ -30,6 +31,13 @@ export const environment: Interface<Environment> = {
       KVRAFT_TLS_CA: '/ca.pem',
       KVRAFT_TLS_CLIENT_CERT_AUTH: 'true',
       KVRAFT_TLS_MODE: 'prefer',
+      KVRAFT_MEMORY_BYTES_MAX: '4GiB',
+      KVRAFT_SCRUB_INTERVAL_MS: '1h',
+      KVRAFT_ETCD_MEMBER_PREFIX: 'etcd-',
+      KVRAFT_REDIS_VERSION: '7.4.0',
+      KVRAFT_REDIS_ANNOUNCE: '0=a:1,b',
+      KVRAFT_SENTINEL_ANNOUNCE: 'c:2',
+      KVRAFT_INITIAL_USERS_FILE: '/users.json',
     },
   ],
   async open({ build, cluster }) {
@@ -44,13 +52,8 @@ export const environment: Interface<Environment> = {
         }
         if (KVRAFT_HISTORY === undefined) {
           const { parseConfig } = await moduleOf<typeof Config>(build, 'server/config.js');
-          const surroundings = { environment: variables };
-          const { path, keyBytesMax, requestTimeoutMs, httpHosts, tls } = parseConfig(
-            `{ "servers": [${server}] }`,
-            'config.json',
-            surroundings,
-          );
-          return { path, keyBytesMax, requestTimeoutMs, httpHosts, tls };
+          const surroundings = { environment: { ...AMPLE_MEMORY, ...variables } };
+          return settingsOf(parseConfig(`{ "servers": [${server}] }`, 'config.json', surroundings));
         }
         const file = join(cluster.folder, KVRAFT_HISTORY);
         writeFileSync(file, 'get a\n');

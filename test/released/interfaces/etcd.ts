@@ -87,6 +87,14 @@ const calls: readonly GatewayCall[] = [
   ...['remove', 'promote'].map((change) => call(`cluster/member/${change}`, { ID: 99 })),
   call('maintenance/status', {}, fields),
   call('maintenance/alarm', { action: 'GET' }),
+  ...['NOSPACE', 'CORRUPT'].flatMap((alarm) => [
+    call('maintenance/alarm', { action: 'ACTIVATE', memberID: 1, alarm }),
+    call('maintenance/alarm', { action: 'GET' }),
+    call('maintenance/status', {}, fields),
+    call('kv/put', { key: a, value: one }),
+    call('kv/deleterange', { key: a }),
+    call('maintenance/alarm', { action: 'DEACTIVATE', memberID: 1, alarm }),
+  ]),
   call('maintenance/hash', {}, fields),
   call('maintenance/defragment'),
   call('maintenance/snapshot', {}, { responses: 1, ...fields }),
@@ -95,6 +103,7 @@ const calls: readonly GatewayCall[] = [
   call('lease/grant', { ID: LARGEST_ID, TTL: 300 }),
   call('lease/revoke', { ID: LARGEST_ID }),
   call('kv/put', { key: base64('k'.repeat(1_900)) }),
+  call('kv/put', { key: base64('k'.repeat(8_192)) }),
   { path: '/v3beta/kv/range', body: { key: a } },
   { path: '/version', ...fields },
   { path: '/health' },
@@ -181,6 +190,7 @@ interface GrpcCall {
 
 const GRPC_PREFIX_BYTES = 5;
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
+const RANGE_STREAM = '/etcdserverpb.KV/RangeStream';
 
 export const etcdGrpc: Interface<GrpcCall> = {
   name: 'etcd-grpc',
@@ -202,6 +212,7 @@ export const etcdGrpc: Interface<GrpcCall> = {
     { path: '/etcdserverpb.KV/Put', message: '0a0161120162', headers: { 'grpc-encoding': 'gzip' } },
     { path: '/etcdserverpb.KV/Range', message: '0a01614801', headers: { hasleader: 'true' } },
     { path: HEALTH_CHECK, message: '' },
+    { path: RANGE_STREAM, message: '0a01614801' },
   ],
   open(subject) {
     const session = connect(`http://127.0.0.1:${subject.port('etcd')}`);
@@ -226,12 +237,14 @@ export const etcdGrpc: Interface<GrpcCall> = {
         stream.end(Buffer.concat([prefix, payload]));
         const [body] = await Promise.all([buffer(stream), once(stream, 'close')]);
         const error = decodeURIComponent(String(metadata['grpc-message']));
+        // The response of a range stream is field 1 of each message.
+        const start = GRPC_PREFIX_BYTES + (path === RANGE_STREAM ? 2 : 0);
         // Every etcd response starts with field 1, a header of less than 128 bytes whose values vary.
-        const headerBytes = path === HEALTH_CHECK ? 0 : 2 + (body[GRPC_PREFIX_BYTES + 1] ?? 0);
+        const headerBytes = path === HEALTH_CHECK ? 0 : 2 + (body[start + 1] ?? 0);
         return {
           status: metadata['grpc-status'],
           ...(isEtcdText(error) && { error }),
-          ...(body.length > 0 && { afterHeader: body.toString('hex', GRPC_PREFIX_BYTES + headerBytes) }),
+          ...(body.length > 0 && { afterHeader: body.toString('hex', start + headerBytes) }),
         };
       },
       close: () => session.close(),

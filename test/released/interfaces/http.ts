@@ -1,6 +1,6 @@
 import { request as httpRequest } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { fieldsOf, setOf, shapeOf, type Interface } from './interface.ts';
+import { fieldsOf, setOf, statusShapeOf, type Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
 
 export interface Asked {
@@ -201,7 +201,7 @@ function headerOf(name: string, value: unknown, versions: Versions): unknown {
 }
 
 function bodyOf({ path, compare, events }: Asked, body: string, names: Names): unknown {
-  if (path === '/metrics') return metricsOf(body);
+  if (path.startsWith('/metrics')) return metricsOf(body);
   if (events !== undefined) {
     return Array.from(body.matchAll(/^event: (.*)\ndata: (.*)$/gm), ([, event, data = '']) => ({
       event,
@@ -210,7 +210,7 @@ function bodyOf({ path, compare, events }: Asked, body: string, names: Names): u
   }
   if (!body.startsWith('{')) return body;
   if (compare === 'fields') return fieldsOf(JSON.parse(body));
-  return path === '/status' ? shapeOf(JSON.parse(body)) : maskJson(body, names);
+  return path === '/status' ? statusShapeOf(body) : maskJson(body, names);
 }
 
 /** Like `Versions.mask`, and also for the fields that only HTTP has. A `ttl` is in seconds here. */
@@ -225,15 +225,23 @@ function maskJson(json: string, { versions, leases }: Names): unknown {
   );
 }
 
+/** The labels whose values are names that alerts select, and not data. */
+const NAMING_LABELS = ['kind', 'limit', 'protocol', 'reason'];
+
 /** The type of each metric, and its labels. */
 export function metricsOf(text: string): object {
   return Object.fromEntries(
     Array.from(text.matchAll(/^# TYPE (\S+) (\S+)$/gm), ([, name = '', type]) => {
-      const samples = text.matchAll(new RegExp(`^(${name}(?:_\\w+)?)(?:{(\\w+)=.*})? `, 'gm'));
-      const named = Array.from(samples, ([, sample, label]) =>
-        label === undefined ? sample : `${sample} by ${label}`,
+      const samples = text.matchAll(new RegExp(`^(${name}(?:_\\w+)?)(?:{(.*)})? `, 'gm'));
+      const named = [...samples].flatMap(([, sample, labels]) =>
+        labels === undefined ? [sample] : labelsOf(labels).map((label) => `${sample} by ${label}`),
       );
       return [name, { type, samples: setOf(named) }];
     }),
   );
 }
+
+const labelsOf = (labels: string): string[] =>
+  [...labels.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].flatMap(([, label = '', value]) =>
+    NAMING_LABELS.includes(label) ? [label, `${label}=${value}`] : [label],
+  );

@@ -1,3 +1,4 @@
+import type { ProgramName } from '../../support/programs.ts';
 import type { Subject } from './subject.ts';
 
 /** A public interface of kvraft, whose responses must stay compatible with those of every release. */
@@ -6,6 +7,8 @@ export interface Interface<Request> {
   readonly name: string;
   /** Who is affected if a response changes. */
   readonly users: string;
+  /** The other programs that the requests need. */
+  readonly programs?: readonly ProgramName[];
   /** The requests to record for the next release, in order. Earlier releases replay their own recorded requests. */
   requests(subject: Subject): readonly Request[] | Promise<readonly Request[]>;
   /**
@@ -32,6 +35,13 @@ export function shapeOf(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, shapeOf(field)]));
 }
 
+/** The fields of a status whose type, or whose number of items, depends on the time or the machine. */
+const VARYING_FIELDS = ['clockSkewMs', 'lastScrubAt', 'problems', 'recentRefusals'];
+
+/** Like `shapeOf`, for JSON that contains the status of a server. */
+export const statusShapeOf = (json: string): unknown =>
+  shapeOf(JSON.parse(json, (name, value: unknown) => (VARYING_FIELDS.includes(name) ? true : value)));
+
 /** Whether two shapes are equal, except that the first can have empty lists where the second has items. */
 function fits(shape: unknown, other: unknown): boolean {
   if (typeof shape !== 'object' || typeof other !== 'object') return shape === other;
@@ -48,17 +58,27 @@ function fits(shape: unknown, other: unknown): boolean {
 export const setOf = (names: readonly unknown[]): object =>
   Object.fromEntries(names.map((name) => [String(name), true]));
 
-/** The paths of all fields in a JSON value, such as `servers[].id`. Use it where values and list lengths vary. */
-export function fieldsOf(value: unknown): object {
-  const pathsIn = (item: unknown, path: string): string[] => {
-    if (Array.isArray(item)) return item.flatMap((each) => pathsIn(each, `${path}[]`));
-    if (typeof item !== 'object' || item === null) return [];
-    return Object.entries(item).flatMap(([name, field]) => {
-      const own = path === '' ? name : `${path}.${name}`;
-      return [own, ...pathsIn(field, own)];
-    });
-  };
-  return setOf(pathsIn(value, ''));
+/** All fields in a JSON value, each with its path, such as `servers[].id`. */
+function fieldsIn(value: unknown, path = ''): [path: string, value: unknown][] {
+  if (Array.isArray(value)) return value.flatMap((each) => fieldsIn(each, `${path}[]`));
+  if (typeof value !== 'object' || value === null) return [];
+  return Object.entries(value).flatMap(([name, field]) => {
+    const own = path === '' ? name : `${path}.${name}`;
+    return [[own, field], ...fieldsIn(field, own)];
+  });
+}
+
+/** The paths of all fields in a JSON value. Use it where values and list lengths vary. */
+export const fieldsOf = (value: unknown): object => setOf(fieldsIn(value).map(([path]) => path));
+
+/** The set of values at each of these paths. */
+export function valuesOf(value: unknown, paths: readonly string[]): object {
+  const all = fieldsIn(value);
+  const valuesAt = (wanted: string): object =>
+    setOf(
+      all.flatMap(([path, field]) => (path === wanted ? [JSON.stringify(field).replaceAll('"', '')] : [])),
+    );
+  return Object.fromEntries(paths.map((path) => [path, valuesAt(path)]));
 }
 
 /**

@@ -2,23 +2,20 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../../support/processes.ts';
 import { exchange } from './exchange.ts';
-import { fieldsOf, shapeOf, type Interface } from './interface.ts';
+import { fieldsOf, shapeOf, valuesOf, type Interface } from './interface.ts';
 import { auditLog, type Subject } from './subject.ts';
 
-/** The fields that all lines of a log have, and those of the audit entries that the earlier interfaces caused. */
-export const log: Interface<'server' | 'audit' | 'audit-fields'> = {
+/** The fields that all lines of a log have, and those of the entries that earlier requests have caused. */
+export const log: Interface<'server' | 'refusal' | 'audit' | 'audit-fields' | 'audit-actions'> = {
   name: 'log',
   users: 'log collectors',
-  requests: () => ['server', 'audit', 'audit-fields'],
+  requests: () => ['server', 'audit', 'audit-fields', 'audit-actions'],
   open: (subject) => ({
     answer(name) {
       if (name === 'audit') return auditEntry(subject);
-      if (name === 'audit-fields')
-        return fieldsOf(
-          auditText(subject)
-            .match(/^.*\n/gm)
-            ?.map((line): unknown => JSON.parse(line)),
-        );
+      if (name === 'audit-fields') return fieldsOf(auditEntries(subject));
+      if (name === 'audit-actions') return valuesOf(auditEntries(subject), ['[].action', '[].protocol']);
+      if (name === 'refusal') return refusalEntry(subject);
       // The first line may be truncated, and the last may be incomplete.
       const lines = (subject.cluster.logs.get(0) ?? '').match(/^\{.*\}$/gm) ?? [];
       const [first = {}, ...others] = lines.map((line) => JSON.parse(line) as object);
@@ -29,6 +26,18 @@ export const log: Interface<'server' | 'audit' | 'audit-fields'> = {
 };
 
 const auditText = ({ cluster }: Subject): string => readFileSync(join(cluster.folder, auditLog.file), 'utf8');
+
+const auditEntries = (subject: Subject): unknown[] =>
+  (auditText(subject).match(/^.*\n/gm) ?? []).map((line): unknown => JSON.parse(line));
+
+/** The fields of the line in which the leader reports a request that has exceeded a limit. */
+async function refusalEntry(subject: Subject): Promise<unknown> {
+  const { id } = subject.server('leader');
+  const line = await until('the log has the refusal', async () => {
+    return /^\{.*"limit":.*\}$/m.exec(subject.cluster.logs.get(id) ?? '')?.[0];
+  });
+  return shapeOf(JSON.parse(line));
+}
 
 /** Writes an audited key, and returns the line that the audit log has for the write. */
 async function auditEntry(subject: Subject): Promise<object> {

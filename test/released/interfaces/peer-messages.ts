@@ -35,7 +35,7 @@ export const peerMessages: Interface<Frame> = {
     );
     const { MessageEncoder } = await moduleOf<typeof PeerCodec>(build, 'replication/net/peer-codec.js');
     return [
-      ...(['control', 'bulk'] as const).map((kind) => ({
+      ...(['control', 'bulk', 'standby'] as const).map((kind) => ({
         hello: hex(encodeHello({ kind, identity, expectServer: 2 })),
       })),
       { hello: hex(encodeHello({ kind: 'admin' })) },

@@ -1,9 +1,12 @@
 /** The Redis commands to record. */
 
 export interface RedisCall {
-  /** The command's words. Without any, the call only reads the next reply or message. */
+  /** The command's words. Without any, the call only reads the next reply or message. `$id` is the last reply of CLIENT ID. */
   readonly command: string;
-  /** The name of the connection, if it is not the default one. */
+  /**
+   * The name of the connection, if it is not the default one. `follower` connects to that server, and a name that starts
+   * with `sentinel` to the Sentinel port.
+   */
   readonly on?: string;
   /**
    * By default, the reply is compared exactly.
@@ -12,10 +15,11 @@ export interface RedisCall {
    * - `map`: the named values in any order. Later releases can add more.
    * - `fields`: the names of the fields and the types of their values.
    * - `types`: only the RESP types.
+   * - `format`: the text, with every number replaced by 0.
    * - `names`: the listed names, or those of the fields in a text. Later releases can add more.
    * - `later`: a later call reads the reply.
    */
-  readonly compare?: 'set' | 'map' | 'fields' | 'types' | 'names' | 'later';
+  readonly compare?: 'set' | 'map' | 'fields' | 'types' | 'format' | 'names' | 'later';
 }
 
 /** Parses calls of the form `[connection>] command [# compare]`, separated by line ends or semicolons. */
@@ -91,6 +95,29 @@ PEXPIRETIME h; PTTL a # types; PTTL none; PERSIST a; SET gone a; EXPIRE gone -1;
 COPY h copy; RENAME copy renamed; RENAMENX renamed a; RENAME none a; MOVE renamed 1; DEL xor none; UNLINK w
 SORT x DESC LIMIT 0 1; SORT_RO y ALPHA; SORT x BY nosort GET h->a STORE sorted`;
 
+const hyperLogLogs = `
+PFADD hll a b c; PFADD hll a; PFCOUNT hll; PFADD hll2 c d; PFCOUNT hll hll2; PFMERGE hll hll2; PFCOUNT hll; GET hll; PFADD a b`;
+
+const geo = `
+GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania; GEOADD g XX CH 13 38 none; GEOADD g 200 0 none
+GEODIST g Palermo Catania km; GEOHASH g Palermo none; GEOPOS g Palermo none; ZSCORE g Palermo
+GEOSEARCH g FROMLONLAT 15 37 BYRADIUS 200 km ASC WITHCOORD WITHDIST WITHHASH
+GEOSEARCH g FROMMEMBER Palermo BYBOX 400 400 km DESC COUNT 1; GEOSEARCHSTORE near g FROMLONLAT 15 37 BYRADIUS 100 km
+GEORADIUS g 15 37 100 km; GEORADIUS_RO g 15 37 200 km ASC WITHDIST; GEORADIUSBYMEMBER g Palermo 200 km STORE near
+GEORADIUSBYMEMBER_RO g Palermo 10 km`;
+
+const objects = `
+OBJECT ENCODING count; OBJECT ENCODING a; OBJECT ENCODING h; OBJECT ENCODING x; OBJECT ENCODING z; OBJECT ENCODING t
+OBJECT ENCODING none; OBJECT REFCOUNT h; DUMP h # types; DUMP none`;
+
+/** The value 10 as DUMP returns it with RDB version 9. */
+const DUMPED = "'\0\xc0\n\t\0\xbem\x06\x89Z(\0\n'";
+
+const restores: readonly RedisCall[] = [
+  ...[`restored 0 ${DUMPED}`, `restored 0 ${DUMPED}`, 'damaged 0 payload'],
+  `restored ${FUTURE}000 ${DUMPED} REPLACE ABSTTL`,
+].map((words) => ({ command: `RESTORE ${words}` }));
+
 const transactions = `
 MULTI; INCR count; LPUSH count a; HGETALL none; BLPOP none 0; EXEC; MULTI; INCR count; DISCARD; EXEC
 MULTI; INCR; EXEC; WATCH count; INCR count; MULTI; INCR count; EXEC; WATCH count; UNWATCH; GET count`;
@@ -116,6 +143,29 @@ const blocking = `
 waiter> BLPOP queue 0 # later; RPUSH queue job; waiter>
 waiter> XREAD BLOCK 0 STREAMS t 9-9 # later; XADD t 10 a 1; waiter>`;
 
+const caching = `
+cache> HELLO 3 # fields; cache> CLIENT TRACKING ON; cache> GET cached; SET cached a; cache>
+cache> CLIENT TRACKINGINFO # map; cache> CLIENT GETREDIR; cache> CLIENT CACHING YES; cache> CLIENT TRACKING OFF
+cache> CLIENT TRACKING ON OPTIN NOLOOP; cache> CLIENT CACHING YES; cache> GET cached; SET cached b; cache>
+cache> CLIENT TRACKING OFF; cache> CLIENT TRACKING ON BCAST PREFIX ca; SET cached c; cache>; cache> CLIENT TRACKING OFF
+target> CLIENT ID # types; target> SUBSCRIBE __redis__:invalidate; CLIENT TRACKING ON OPTOUT REDIRECT $id
+GET cached; cache> SET cached d; target>; target> UNSUBSCRIBE; CLIENT TRACKING OFF; CLIENT GETREDIR`;
+
+const diagnosis = `
+CONFIG GET slowlog-* latency-monitor-threshold # map; CONFIG SET slowlog-log-slower-than 0 latency-monitor-threshold 0
+RPUSH slow a; SLOWLOG GET 1 # types; SLOWLOG LEN # types; SLOWLOG RESET
+LATENCY RESET # types; LATENCY LATEST; LATENCY HISTORY command; LATENCY DOCTOR # types; LATENCY HISTOGRAM none
+CONFIG SET slowlog-log-slower-than 10000 latency-monitor-threshold 10
+monitor> MONITOR; SET slow b; monitor> # format`;
+
+const introspection = `
+ACL CAT # names; ACL CAT hyperloglog # names; ACL USERS; ACL LIST; ACL GETUSER default # fields; ACL GETUSER none
+ACL DRYRUN default GET a; ACL GENPASS # types; ACL LOG RESET; ACL LOG; COMMAND INFO get; COMMAND DOCS get # fields
+COMMAND GETKEYSANDFLAGS COPY a b; COMMAND LIST FILTERBY ACLCAT geo # names; CLIENT CAPA redirect
+CLIENT LIST TYPE normal # names; CLIENT KILL USER default MAXAGE 1000000; READONLY; READWRITE; LASTSAVE # types
+SENTINEL GET-PRIMARY-ADDR-BY-NAME kvraft # types; SENTINEL PRIMARY kvraft # fields; SENTINEL PRIMARIES # fields
+SENTINEL CKQUORUM kvraft # types; SENTINEL PENDING-SCRIPTS; INFO sentinel # names; CLUSTER INFO`;
+
 const pubSub = `
 sub> SUBSCRIBE news; sub> PSUBSCRIBE n?; sub> SSUBSCRIBE shard; sub> PING; sub> GET none
 PUBLISH news a; sub>; PUBLISH no b; sub>; SPUBLISH shard c; sub>; PUBLISH other d
@@ -140,5 +190,8 @@ SELECT 16; SELECT 1; DBSIZE; FLUSHDB; DBSIZE; SELECT 0; EXISTS a; FLUSHALL; EXIS
 
 export const allCalls: readonly RedisCall[] = [
   ...dataCalls,
-  ...[blocking, pubSub, server].flatMap(redisCalls),
+  ...[hyperLogLogs, geo, objects].flatMap(redisCalls),
+  ...restores,
+  ...redisCalls('GET restored; EXPIRETIME restored # types'),
+  ...[blocking, caching, pubSub, introspection, server, diagnosis].flatMap(redisCalls),
 ];

@@ -1,6 +1,7 @@
 import { setOf, type Interface } from './interface.ts';
 import { allCalls, wordsOf, type RedisCall } from './redis-commands.ts';
 import { itemsOf, pairsOf, RedisConnection, textOf, type Reply } from './redis-connection.ts';
+import type { Subject } from './subject.ts';
 
 /** The Redis port. Each connection uses this version of the protocol. */
 const redisPort = (resp: 2 | 3): Interface<RedisCall> => ({
@@ -9,16 +10,18 @@ const redisPort = (resp: 2 | 3): Interface<RedisCall> => ({
   requests: () => allCalls,
   open(subject) {
     const connections = new Map<string, RedisConnection>();
+    let lastId = '';
     return {
       async answer({ command, on = '', compare }) {
         let connection = connections.get(on);
         if (connection === undefined) {
-          connections.set(on, (connection = new RedisConnection(subject.port('redis'))));
+          connections.set(on, (connection = new RedisConnection(portOf(subject, on))));
           if (resp === 3) await connection.ask('HELLO', resp);
         }
-        if (command !== '') connection.send(wordsOf(command));
+        if (command !== '') connection.send(wordsOf(command.replace('$id', lastId)));
         if (compare === 'later') return null;
         const reply = await connection.read();
+        if (command === 'CLIENT ID') lastId = textOf(reply);
         return compare === undefined ? reply : comparisons[compare](reply);
       },
       close() {
@@ -29,6 +32,11 @@ const redisPort = (resp: 2 | 3): Interface<RedisCall> => ({
 });
 
 export const [redisResp2, redisResp3] = [redisPort(2), redisPort(3)];
+
+function portOf(subject: Subject, connection: string): number {
+  if (connection.startsWith('sentinel')) return subject.port('sentinel');
+  return subject.port('redis', connection === 'follower' ? 'follower' : 'leader');
+}
 
 /** The character of a reply's RESP type. */
 const typeOf = (reply: Reply): string =>
@@ -62,7 +70,13 @@ const namesIn = (reply: Reply): string[] =>
         .match(/^# \w+|^[\w|-]+(?=:)|[\w-]+(?==)/gm) ?? [])
     : itemsOf(reply).map(textOf);
 
+const formatOf = (reply: Reply): unknown =>
+  typeof reply === 'string'
+    ? reply.replaceAll(/\d+/g, '0')
+    : { [typeOf(reply)]: itemsOf(reply).map(formatOf) };
+
 const comparisons = {
+  format: formatOf,
   set: (reply: Reply) => ({ [typeOf(reply)]: itemsOf(reply).map(textOf).sort() }),
   map: (reply: Reply) => ({ [typeOf(reply)]: Object.fromEntries(pairsOf(reply)) }),
   fields: fieldTypesOf,

@@ -1,4 +1,4 @@
-import { fieldsOf, shapeOf, type Interface } from './interface.ts';
+import { fieldsOf, shapeOf, statusShapeOf, type Interface } from './interface.ts';
 import { RpcConnection } from './rpc-connection.ts';
 import { roundTime, Versions } from './versions.ts';
 
@@ -6,7 +6,7 @@ type Row = readonly unknown[];
 
 /**
  * The type and fields of a request, without its ID. Strings are sent as byte strings, except in `{ text }`
- * and in a `hello`, which opens a new connection. `$session`, `$lease`, `$range` and `$next` are placeholders
+ * and in a `hello`, which opens a new connection. `$session`, `$lease`, `$range`, `$next` and `$backup` are placeholders
  * for the numbers that the server returned last.
  */
 export type Message = readonly [type: number | 'hello', ...fields: Row];
@@ -18,6 +18,11 @@ const ACCESS = 16;
 const BACKUP = 17;
 const BACKUP_NEXT = 18;
 const HISTORY = 25;
+const BACKUP_SNAPSHOT = 29;
+const BACKUP_LOG = 30;
+const ADMIN = 32;
+/** The features of a client that accepts every reply format. */
+const ALL_FEATURES = 127;
 
 export const batch = (
   number: number,
@@ -125,6 +130,23 @@ const requests: readonly Message[] = [
   [3, '$session'],
   [2, '$session'],
   [28, { text: 'mailer' }],
+  [ADMIN, { text: 'cluster-disks' }, { text: '{}' }],
+  [ADMIN, { text: 'unknown' }, { text: '{}' }],
+  ['hello', 1, ALL_FEATURES, ''],
+  // The times to live of earlier values, and a read with `variant`.
+  [1],
+  batch(1, [[1, 't', 'one', 0, 300_000, 0], set('t')]),
+  [HISTORY, 't', 0, 2],
+  [5, false, ['g'], '#14', false, true],
+  [BACKUP, false],
+  [19, '$backup'],
+  // A continuous backup. The last request clears its progress and the schedule.
+  [BACKUP_SNAPSHOT],
+  [BACKUP_NEXT, '$backup'],
+  [19, '$backup'],
+  [BACKUP_LOG],
+  [20, 1_700_000_000_000, 3_600_000],
+  [31, 0, 0],
 ];
 
 export const rpc: Interface<Message> = {
@@ -221,16 +243,20 @@ function maskReply(type: number, fields: Row, versions: Versions, given: Map<unk
         ]),
       );
     case ACCESS:
+    case ADMIN:
       return fieldsOf(JSON.parse(first as string));
     case BACKUP:
+    case BACKUP_SNAPSHOT:
       return [give('$backup', first), ...fields.slice(1).map(shapeOf)];
     case BACKUP_NEXT:
       return first instanceof Uint8Array;
+    case BACKUP_LOG:
+      return fields.map(shapeOf);
     case 10:
     case 11:
       return shapeOf(fields);
     case DESCRIBE:
-      return shapeOf(JSON.parse(first as string));
+      return statusShapeOf(first as string);
     default:
       return texts(fields);
   }

@@ -1,11 +1,14 @@
 /** Interfaces whose requests go through several protocols. */
+import { until } from '../../support/processes.ts';
 import { commands } from './commands.ts';
 import { etcdGateway } from './etcd.ts';
 import { http } from './http.ts';
 import type { Answering, Interface } from './interface.ts';
+import { log } from './log.ts';
+import { machine } from './machine.ts';
 import { redisResp2 } from './redis.ts';
 import { rpc } from './rpc.ts';
-import type { Subject } from './subject.ts';
+import { Subject } from './subject.ts';
 import { textProtocol } from './text-protocol.ts';
 import { typedClient } from './typed-client.ts';
 
@@ -23,6 +26,8 @@ const protocols = [
   etcdGateway,
   redisResp2,
   commands,
+  log,
+  machine,
 ] as readonly Interface<unknown>[];
 
 export const via = <Request>({ name }: Interface<Request>, ...requests: readonly Request[]): Step[] =>
@@ -40,6 +45,28 @@ export function openSteps(subject: Subject): Answering<Step> {
     },
     async close() {
       for (const answering of opened.values()) await answering.close?.();
+    },
+  };
+}
+
+/** Opens steps on a new cluster, for those that need other listeners or that leave the cluster unusable. */
+export async function openOwnCluster(
+  { build }: Subject,
+  moreListeners: readonly string[] = [],
+): Promise<Answering<Step>> {
+  const subject = await Subject.start(build, moreListeners);
+  const { cluster } = subject;
+  await until('the cluster has its version', async () => {
+    const all = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+    return all.every((status) => status?.upgrade === '');
+  });
+  await subject.reset();
+  const steps = openSteps(subject);
+  return {
+    answer: (step) => steps.answer(step),
+    async close() {
+      await using _ = subject;
+      await steps.close?.();
     },
   };
 }

@@ -9,6 +9,8 @@ const LISTENERS = ['raft-golang', 'redirect', 'redirect-legacy', 'rpc', 'memcach
 /** Both servers append to this audit log, in the directory of the cluster. */
 export const auditLog = { file: 'audit.log', writes: ['audited/'] };
 
+export type Role = 'leader' | 'follower';
+
 /** A build of kvraft with two running servers: a leader and a follower. */
 export class Subject implements AsyncDisposable {
   readonly build: string;
@@ -20,12 +22,13 @@ export class Subject implements AsyncDisposable {
     this.cluster = cluster;
   }
 
-  static async start(build: string): Promise<Subject> {
-    const ports = await freePorts(2 * LISTENERS.length);
+  static async start(build: string, moreListeners: readonly string[] = []): Promise<Subject> {
+    const listeners = [...LISTENERS, ...moreListeners];
+    const ports = await freePorts(2 * listeners.length);
     // Long timeouts keep the leader stable on a busy machine.
     const settings = { electionTimeoutMs: 2_500, diskStallMsMax: 30_000, auditLog };
     const cluster = await ProcessCluster.create(2, settings, () => ({
-      listen: LISTENERS.map((name) => `${name}:${ports.pop()}`),
+      listen: listeners.map((name) => `${name}:${ports.pop()}`),
     }));
     cluster.builds.set(0, build).set(1, build);
     cluster.startAll();
@@ -44,10 +47,16 @@ export class Subject implements AsyncDisposable {
     await exchange(this.port('memcached'), 'flush_all\r\n');
   }
 
-  /** The port of a listener, by its name in `listen`, on the leader or the follower. */
-  port(listener: string, of: 'leader' | 'follower' = 'leader'): number {
+  /** The status of the server that had this role at the last reset. */
+  server(of: Role): ServerStatus {
     const server = this.#servers.find(({ role }) => (role === 'leader') === (of === 'leader'));
-    const port = server?.listeners.find(({ name }) => name === listener)?.port;
+    if (server === undefined) throw new Error(`the ${of} is not known`);
+    return server;
+  }
+
+  /** The port of a listener, by its name in `listen`, on the leader or the follower. */
+  port(listener: string, of: Role = 'leader'): number {
+    const port = this.server(of).listeners.find(({ name }) => name === listener)?.port;
     if (port === undefined) throw new Error(`the ${of} does not serve ${listener}`);
     return port;
   }

@@ -112,6 +112,7 @@ export const typedClient: Interface<Call> = {
             call === 'connect' ? again(values[0] as object) : callOf(other ?? client, call, values);
           const value =
             take === undefined ? await result : await taken(result as AsyncIterable<unknown>, take);
+          if (call === 'settings.list') return { resolves: byName(value as Library.SettingInfo[]) };
           return { resolves: call === 'status' ? shapeOf(value) : versions.mask(value) };
         } catch (error) {
           return { rejects: error instanceof KvraftError ? versions.mask(error) : String(error) };
@@ -121,6 +122,12 @@ export const typedClient: Interface<Call> = {
     };
   },
 };
+
+/** Later releases can add settings, and reword their descriptions. */
+const byName = (settings: readonly Library.SettingInfo[]): object =>
+  Object.fromEntries(
+    settings.map(({ name, description, ...rest }) => [name, { description: shapeOf(description), ...rest }]),
+  );
 
 /** Calls a method without type checking, because some calls are intentionally invalid. */
 function callOf(target: unknown, path: string, values: readonly unknown[]): unknown {

@@ -11,6 +11,7 @@ import { typedClient, type Call } from './typed-client.ts';
 
 const root = { user: 'root', password: 'root-password' };
 const ada = { user: 'ada', password: 'ada-password' };
+const bob = { user: 'bob', password: 'bob-password' };
 const basic = ({ user, password }: typeof ada): Record<string, string> => ({
   Authorization: `Basic ${base64(`${user}:${password}`)}`,
 });
@@ -37,6 +38,8 @@ const steps: readonly Step[] = [
     { call: 'access.setUser', with: [ada.user, { password: ada.password, roles: ['app'] }] },
     { call: 'access.setUser', with: [ada.user, { ifAbsent: true }] },
     { call: 'access.removeUser', with: ['none'] },
+    { call: 'access.setRole', with: ['queues', { write: ['redis/'], deny: ['flushall'], backup: true }] },
+    { call: 'access.setUser', with: [bob.user, { password: bob.password, roles: ['queues'] }] },
     { call: 'quotas.set', with: ['app/', { keys: 1, bytes: 1_000, requests: 10_000 }] },
     { call: 'put', with: ['app/a', 'a'] },
     { call: 'put', with: ['app/b', 'b'] },
@@ -48,6 +51,7 @@ const steps: readonly Step[] = [
     http,
     post('/v1/access', { op: 'set-quota', prefix: 'redis/', keys: 1 }),
     post('/v1/access', { op: 'set-role', role: 'web', read: ['a%2F'], write: [], manage: [] }),
+    post('/v1/access', { op: 'set-role', role: 'web', backup: true, deny: ['config|set'] }),
     post('/v1/access', { op: 'set-user', user: 'web', roles: ['web'], when: 'absent' }),
     post('/v1/access', { op: 'set-user', user: 'web', roles: [], when: 'absent' }),
     { ...post('/v1/access', { op: 'create-token', user: 'web', ttl: 300 }), compare: 'fields' },
@@ -110,11 +114,17 @@ const steps: readonly Step[] = [
   ...text(`auth ${ada.user} ${ada.password}\r\nget app/a\r\nget secret\r\n`),
   ...redis(`
 ada> GET a; ada> HELLO 3; ada> AUTH ${ada.user} ${ada.password}; ada> ACL WHOAMI; ada> GET a; ada> PUBLISH a a
-root> HELLO 3 AUTH ${root.user} ${root.password} SETNAME admin # fields; root> GET a; other> AUTH ${ada.user} wrong`),
+root> HELLO 3 AUTH ${root.user} ${root.password} SETNAME admin # fields; root> GET a; other> AUTH ${ada.user} wrong
+bob> AUTH ${bob.user} ${bob.password}; bob> GET a; bob> FLUSHALL; bob> EVAL 'return redis.call("FLUSHALL")' 0; bob> MONITOR
+root> ACL LOG 1 # fields; root> ACL USERS # names; root> ACL GETUSER ${bob.user} # fields; root> ACL DRYRUN ${bob.user} SET a a`),
   ...via<CommandCall>(
     commands,
     command('get secret --json', 'json', ada),
     command('user may ada write public/a', 'code'),
+    command('backup denied.kvb', 'code', ada),
+    command('backup allowed.kvb', 'code', bob),
+    command('settings set redisWorkMsBase 600', 'code', ada),
+    command('compact --dry-run --json', 'json', ada),
     command('token create ada --ttl 1h --json', 'fields'),
     command('token list --json', 'fields'),
     command('user list --json', 'fields'),
@@ -135,7 +145,9 @@ root> HELLO 3 AUTH ${root.user} ${root.password} SETNAME admin # fields; root> G
   ...via<Call>(
     typedClient,
     { call: 'access.removeUser', with: [ada.user] },
+    { call: 'access.removeUser', with: [bob.user] },
     { call: 'access.removeRole', with: ['app'] },
+    { call: 'access.removeRole', with: ['queues'] },
     { call: 'quotas.remove', with: ['app/'] },
   ),
 ];

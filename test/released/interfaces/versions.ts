@@ -36,7 +36,8 @@ export class Versions {
         // Node.js keeps the state of an event emitter in fields that start with an underscore.
         if (name === 'message' || name.startsWith('_')) return [];
         if (name === 'ago') return [[name, typeof value]];
-        if (name === 'ttl' && typeof value === 'number') return [[name, roundTime(value, 100_000)]];
+        if (['ttl', 'pastTtl', 'previousTtl'].includes(name) && typeof value === 'number')
+          return [[name, roundTime(value, 100_000)]];
         if (name === 'version' && typeof value === 'number') return [[name, this.nameOf(value)]];
         if (name === 'versions')
           return [[name, (value as (number | null)[]).map((each) => each && this.nameOf(each))]];
