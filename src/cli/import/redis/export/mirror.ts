@@ -123,9 +123,10 @@ export class Mirror implements AsyncDisposable {
     this.clockAheadMs = end.timeMs - Date.now();
     if (follows) this.spool = new LogSpool(connect, end);
     if (!isQuiet) console.error('receiving a snapshot from kvraft');
-    await feed.readSnapshot((snapshot, chunks) => {
+    await feed.readSnapshot(({ draft, ...snapshot }, chunks) => {
       this.#timeMs = snapshot.timeMs;
-      return this.#state.install(snapshot, chunks);
+      // RPC reports a final release as draft 0.
+      return this.#state.install({ ...snapshot, ...(draft !== 0 && { draft }) }, chunks);
     });
   }
 
