@@ -4,12 +4,13 @@ import { programFile } from '../../support/programs.ts';
 import { commands, interrupt, run, runForJson } from './commands.ts';
 import type { Interface } from './interface.ts';
 import { redisCalls, wordsOf } from './redis-commands.ts';
-import { RedisConnection } from './redis-connection.ts';
+import { RedisConnection, textOf } from './redis-connection.ts';
 import { redisResp2 } from './redis.ts';
 import { openOwnCluster, via, type Step } from './steps.ts';
 
 /** The name of the steps that send a command to the real Redis. In other steps, `$redis` stands for its URL. */
 const REAL_REDIS = 'real-redis';
+const READ_CHECKPOINT = 'GET kvraft:export';
 
 const real = (...lines: readonly string[]): Step[] => lines.map((request) => ({ via: REAL_REDIS, request }));
 const redis = (lines: string): Step[] => via(redisResp2, ...redisCalls(lines));
@@ -30,12 +31,23 @@ const steps: readonly Step[] = [
   ...real('SET a followed'),
   ...via(commands, interrupt),
   ...redis('GET a; SET a exported'),
+  ...via(
+    commands,
+    run('export redis $redis', 'code'),
+    run('export redis $redis --follow --overwrite', undefined, {
+      background: 'start',
+      until: 'safe to switch',
+    }),
+  ),
+  ...real(READ_CHECKPOINT),
+  ...via(commands, interrupt),
+  ...real('GET a'),
 ];
 
-/** The exit codes of imports from Redis, and the message that says when to switch. */
+/** The exit codes of imports from Redis and exports to it, and the messages and the key that say when to switch. */
 export const redisMigration: Interface<Step> = {
   name: 'redis-migration',
-  users: 'scripts that migrate from Redis',
+  users: 'scripts that migrate from and to Redis',
   programs: ['redis-server'],
   requests: () => steps,
   async open(subject) {
@@ -52,7 +64,10 @@ export const redisMigration: Interface<Step> = {
           const filled = JSON.stringify(step).replace('$redis', `redis://127.0.0.1:${server.port}`);
           return cluster.answer(JSON.parse(filled) as Step);
         }
-        return connection.ask(...wordsOf(step.request as string));
+        const reply = await connection.ask(...wordsOf(step.request as string));
+        if (step.request !== READ_CHECKPOINT) return reply;
+        const { state, time } = JSON.parse(textOf(reply)) as Record<string, unknown>;
+        return { state, time: typeof time };
       },
       async close() {
         connection[Symbol.dispose]();
