@@ -15,6 +15,8 @@ export interface CachedPage {
   readonly id: number;
   readonly isWritten: boolean;
   node: Node;
+  /** The writer's own node, for as long as it is the only other one that shares the memory of `node`. */
+  original: Node | null;
   /** For an unwritten page, the checksum that the state hash has for it, or null if it has none. */
   checksum: number | null;
   /** False if `checksum` is that of an earlier node. */
@@ -39,13 +41,23 @@ export class PageCache {
     return this.#pages.get(id)?.get(page);
   }
 
+  /** Returns a copy of a cached node, which is valid until `recycle`. */
+  copyOf(id: number, page: number): Node | undefined {
+    const cached = this.get(id, page);
+    if (cached === undefined) return undefined;
+    cached.original = null;
+    return cached.node.copy();
+  }
+
   pagesOf(id: number): CachedPage[] {
     return [...(this.#pages.get(id)?.values() ?? [])];
   }
 
   /** Adds a branch that equals the stored one. */
   addBranch(id: number, node: Branch): void {
-    this.#branches.add(this.#add({ id, isWritten: true, node, checksum: null, isHashed: true }));
+    this.#branches.add(
+      this.#add({ id, isWritten: true, node, original: null, checksum: null, isHashed: true }),
+    );
     this.#branchBytes += node.memoryBytes;
     if (this.#branchBytes <= BRANCH_BYTES_MAX) return;
     // Finding the start of a set takes longer with each deletion, so this evicts many at once.
@@ -57,17 +69,20 @@ export class PageCache {
 
   /** Adds a node that replaces the stored page with this checksum. */
   addUnwritten(id: number, node: Node, checksum: number | null): void {
-    const cached = this.#add({ id, isWritten: false, node, checksum, isHashed: false });
+    const cached = this.#add({ id, isWritten: false, node, original: null, checksum, isHashed: false });
     this.unwritten.add(cached);
     this.unhashed.add(cached);
     this.unwrittenBytes += node.memoryBytes;
   }
 
-  /** Replaces the node of an unwritten page. */
-  change(cached: CachedPage, node: Node): void {
+  /** Replaces the node of an unwritten page with a lasting copy of `original`. */
+  change(cached: CachedPage, node: Node, original: Node): void {
     this.unwrittenBytes += node.memoryBytes - cached.node.memoryBytes;
-    this.#retire(cached.node);
+    // A queue changes one leaf in request after request, which is faster in memory that the processor has just used.
+    if (cached.original === original && cached.node.isLeaf) cached.node.recycle();
+    else this.#retire(cached.node);
     cached.node = node;
+    cached.original = original;
     if (cached.isHashed) this.unhashed.add(cached);
     cached.isHashed = false;
   }

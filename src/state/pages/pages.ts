@@ -160,7 +160,7 @@ export class PageStore {
 
   /** Returns a copy of a committed node, if it is cached. The copy is valid until `endBatch`. */
   cached(id: number, page: number): Node | undefined {
-    return this.#isCaching ? this.#cache.get(id, page)?.node.copy() : undefined;
+    return this.#isCaching ? this.#cache.copyOf(id, page) : undefined;
   }
 
   /** Caches a branch that has just been read. */
@@ -187,7 +187,7 @@ export class PageStore {
     const cached = this.#cache.get(id, page);
     const copy = node.isLeaf ? node.lastingCopy() : node.copy();
     if (copy.isLeaf && copy.holdsStrings) this.#due.push([id, page]);
-    if (cached?.isWritten === false) this.#cache.change(cached, copy);
+    if (cached?.isWritten === false) this.#cache.change(cached, copy, node);
     else this.#cache.addUnwritten(id, copy, this.#storedChecksum(pageKey(id, page)));
   }
 
