@@ -15,7 +15,7 @@ export interface CachedPage {
   readonly id: number;
   readonly isWritten: boolean;
   node: Node;
-  /** The writer's own node, for as long as it is the only other one that shares the memory of `node`. */
+  /** The writer's own node in the current batch, for as long as it is the only other one that shares the memory of `node`. */
   original: Node | null;
   /** For an unwritten page, the checksum that the state hash has for it, or null if it has none. */
   checksum: number | null;
@@ -36,6 +36,8 @@ export class PageCache {
   #branchBytes = 0;
   /** Leaves that have left the cache. The collections of the current batch may still have copies of them. */
   readonly #retired: Leaf[] = [];
+  /** The pages that have had an `original` in this batch. An aborted request can leave its data in that node. */
+  readonly #withOriginal: CachedPage[] = [];
 
   get(id: number, page: number): CachedPage | undefined {
     return this.#pages.get(id)?.get(page);
@@ -82,6 +84,7 @@ export class PageCache {
     if (cached.original === original && cached.node.isLeaf) cached.node.recycle();
     else this.#retire(cached.node);
     cached.node = node;
+    if (cached.original === null) this.#withOriginal.push(cached);
     cached.original = original;
     if (cached.isHashed) this.unhashed.add(cached);
     cached.isHashed = false;
@@ -111,6 +114,8 @@ export class PageCache {
 
   /** Reuses the memory of the leaves that have left the cache. Call this only when no copy of them is in use. */
   recycle(): void {
+    for (let page = this.#withOriginal.pop(); page !== undefined; page = this.#withOriginal.pop())
+      page.original = null;
     for (let leaf = this.#retired.pop(); leaf !== undefined; leaf = this.#retired.pop()) leaf.recycle();
   }
 
