@@ -41,8 +41,8 @@ export function dropEntriesFrom(segments: readonly { lastIndex: number }[], inde
 let zeroes = new Uint8Array(0);
 
 /**
- * Extends a write from `position` to the segment's end with zeroes, if it starts a block. The unused part of a segment is the first
- * thing to leave the page cache, and a commit would otherwise wait for the kernel to read the rest of that block.
+ * Pads a write, which reaches from `position` to `end`, with zeroes to the end of its last block, if it starts that block. The unused
+ * part of a segment soon leaves the page cache, and a commit would otherwise wait for the kernel to read the rest of the block.
  */
 export function paddedToBlock(
   { file, end, size }: OpenSegment,
