@@ -44,6 +44,8 @@ function open(image: Image): ReturnType<typeof summary> | string {
     if (!(error instanceof KvraftError)) throw error;
     assert.equal(error.code, 'LOG_DAMAGED');
     assert.match(error.message, /^data\/log\/(?:\d{10}\.wal|hard-state), byte \d+: .+--rebuild/);
+    // With an older copy of a file, the server would forget votes and acknowledged writes.
+    assert.match(error.message, /restore a backup into a new cluster/);
     return error.message;
   }
 }

@@ -8,7 +8,7 @@ import { REBUILD_OPTION } from '../../base/rebuild-option.ts';
 export function damaged(path: string, offset: number, what: string): KvraftError {
   return new KvraftError(
     'LOG_DAMAGED',
-    `${path}, byte ${offset}: ${what}. Restore the file from a backup, or start this server with ${REBUILD_OPTION} ` +
-      'to get a fresh copy from the others',
+    `${path}, byte ${offset}: ${what}. Start this server with ${REBUILD_OPTION} to get a fresh copy from the others, ` +
+      'or restore a backup into a new cluster if there are no others',
   );
 }

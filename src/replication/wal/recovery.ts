@@ -269,7 +269,7 @@ class Replay {
       throw damaged(
         path,
         0,
-        `the file has term ${slot.term}, but the log has term ${term}: they do not belong together`,
+        `the file has term ${slot.term}, but the log has term ${term}: a segment is missing, or they do not belong together`,
       );
     }
     if (slot.term === term && slot.votedFor !== NO_MEMBER && slot.votedFor !== votedFor) {
