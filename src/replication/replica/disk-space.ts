@@ -40,7 +40,7 @@ export class DiskSpace {
     const isRefusing = refusal !== '';
     if (isRefusing === this.#wasRefusing) return;
     this.#wasRefusing = isRefusing;
-    if (isRefusing) logger.error({}, `rejecting writes, but still serving reads: ${refusal}`);
+    if (isRefusing) logger.error({}, `rejecting writes, and reads once this server falls behind: ${refusal}`);
     else logger.info({}, 'accepting writes again');
   }
 }

@@ -78,7 +78,9 @@ async function assertAllThere(cluster: ProcessCluster, server: number, count: nu
 
 /** Whether server 0 has logged that its disk is full. */
 const saysFull = (cluster: ProcessCluster): boolean =>
-  /rejecting writes, but still serving reads: .*(the disk is full|ENOSPC)/.test(cluster.logs.get(0) ?? '');
+  /rejecting writes, and reads once this server falls behind: .*(the disk is full|ENOSPC)/.test(
+    cluster.logs.get(0) ?? '',
+  );
 
 const takesWrites = (cluster: ProcessCluster, server: number): Promise<true> =>
   until('writes are accepted', async () => {

@@ -71,7 +71,7 @@ test(
     };
     limit('10');
     await writeMany(client, 'b');
-    await allSay(cluster, /rejecting writes, but still serving reads: .*EMFILE/);
+    await allSay(cluster, /rejecting writes, and reads once this server falls behind: .*EMFILE/);
     limit('1000');
     await allSay(cluster, /accepting writes again/);
     await writeMany(client, 'c');
