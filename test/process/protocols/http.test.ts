@@ -47,7 +47,8 @@ function metricsIn(text: string): Map<string, number> {
 }
 
 test('every server serves keys over HTTP, also after a failover, and reports a lost quorum', async () => {
-  const { cluster, ask } = await serve({ requestTimeoutMs: 5_000 });
+  // The failover must fit into the timeout, and each split vote takes up to six seconds.
+  const { cluster, ask } = await serve({ requestTimeoutMs: 15_000 });
   await using _ = cluster;
   const leader = await cluster.leader();
   const [first = 0, last = 0] = cluster.ids.filter((id) => id !== leader);
