@@ -83,7 +83,7 @@ export type TimeOffsets = readonly [log: 0, elapsedMs: number, wallMs: number, i
 export const NO_OFFSETS: TimeOffsets = [0, 0, 0, 0];
 
 /** The offset for converting an expiry time. An import delays the expiry of its keys, but does not change their times. */
-const offsetOf = (base: TimeBase, offsets: TimeOffsets): number =>
+export const timeOffsetOf = (base: TimeBase, offsets: TimeOffsets): number =>
   offsets[base === timeBase.imported ? timeBase.wall : base];
 
 /** The position of a record in the history of its key and of the store. */
@@ -247,7 +247,7 @@ export function nameTransaction(record: Uint8Array, after: number, version: numb
 
 /** Converts the expiry of a new record from log time to another time base, in place. */
 export function rebaseExpiry(record: Uint8Array, base: TimeBase, offsets: TimeOffsets): void {
-  const atMs = Math.min(storedExpiryMs(record) + offsetOf(base, offsets), Number.MAX_SAFE_INTEGER);
+  const atMs = Math.min(storedExpiryMs(record) + timeOffsetOf(base, offsets), Number.MAX_SAFE_INTEGER);
   writeUint53(record, LONG.expiresAtMs, atMs);
   record[LONG.timeBase] = base;
 }
@@ -316,7 +316,7 @@ export const recordTimeBase = (record: Uint8Array): TimeBase =>
 
 /** Converts an expiry time to log time. A time before log time began becomes 1, because 0 means never. */
 export const inLogTime = (atMs: number, base: TimeBase, offsets: TimeOffsets): number =>
-  atMs === 0 ? 0 : Math.max(1, atMs - offsetOf(base, offsets));
+  atMs === 0 ? 0 : Math.max(1, atMs - timeOffsetOf(base, offsets));
 
 /** The log time at which the key expires, or 0 for never. */
 export const recordExpiresAtMs = (record: Uint8Array, offsets: TimeOffsets): number =>

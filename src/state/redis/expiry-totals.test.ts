@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { createPrng } from '../../base/prng.ts';
+import { encodeRecord, rebaseExpiry, timeBase } from '../keys/records.ts';
+import { ExpiryTotals } from './expiry-totals.ts';
 
 function assertTotals(redis: Redis): void {
   const ttls = (redis.call('keys', '*') as string[])
@@ -59,4 +61,16 @@ test('the records behind a large flush and an extreme expiry time leave nothing 
   redis.call('del', 'a', 'b', 'c');
   redis.settle();
   assertTotals(redis);
+});
+
+test('the average TTL is right for every time base, also while an import delays the expiry of its keys', () => {
+  const offsets = [0, 70_000, EPOCH_MS, 0] as const;
+  for (const base of Object.values(timeBase)) {
+    const view = { version: 1, flags: 0, expiresAtMs: 5_000, lease: 0, marks: 0, value: Uint8Array.of(1) };
+    const record = encodeRecord(view);
+    rebaseExpiry(record, base, offsets);
+    const totals = new ExpiryTotals(null);
+    totals.count(0, 'key', record, 1);
+    assert.deepEqual(totals.of(0, 1_000, offsets), { expiring: 1, averageTtlMs: 4_000 }, `base ${base}`);
+  }
 });

@@ -3,7 +3,7 @@
  * part of the state hash. A state that was saved without them is counted in the background.
  */
 import { DATABASES } from '../../api/redis/request.ts';
-import { recordTimeBase, storedExpiryMs, timeBase, type TimeOffsets } from '../keys/records.ts';
+import { recordTimeBase, storedExpiryMs, timeBase, timeOffsetOf, type TimeOffsets } from '../keys/records.ts';
 
 export interface DatabaseExpiries {
   readonly expiring: number;
@@ -51,7 +51,7 @@ export class ExpiryTotals {
     for (const base of BASES) {
       const [count = 0, high = 0, low = 0] = this.#totals.subarray(offsetOf(database, base));
       expiring += count;
-      remainingMs += high * LOW_PART + low - count * (stampMs + offsets[base]);
+      remainingMs += high * LOW_PART + low - count * (stampMs + timeOffsetOf(base, offsets));
     }
     return { expiring, averageTtlMs: expiring === 0 ? 0 : Math.max(0, Math.round(remainingMs / expiring)) };
   }
