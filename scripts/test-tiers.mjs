@@ -12,12 +12,14 @@ const SLOW_IN_GATE = [
   'dist/state/values/value-files.slow.test.js',
   'dist/test/process/access/policy-matrix.slow.test.js',
   'dist/test/released/stored.slow.test.js',
+  'dist/test/released/stored-latest.slow.test.js',
 ];
 
 /** The longest files of the smoke tier. If one of them started late, it would still run when all others have finished. */
 export const STARTS_FIRST = [
   'dist/test/process/access/policy-matrix.slow.test.js',
   'dist/test/released/stored.slow.test.js',
+  'dist/test/released/stored-latest.slow.test.js',
 ];
 
 const isSlow = (file) => file.endsWith('.slow.test.js');

@@ -1,0 +1,3 @@
+import { recordedReleases, testStoredData } from './stored/releases.ts';
+
+testStoredData(recordedReleases.at(-1)!);
