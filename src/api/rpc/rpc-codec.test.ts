@@ -153,6 +153,15 @@ test('replies survive an encode and decode round trip', () => {
   );
 });
 
+test('a snapshot has a draft only if its release is not final', () => {
+  const final = { backup: 1, index: 2, term: 3, timeMs: 4, stampMs: 5, version: 6, release: 7 };
+  for (const snapshot of [final, { ...final, draft: 8 }]) {
+    const { fields } = decodeReply(payloadOf(encodeReply.snapshot(1, snapshot)));
+    assert(fields !== null);
+    assert.deepEqual(parseReply.snapshot(fields), snapshot);
+  }
+});
+
 test('errors, refusals and statuses survive an encode and decode round trip', () => {
   const error = {
     code: 'TIMEOUT',

@@ -8,6 +8,7 @@ import { protocolError, type Outcome } from '../../base/errors.ts';
 import { Fields } from '../../base/fields.ts';
 import { packFrame } from '../../base/frame.ts';
 import { unpack } from '../../base/msgpack.ts';
+import type { ReleaseDraft } from '../../base/releases.ts';
 import { encodeKey } from '../fields.ts';
 import { parseResult, resultFields, type OpResult } from '../replies.ts';
 import type { AccessPage } from '../wire/access-page.ts';
@@ -115,12 +116,9 @@ interface RpcLogPosition {
 }
 
 /** The reply that opens a snapshot. */
-export interface RpcSnapshot extends RpcLogPosition, Pick<RpcBackup, 'backup' | 'version'> {
+export interface RpcSnapshot extends RpcLogPosition, ReleaseDraft, Pick<RpcBackup, 'backup' | 'version'> {
   /** The log time of the entry. */
   readonly stampMs: number;
-  /** The cluster version, and its draft or 0. */
-  readonly release: number;
-  readonly draft: number;
 }
 
 /** Log entries, and the position of the last one. */
@@ -202,7 +200,7 @@ export const encodeReply = {
     ok(id, backup, version, keys, logTimeMs, ...(wallTimeMs === undefined ? [] : [wallTimeMs])),
   snapshot: (
     id: number,
-    { backup, index, term, timeMs, stampMs, version, release, draft }: RpcSnapshot,
+    { backup, index, term, timeMs, stampMs, version, release, draft = 0 }: RpcSnapshot,
   ): Buffer => ok(id, backup, index, term, timeMs, stampMs, version, release, draft),
   logPage: (id: number, { entries, index, term, timeMs, state }: RpcLogPage): Buffer =>
     ok(id, entries, index, term, timeMs, ...(state === null ? [] : [state.version, state.hash])),
@@ -341,8 +339,7 @@ export const parseReply = {
       ...logPositionOf(fields),
       stampMs: fields.uint(),
       version: fields.uint(),
-      release: fields.uint(),
-      draft: fields.uint(),
+      ...releaseDraftOf(fields),
     })),
   logPage: (fields: Fields): RpcLogPage =>
     whole(fields, () => ({
@@ -363,6 +360,12 @@ const logPositionOf = (fields: Fields): RpcLogPosition => ({
   term: fields.uint(),
   timeMs: fields.uint(),
 });
+
+/** A final release is sent as draft 0. */
+function releaseDraftOf(fields: Fields): ReleaseDraft {
+  const [release, draft] = [fields.uint(), fields.uint()];
+  return draft === 0 ? { release } : { release, draft };
+}
 
 function whole<T>(fields: Fields, parse: () => T): T {
   const value = parse();

@@ -28,8 +28,9 @@ export function archiveSnapshot(
 ): ArchiveSnapshot {
   const { version, wallTimeMs: timeMs } = new StateBackup(state, stampMs).facts;
   if (timeMs === undefined) throw withoutClock(machine);
-  const { release, draft = 0 } = needFor(machine.release);
-  return { facts: { ...state.position, version, timeMs, release, draft }, state: new StateExport(state) };
+  const { release, draft } = needFor(machine.release);
+  const facts = { ...state.position, version, timeMs, release, ...(draft !== undefined && { draft }) };
+  return { facts, state: new StateExport(state) };
 }
 
 /** Describes a page that was just read, behind a read barrier with the log time `barrierMs`. */

@@ -77,10 +77,7 @@ class World {
         return { ...end(), entries: page.entries, state: { version: this.version, hash: '' } };
       },
       readSnapshot: (store) =>
-        store(
-          { ...end(), backup: 1, version: this.version, release: 4, draft: 0 },
-          chunksOf(Buffer.from('state')),
-        ),
+        store({ ...end(), backup: 1, version: this.version, release: 4 }, chunksOf(Buffer.from('state'))),
       report: async (progress) => {
         this.append({ command: 'note-archive', ...progress });
         this.reportedMs = progress.timeMs || this.reportedMs;

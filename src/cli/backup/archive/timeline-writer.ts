@@ -129,7 +129,7 @@ export class TimelineWriter {
     return this.#write(
       snapshot,
       null,
-      { snapshot: { stampMs, release, ...(draft !== 0 && { draft }) } },
+      { snapshot: { stampMs, release, ...(draft !== undefined && { draft }) } },
       blocks(),
     );
   }

@@ -123,10 +123,9 @@ export class Mirror implements AsyncDisposable {
     this.clockAheadMs = end.timeMs - Date.now();
     if (follows) this.spool = new LogSpool(connect, end);
     if (!isQuiet) console.error('receiving a snapshot from kvraft');
-    await feed.readSnapshot(({ draft, ...snapshot }, chunks) => {
+    await feed.readSnapshot((snapshot, chunks) => {
       this.#timeMs = snapshot.timeMs;
-      // RPC reports a final release as draft 0.
-      return this.#state.install({ ...snapshot, ...(draft !== 0 && { draft }) }, chunks);
+      return this.#state.install(snapshot, chunks);
     });
   }
 
