@@ -97,7 +97,7 @@ function describeMetadata(machine: KvStateMachine, timeMs: number): object {
   );
   const expiries = Array.from({ length: DATABASES }, (_, database) => {
     const { expiring, averageTtlMs } = machine.redis.expiriesOf(database, timeMs);
-    // The keys of an active import do not expire, so their average TTL has no meaning.
+    // The records of release 4 have no average TTL for the databases of an active import.
     return { database, expiring, ...(!importedDatabases.includes(database) && { averageTtlMs }) };
   }).filter(({ expiring }) => expiring > 0);
   return {
