@@ -55,6 +55,11 @@ export class HistoryLog {
   /** Caches the last call of `after`, because a watcher usually asks for the next moment. */
   #found = { version: 0, moment: INITIAL_MOMENT };
   readonly #removals = new LateRemovals();
+  /**
+   * True if the last entry may have hidden keys that the next one announces. A segment must not start between the two, or between a
+   * mark and its entry: once it is the oldest, its first moment is the state before its first change.
+   */
+  #mayHaveHiddenKeys = false;
   /** The history before this version has been compacted. */
   compactedTo = 0;
 
@@ -147,6 +152,9 @@ export class HistoryLog {
   /** Records an event on a storage key, with the value that the key had before. */
   append(type: number, key: StateKey, before: Uint8Array | undefined, marks: Marks): void {
     const now = this.#now;
+    const canSeal = !this.#mayHaveHiddenKeys || now.stampMs !== marks.stampMs;
+    if (canSeal && this.#at(this.#segments.length - 1).bytes >= this.sizes.segmentBytes) this.seal();
+    this.#mayHaveHiddenKeys = type === entryType.note || type === entryType.lease;
     if (now.version !== marks.version) this.#append(entryType.jump, '', encodeJump(marks));
     else if (
       now.stampMs !== marks.stampMs ||
@@ -357,7 +365,6 @@ export class HistoryLog {
   }
 
   #append(type: number, key: StateKey, value: Uint8Array | null): void {
-    if (this.#at(this.#segments.length - 1).bytes >= this.sizes.segmentBytes) this.seal();
     const segment = this.#at(this.#segments.length - 1);
     const { position } = this.#now;
     const { retainedBytes } = segment;
