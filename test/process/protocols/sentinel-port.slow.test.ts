@@ -1,5 +1,6 @@
 /** Sentinel clients on real servers. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -66,16 +67,21 @@ test('clients with a user and TLS follow a failover on servers with client threa
     await admin.access.enable();
   }
   const tls = { ca: readFileSync(files.ca) };
-  const [writer, reader] = clientsOf(t, ports.slice(3), {
+  const options = {
     ...{ tls, sentinelTLS: tls, enableTLSForSentinelMode: true, failoverDetector: true },
     ...{ username: 'app', password: 'secret', sentinelUsername: 'app', sentinelPassword: 'secret' },
-  });
+  };
+  const [writer, reader] = clientsOf(t, ports.slice(3), options);
+  // With this many, some client is always asking a Sentinel when the new leader is elected.
+  const others = Array.from({ length: 5 }, () => clientsOf(t, ports.slice(3), options)).flat();
+  await Promise.all([writer, reader, ...others].map((redis) => once(redis, 'failoverSubscribed')));
   assert.deepEqual(
     [await writer.set('a', 1), await reader.get('a'), (await reader.role())[2]],
     ['OK', '1', ports[leader]],
   );
   await cluster.kill('SIGKILL', leader);
   assert.deepEqual([await writer.set('a', 2), await reader.get('a')], ['OK', '2']);
+  for (const redis of others) assert.equal(await redis.get('a'), '2');
 });
 
 test('the backup and the spare are the replicas of a primary', async (t) => {

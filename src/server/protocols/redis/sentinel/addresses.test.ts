@@ -8,7 +8,13 @@ function hostFor(
   endpoint: Omit<Endpoint, 'port'>,
   mode: PortMode = 'sentinel',
 ): string | undefined {
-  const client = { principal: { peer: { localAddress } }, setup: { cluster: { mode } } };
+  const client = {
+    principal: { peer: { localAddress } },
+    setup: { cluster: { mode } },
+    libraryName: '',
+    sinceMs: 0,
+    topics: null,
+  };
   const server = { id: 0, data: { ...endpoint, port: 1 }, sentinel: null };
   return messageFor(client, SentinelEvent.switchMaster('name', server, server))?.payload.split(' ')[3];
 }

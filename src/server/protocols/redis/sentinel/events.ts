@@ -5,6 +5,20 @@ import { nameOf, reachable, runIdOf, sentinelOf, type Recipient } from './addres
 /** Builds a payload, given the function that adapts an address to the subscriber. */
 type Describe = (adapt: (endpoint: Endpoint) => Endpoint) => string;
 
+/** The parts of a client that determine which events it gets. */
+interface Listener extends Recipient {
+  readonly libraryName: string;
+  readonly topics: { readonly [CHANNEL]: ReadonlySet<string> } | null;
+  /** The monotonic time at which it connected. */
+  readonly sinceMs: number;
+}
+
+type Audience = (client: Listener) => boolean;
+
+/** Before version 5.8, ioredis does not send its name. It subscribes to just one channel of a Sentinel. */
+export const mayBeIoredis: Audience = ({ libraryName, topics }) =>
+  libraryName === '' ? topics?.[CHANNEL].size === 1 : libraryName.startsWith('ioredis');
+
 const words = ({ host, port }: Endpoint): string => `${host} ${port}`;
 
 /** A message from a Sentinel to its subscribers. */
@@ -14,11 +28,18 @@ export class SentinelEvent implements Message {
   readonly channel: string;
   readonly payload: string;
   readonly describe: Describe;
+  readonly isFor: Audience;
 
-  private constructor(channel: string, describe: Describe) {
+  private constructor(channel: string, describe: Describe, isFor: Audience = () => true) {
     this.channel = channel;
     this.describe = describe;
+    this.isFor = isFor;
     this.payload = describe((endpoint) => endpoint);
+  }
+
+  /** Returns this event for some of the subscribers only. */
+  restrictedTo(audience: Audience): SentinelEvent {
+    return new SentinelEvent(this.channel, this.describe, audience);
   }
 
   static switchMaster(masterName: string, from: RedisServer, to: RedisServer): SentinelEvent {
@@ -43,10 +64,10 @@ export class SentinelEvent implements Message {
 }
 
 /** The message as a subscriber gets it, or null. A Sentinel port delivers only events, and the data port beside it none. */
-export function messageFor(client: Recipient, message: Message): Message | null {
+export function messageFor(client: Listener, message: Message): Message | null {
   const { mode } = client.setup.cluster;
   if (!(message instanceof SentinelEvent)) return mode === 'sentinel' ? null : message;
-  if (mode === 'data') return null;
+  if (mode === 'data' || !message.isFor(client)) return null;
   const { kind, channel, key } = message;
   return { kind, channel, key, payload: message.describe((endpoint) => reachable(client, endpoint)) };
 }
