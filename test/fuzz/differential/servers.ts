@@ -80,6 +80,8 @@ export class Servers {
         ...[`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`],
         ...[`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`],
         ...['--unsafe-no-fsync', '--bcrypt-cost=4', '--log-level=panic'],
+        // The read buffer of etcd 3.5 can return a user as it was before an earlier commit. With one write per commit, it cannot.
+        '--backend-batch-limit=1',
       ]);
       const program = join(build, 'bin', 'kvraft.js');
       servers.#spawn(process.execPath, [program, 'server', '0', '--config', 'config.json']);
