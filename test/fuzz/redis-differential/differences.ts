@@ -91,8 +91,10 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Extreme arguments': {
-    text: 'A timeout must fit into a double. LSET and LINDEX with an index beyond 32 bits, and BITFIELD SET with a value near −2^63, do not overflow as they can in Redis.',
+    text: 'A timeout must fit into a double, and the numbers in a stream id cannot have leading spaces. Lua reads `0x` as the number 0. LSET and LINDEX with an index beyond 32 bits, and BITFIELD SET with a value near −2^63, do not overflow as they can in Redis.',
     avoids(name, args) {
+      if (name.startsWith('x') && args.some((arg) => /^\(?(\d+-)?\s+\d/.test(arg))) return true;
+      if (/^(eval|script)/.test(name) && args.slice(1, 3).includes('0x')) return true;
       if (name === 'lset' || name === 'lindex') return Math.abs(integer(args[2])) >= 2 ** 31;
       if (name === 'bitfield')
         return (
@@ -133,6 +135,9 @@ export const differences: Readonly<Record<string, Difference>> = {
   },
   'WATCH and consumer groups': {
     text: 'Reading, acknowledging or claiming entries changes the key of a stream, so it makes a transaction that watches the key fail.',
+  },
+  'Keys that exist only within a request': {
+    text: 'A block or a script that creates a key and deletes it again does not change it. It invalidates no cached copy, and a transaction that watches the key succeeds.',
   },
   'Internal details': {
     text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM estimates `radix-tree-keys` and reports 0 for `radix-tree-nodes`, and help texts are kvraft's own. OBJECT ENCODING depends only on the current contents, REFCOUNT is 1, and IDLETIME and FREQ return an error, because reads are not recorded. PFCOUNT caches its result in the value only if it is allowed to write the key.",

@@ -24,7 +24,9 @@ export const withLongKeys = (steps: readonly Step[]): Step[] =>
 export const withLargeStrings = (steps: readonly Step[], prng: Prng): Step[] =>
   steps.map((step) =>
     step.map((args) => {
-      if (args[0]?.toLowerCase() === 'lcs') return ['strlen', args[1] ?? ''];
+      // A script has the command among its arguments.
+      const lcs = args.findIndex((arg) => arg.toLowerCase() === 'lcs');
+      if (lcs >= 0) return ['strlen', args[lcs + 1] ?? ''];
       return prng.chance(0.8) ? shifted(args) : args;
     }),
   );

@@ -11,6 +11,15 @@ export interface Step {
   readonly commands: readonly string[];
 }
 
+const STORES = [
+  'set {key} 1',
+  'mset {key} 1 {key} 2',
+  'setnx {key} 1',
+  'expire {key} 1000',
+  'hset {key} f v',
+  "eval redis.call('set',KEYS[1],1) 1 {key}",
+];
+
 /** A grammar. `{name}` stands for one of the alternatives of that name. */
 // prettier-ignore
 const RULES: Readonly<Record<string, readonly string[]>> = {
@@ -19,8 +28,10 @@ const RULES: Readonly<Record<string, readonly string[]>> = {
   queue: QUEUES,
   channel: ['news', 'notes', '__redis__:invalidate'],
   read: ['get {key}', 'mget {key} {key}', 'exists {key}', 'hget {key} f', 'llen {queue}', "eval return(redis.call('type',KEYS[1])) 2 {key} {key}"],
-  write: ['set {key} 1', 'mset {key} 1 {key} 2', 'del {key}', 'setnx {key} 1', 'expire {key} 1000', 'hset {key} f v', "eval redis.call('set',KEYS[1],1) 1 {key}"],
-  data: ['{read}', '{read}', '{write}', '{read};{write};{read}', 'multi;{read};{read};exec', 'multi;{write};{write};exec'],
+  write: [...STORES, 'del {key}'],
+  store: STORES,
+  // A block does not delete a key that it has created; see "Keys that exist only within a request" among the differences.
+  data: ['{read}', '{read}', '{write}', '{read};{write};{read}', 'multi;{read};{read};exec', 'multi;{write};{store};exec'],
   watching: ['watch {key}', 'watch {key} {queue}', 'unwatch', 'multi;{write};exec', 'multi;{read};discard', '{write}'],
   blocking: [
     'blpop {queue} 0', 'brpop {queue} {queue} 0', 'blmove q1 q2 left left 0', 'rpush {queue} x', 'rpush {queue} y z', 'lpop {queue}',
