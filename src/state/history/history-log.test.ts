@@ -1,21 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client, expire, open, run, set } from '#test/support/state/kv.js';
-import type { Op } from '../../api/ops.ts';
+import { Client, deleteFrom, expire, open, run, set } from '#test/support/state/kv.js';
 import { RELEASE } from '../../base/releases.ts';
 import { MemoryStorage } from '../memory-storage.ts';
 
 const SEGMENT_BYTES = 400;
 const LEASE_TTL_MS = 5_000;
 const LEASED = ['b', 'c', 'd'];
-
-const deleteFrom = (start: string): Op => ({
-  op: 'transaction',
-  transaction: {
-    ...{ conditions: [], otherwise: [], omitsLarge: true },
-    ifHeld: [{ step: 'delete', range: { start, end: null }, withPrevious: false }],
-  },
-});
 
 function started(storage?: MemoryStorage): Client {
   const options = { eagerKeysMax: 1, changeLogBytesMax: 0, sessionTtlMs: 1e12 };

@@ -2,10 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { RELEASE } from '../../base/releases.ts';
-import { bytes, checkSaved, Client, expire, open, run, set } from '#test/support/state/kv.js';
+import { bytes, checkSaved, Client, deleteFrom, expire, open, run, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
 import { allOps, type OpParts } from '#test/support/state/op-arbitraries.js';
-import type { Op } from '../../api/ops.ts';
 import { getSaved } from './saved-values.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 80 : 3_000;
@@ -23,13 +22,6 @@ const parts: OpParts = {
 const put = fc
   .record({ key: parts.key, value: parts.value })
   .map(({ key, value }) => set(key, '', { value }));
-const deleteFrom = (start: string): Op => ({
-  op: 'transaction',
-  transaction: {
-    ...{ conditions: [], otherwise: [], omitsLarge: true },
-    ifHeld: [{ step: 'delete', range: { start, end: null }, withPrevious: false }],
-  },
-});
 const step = fc.oneof(
   { weight: 8, arbitrary: fc.array(fc.oneof(put, allOps(parts, RELEASE)), { minLength: 1, maxLength: 5 }) },
   { weight: 1, arbitrary: parts.key.map((key) => [deleteFrom(key)]) },

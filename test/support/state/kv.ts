@@ -149,3 +149,12 @@ export function checkSaved({ machine, storage }: Opened): void {
   assert.equal(stateHash, before);
   assert.equal(keyCount, machine.keyCount);
 }
+
+/** Deletes all keys from `start` on, as one range. */
+export const deleteFrom = (start: string): Op => ({
+  op: 'transaction',
+  transaction: {
+    ...{ conditions: [], otherwise: [], omitsLarge: true },
+    ifHeld: [{ step: 'delete', range: { start, end: null }, withPrevious: false }],
+  },
+});
