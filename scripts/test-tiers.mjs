@@ -22,10 +22,18 @@ export const STARTS_FIRST = [
   'dist/test/released/stored-latest.slow.test.js',
 ];
 
+/** In the full tier, these files work on a million elements or 200,000 jobs, and take up to an hour each on two cores. */
+const PRODUCTION_SIZE = [
+  'dist/test/third-party/redis/backlogs.slow.test.js',
+  'dist/test/third-party/redis/round-trip.slow.test.js',
+  'dist/test/third-party/redis/sizes.slow.test.js',
+];
+
 const isSlow = (file) => file.endsWith('.slow.test.js');
 const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);
 const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
+const isVerification = (file) => file.startsWith('dist/verification/');
 const calls = (file, name) => readFileSync(join(root, file), 'utf8').includes(`${name}(`);
 
 /** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
@@ -38,25 +46,39 @@ function imageNode() {
 
 const firstSeed = process.env['KVRAFT_FIRST_SEED'] ?? String(randomInt(1_000, 2 ** 30));
 
+const everyCase = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' } };
+
 /**
- * Each tier is a list of passes over the files that `includes` accepts. `setup` is the scope of scripts/setup.mjs that
- * the tier needs.
+ * Each tier has passes over the files that `includes` accepts. A file fails after `timeoutMinutes`, by default 15.
+ * `setup` is the scope of scripts/setup.mjs that the tier needs.
  */
 export const tiers = {
-  quick: { passes: [{ name: 'quick tests', includes: isQuick }] },
-  smoke: { setup: 'gate', passes: [{ name: 'smoke tests', includes: isInSmokeTier, isOnDisk: true }] },
-  long: { setup: 'all', passes: [{ name: 'long tests', includes: isSlow }] },
+  quick: { passes: [{ name: 'quick', includes: isQuick }] },
+  smoke: { setup: 'gate', passes: [{ name: 'smoke', includes: isInSmokeTier, isOnDisk: true }] },
+  long: { setup: 'all', passes: [{ name: 'long', includes: isSlow }] },
   full: {
     setup: 'all',
     passes: [
-      { name: 'all tests', includes: () => true, isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' } },
       {
-        name: `simulations with fresh seeds (repeat with KVRAFT_FIRST_SEED=${firstSeed})`,
+        name: 'general',
+        includes: (file) => !isVerification(file) && !PRODUCTION_SIZE.includes(file),
+        timeoutMinutes: 40,
+        ...everyCase,
+      },
+      {
+        name: 'production-size',
+        includes: (file) => PRODUCTION_SIZE.includes(file),
+        timeoutMinutes: 150,
+        ...everyCase,
+      },
+      { name: 'simulations', includes: isVerification, timeoutMinutes: 240, ...everyCase },
+      {
+        name: 'fresh-seeds',
         includes: (file) => calls(file, 'runSeeds'),
         env: { KVRAFT_FIRST_SEED: firstSeed },
       },
       {
-        name: "the image's Node.js, with client threads",
+        name: 'deployed',
         includes: (file) => isQuick(file) || isInSmokeTier(file),
         isOnDisk: true,
         node: imageNode(),

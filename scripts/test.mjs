@@ -1,4 +1,4 @@
-// `npm test [-- --smoke | --long | --full] [part of a path…]`: installs, builds and runs one tier of tests
+// `npm test [-- --smoke | --long | --full] [--pass <name>] [part of a path…]`: installs, builds and runs one tier of tests
 // (scripts/test-tiers.mjs). Parts of a path select an area of the tier; without a tier, they select among all test files.
 import { spawnSync } from 'node:child_process';
 import {
@@ -78,7 +78,8 @@ function directoryInMemory() {
 }
 
 /** Runs files with Node.js' test runner. Returns whether they passed, and the records of scripts/test-reporter.mjs. */
-function runFiles(files, concurrency, { node = process.execPath, env: more = {}, isOnDisk = false }) {
+function runFiles(files, concurrency, pass) {
+  const { node = process.execPath, env: more = {}, isOnDisk = false, timeoutMinutes = 15 } = pass;
   if (files.length === 0) return { hasPassed: true, records: [] };
   const report = join(dist, 'test-runs', `report-${process.pid}`);
   const env = { ...process.env, ...more, PATH: [dirname(node), process.env['PATH']].join(delimiter) };
@@ -86,7 +87,7 @@ function runFiles(files, concurrency, { node = process.execPath, env: more = {},
   const options = [
     `--test-concurrency=${concurrency}`,
     // The timeout applies per file. A failed test can leave handles open that keep its process alive.
-    `--test-timeout=${('KVRAFT_TEST_FULL' in env ? 40 : 15) * 60_000}`,
+    `--test-timeout=${timeoutMinutes * 60_000}`,
     ...['--test-reporter=./scripts/test-output.mjs', '--test-reporter-destination=stdout'],
     ...['--test-reporter=./scripts/test-reporter.mjs', `--test-reporter-destination=${report}`],
   ];
@@ -109,9 +110,15 @@ function runFiles(files, concurrency, { node = process.execPath, env: more = {},
 const EXPECTED_SKIP = /^(only in the full tests|this Node\.js has no |this machine has no network)/;
 const SLOWEST_FILES = 10;
 
+/** The name of a pass, and the variables that are needed to repeat it. */
+function describe({ name, env = {} }) {
+  const variables = Object.entries(env).map(([variable, value]) => `, with ${variable}=${value}`);
+  return `${name} tests${variables.join('')}`;
+}
+
 /** Runs one pass and prints its summary. Returns whether it passed. */
 function runPass(pass, files, allowsSkips) {
-  console.log(`\n${pass.name}: ${files.length} files`);
+  console.log(`\n${describe(pass)}: ${files.length} files`);
   const alone = files.filter(runsAlone);
   // Many tests wait for processes and disks, so run three at a time on two cores.
   const results = [
@@ -138,14 +145,21 @@ function runPass(pass, files, allowsSkips) {
 
 const flag = { type: 'boolean' };
 const { values, positionals: words } = parseArgs({
-  options: { smoke: flag, long: flag, full: flag, 'allow-skips': flag },
+  options: { smoke: flag, long: flag, full: flag, pass: { type: 'string' }, 'allow-skips': flag },
   allowPositionals: true,
 });
 const named = Object.keys(tiers).find((name) => values[name]);
 const tier =
   named === undefined && words.length > 0
-    ? { passes: [{ name: 'selected tests', includes: () => true }] }
+    ? { passes: [{ name: 'selected', includes: () => true }] }
     : tiers[named ?? 'quick'];
+const wanted = tier.passes.filter(({ name }) => name === (values.pass ?? name));
+if (wanted.length === 0) {
+  console.error(
+    `unknown pass ${values.pass}; this tier has ${tier.passes.map(({ name }) => name).join(', ')}`,
+  );
+  process.exit(2);
+}
 // The quick tests install no programs, so they can only be required to be complete in CI, which does that first.
 const allowsSkips = values['allow-skips'] ?? (tier.setup === undefined && process.env['CI'] !== 'true');
 
@@ -157,11 +171,11 @@ const selected = readdirSync(dist, { recursive: true, withFileTypes: true })
   .map((entry) => relative(root, join(entry.parentPath, entry.name)))
   .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
   .sort();
-const passes = tier.passes.filter(({ includes }) => selected.some(includes));
+const passes = wanted.filter(({ includes }) => selected.some(includes));
 if (passes.length === 0) {
   console.error(`no test file matches ${words.join(' ')}`);
   process.exit(1);
 }
 const failed = passes.filter((pass) => !runPass(pass, selected.filter(pass.includes), allowsSkips));
-for (const { name } of failed) console.error(`FAILED: ${name}`);
+for (const pass of failed) console.error(`FAILED: ${describe(pass)}`);
 process.exit(failed.length === 0 ? 0 : 1);

@@ -11,7 +11,12 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    # Together, the passes take longer than a job is allowed to run.
+    strategy:
+      fail-fast: false
+      matrix:
+        pass: [general, production-size, simulations, fresh-seeds, deployed]
+    timeout-minutes: 360
     container:
       # The setup installs Debian packages. The tests of a full disk mount small file systems.
       image: node:20-bookworm
@@ -32,4 +37,4 @@ jobs:
             ~/.npm
             ~/.cache/kvraft/releases
           key: full-${{ hashFiles('**/package-lock.json', 'test/support/released.ts') }}
-      - run: npm run test:full
+      - run: npm run test:full -- --pass ${{ matrix.pass }}
