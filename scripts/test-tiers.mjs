@@ -34,6 +34,7 @@ const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);
 const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
 const isVerification = (file) => file.startsWith('dist/verification/');
+const isUpgrade = (file) => file.startsWith('dist/test/released/mixed/');
 const calls = (file, name) => readFileSync(join(root, file), 'utf8').includes(`${name}(`);
 
 /** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
@@ -61,10 +62,11 @@ export const tiers = {
     passes: [
       {
         name: 'general',
-        includes: (file) => !isVerification(file) && !PRODUCTION_SIZE.includes(file),
+        includes: (file) => !isVerification(file) && !isUpgrade(file) && !PRODUCTION_SIZE.includes(file),
         timeoutMinutes: 40,
         ...everyCase,
       },
+      { name: 'upgrades', includes: isUpgrade, timeoutMinutes: 120, ...everyCase },
       {
         name: 'production-size',
         includes: (file) => PRODUCTION_SIZE.includes(file),

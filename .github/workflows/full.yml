@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        pass: [general, production-size, simulations, fresh-seeds, deployed]
+        pass: [general, upgrades, production-size, simulations, fresh-seeds, deployed]
     timeout-minutes: 360
     container:
       # The setup installs Debian packages. The tests of a full disk mount small file systems.
