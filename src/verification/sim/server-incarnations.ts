@@ -1,4 +1,5 @@
 import { generationOf, NO_MEMBER, serverOf, type ConfState } from '../../replication/raft/types.ts';
+import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import type { VulnerableCluster } from './membership-faults.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { SimServer } from './sim-server.ts';
@@ -6,7 +7,7 @@ import type { Transcript } from './transcript.ts';
 
 const RETRY_MS = 200;
 /** How often to check whether the cluster still expects a moving server. */
-const GIVE_UP_MS = 2_000;
+const SUPERVISE_EVERY_MS = 2_000;
 
 /** The cluster that the simulated operator manages. */
 interface TendedCluster extends Pick<VulnerableCluster, 'servers' | 'survives' | 'otherMachineOf'> {
@@ -49,19 +50,30 @@ export class ServerIncarnations {
       if (!moves) this.added++;
       this.#transcript.add(`server ${server.serverId} joins${moves ? ' at its new address' : ''}`);
       server.join(incarnation.clusterId, incarnation.generation, other.open.addressBook.servers);
-      if (moves) this.#giveUpAfter(server, GIVE_UP_MS);
+      if (moves) this.#superviseMove(server);
     });
   }
 
-  /** Stops a moving server's new incarnation if the server has been removed, since it can then never join. */
-  #giveUpAfter(server: SimServer, delayMs: number): void {
-    this.#scheduler.schedule(delayMs, () => {
+  /**
+   * Watches a moving server's new incarnation until it has joined. If the server has been removed, the incarnation can never
+   * join, and is stopped. If an interrupted request has redirected the move, the move is requested again: the incarnation
+   * has no state yet, so the servers cannot find each other once all those that it knows have moved too.
+   */
+  #superviseMove(server: SimServer): void {
+    this.#scheduler.schedule(SUPERVISE_EVERY_MS, () => {
       if (server.isOutside || !server.isRebuilt) return;
+      const { serverId, endpoints: place } = server;
       const addressBook = this.#cluster.leader()?.open?.addressBook;
-      if (addressBook?.entryOf(server.serverId) !== undefined || addressBook?.isReplicated !== true)
-        return this.#giveUpAfter(server, delayMs);
-      this.#transcript.add(`server ${server.serverId} is no longer expected`);
-      server.leave();
+      const entry = addressBook?.entryOf(serverId);
+      if (entry === undefined && addressBook?.isReplicated === true) {
+        this.#transcript.add(`server ${serverId} is no longer expected`);
+        return server.leave();
+      }
+      if (entry?.to !== undefined && ![entry.at, entry.to].some((known) => known?.host === place.host)) {
+        this.#transcript.add(`the move of server ${serverId} to ${place.host} is requested again`);
+        this.#request({ kind: 'move', server: serverId, place });
+      }
+      this.#superviseMove(server);
     });
   }
 
@@ -109,16 +121,20 @@ export class ServerIncarnations {
   #expectAgain(server: SimServer): void {
     this.#scheduler.schedule(RETRY_MS, () => {
       if (!server.isRebuilt) return;
-      const leader = this.#cluster.leader();
-      const { addressBook, replica } = leader?.open ?? {};
+      const addressBook = this.#cluster.leader()?.open?.addressBook;
       if (addressBook?.isReplicated === true && addressBook.entryOf(server.serverId) === undefined) {
         const { serverId, endpoints: place, isCopy: copy } = server;
-        const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + RETRY_MS;
-        const change = { kind: 'add', server: serverId, place, copy } as const;
-        leader?.run(() => replica?.engine.changeMembers(change, deadlineMs, () => undefined));
+        this.#request({ kind: 'add', server: serverId, place, copy });
       }
       this.#expectAgain(server);
     });
+  }
+
+  /** Sends one request to the leader. The caller checks later whether it has taken effect. */
+  #request(change: MemberChange): void {
+    const leader = this.#cluster.leader();
+    const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + RETRY_MS;
+    leader?.run(() => leader.open?.replica.engine.changeMembers(change, deadlineMs, () => undefined));
   }
 
   /**
