@@ -22,7 +22,7 @@ export const STARTS_FIRST = [
   'dist/test/released/stored-latest.slow.test.js',
 ];
 
-/** In the full tier, these files work on a million elements or 200,000 jobs, and take up to an hour each on two cores. */
+/** In the full tier, these files work on a million elements or 200,000 jobs, so they need a longer timeout. */
 const PRODUCTION_SIZE = [
   'dist/test/third-party/redis/backlogs.slow.test.js',
   'dist/test/third-party/redis/round-trip.slow.test.js',
