@@ -156,7 +156,7 @@ const tier =
 const wanted = tier.passes.filter(({ name }) => name === (values.pass ?? name));
 if (wanted.length === 0) {
   console.error(
-    `unknown pass ${values.pass}; this tier has ${tier.passes.map(({ name }) => name).join(', ')}`,
+    `unknown pass ${String(values.pass)}; this tier has ${tier.passes.map(({ name }) => name).join(', ')}`,
   );
   process.exit(2);
 }

@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { root } from './root.ts';
 
 const { tiers } = await import(pathToFileURL(join(root, 'scripts', 'test-tiers.mjs')).href);
-const passes: { name: string; includes(file: string): boolean; env?: object }[] = tiers.full.passes;
+const passes: { name: string; includes: (file: string) => boolean; env?: object }[] = tiers.full.passes;
 
 test('exactly one pass of the full tier runs each test file with all its cases', () => {
   const files = readdirSync(join(root, 'dist'), { recursive: true, withFileTypes: true })
