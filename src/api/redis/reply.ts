@@ -1,4 +1,5 @@
 /** The replies of Redis commands, and their encoding in RESP2 and RESP3. Strings hold one byte per character. */
+import { bytesOf } from '../../base/byte-strings.ts';
 import { formatDouble } from './numbers.ts';
 
 /** An error reply. The message starts with a code such as `ERR`. Commands throw it, and a MULTI block returns it in place. */
@@ -9,13 +10,18 @@ export class RedisError extends Error {
 /** A number or a bigint is an integer, and a string is a bulk string. */
 export type Reply = null | number | bigint | string | readonly Reply[] | TypedReply;
 
+/** The items of a map are its keys and values in turn. */
+interface Aggregate {
+  readonly type: 'map' | 'set' | 'push';
+  readonly items: readonly Reply[];
+}
+
 export type TypedReply =
   | RedisError
   | { readonly type: 'status'; readonly text: string }
   /** Without `printed`, the number gets its shortest digits. */
   | { readonly type: 'double'; readonly value: number; readonly printed?: string }
-  /** The items of a map are its keys and values in turn. */
-  | { readonly type: 'map' | 'set' | 'push'; readonly items: readonly Reply[] }
+  | Aggregate
   | { readonly type: 'null-array' }
   | { readonly type: 'boolean'; readonly value: boolean }
   | { readonly type: 'big-number'; readonly digits: string }
@@ -38,7 +44,7 @@ export function encodeReply(reply: Reply, resp: RespVersion, onProgress?: () => 
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
   if (reply === null) return resp === 3 ? '_\r\n' : '$-1\r\n';
   if (typeof reply !== 'object') return `:${reply}\r\n`;
-  if (isList(reply)) return encodeItems(`*${reply.length}\r\n`, reply, resp, onProgress);
+  if (isList(reply)) return encodeItems(listHead(reply), reply, resp, onProgress);
   switch (reply.type) {
     case 'status':
       return `+${oneLine(reply.text)}\r\n`;
@@ -50,12 +56,8 @@ export function encodeReply(reply: Reply, resp: RespVersion, onProgress?: () => 
     }
     case 'map':
     case 'set':
-    case 'push': {
-      const { type, items } = reply;
-      if (resp === 2) return encodeReply(items, resp, onProgress);
-      const head = type === 'map' ? `%${items.length / 2}` : `${type === 'set' ? '~' : '>'}${items.length}`;
-      return encodeItems(`${head}\r\n`, items, resp, onProgress);
-    }
+    case 'push':
+      return encodeItems(headOf(reply, resp), reply.items, resp, onProgress);
     case 'null-array':
       return resp === 3 ? '_\r\n' : '*-1\r\n';
     case 'boolean':
@@ -67,6 +69,13 @@ export function encodeReply(reply: Reply, resp: RespVersion, onProgress?: () => 
       return resp === 3 ? `=${text.length}\r\n${text}\r\n` : encodeReply(reply.text, resp);
     }
   }
+}
+
+const listHead = (items: readonly Reply[]): string => `*${items.length}\r\n`;
+
+function headOf({ type, items }: Aggregate, resp: RespVersion): string {
+  if (resp === 2) return listHead(items);
+  return type === 'map' ? `%${items.length / 2}\r\n` : `${type === 'set' ? '~' : '>'}${items.length}\r\n`;
 }
 
 /** V8 keeps a concatenation as a tree, which takes over 100 bytes for each item. Joining this many makes a flat string of them. */
@@ -89,6 +98,39 @@ function encodeItems(
   }
   for (; at < items.length; at++) text += encodeReply(items[at] as Reply, resp, onProgress);
   return text;
+}
+
+/** Above this size, memory matters more than the time for a second pass. */
+const ENCODED_AS_TEXT_BYTES_MAX = 4 * 2 ** 20;
+
+/** Returns the bytes of `encodeReply`. Converting its text would hold two more copies of a large reply on the heap. */
+export function encodeReplyBytes(reply: Reply, resp: RespVersion, onProgress: () => void): Buffer {
+  if (replyBytes(reply, ENCODED_AS_TEXT_BYTES_MAX) <= ENCODED_AS_TEXT_BYTES_MAX)
+    return bytesOf(encodeReply(reply, resp, onProgress));
+  let length = 0;
+  forEachPart(reply, resp, onProgress, (part) => (length += part.length));
+  const bytes = Buffer.allocUnsafeSlow(length);
+  let at = 0;
+  forEachPart(reply, resp, onProgress, (part) => (at += bytes.write(part, at, 'latin1')));
+  return bytes;
+}
+
+/** Calls `onPart` with each head and each single value of the encoded reply, in order. */
+function forEachPart(
+  whole: Reply,
+  resp: RespVersion,
+  onProgress: () => void,
+  onPart: (part: string) => void,
+): void {
+  let visited = 0;
+  const visit = (reply: Reply): void => {
+    if (++visited % JOINED_ITEMS === 0) onProgress();
+    if (reply === null || typeof reply !== 'object' || !(isList(reply) || 'items' in reply))
+      return onPart(encodeReply(reply, resp));
+    onPart(isList(reply) ? listHead(reply) : headOf(reply, resp));
+    for (const item of isList(reply) ? reply : reply.items) visit(item);
+  };
+  visit(whole);
 }
 
 /** Errors quote the client's arguments, in which a line break would end the reply. */

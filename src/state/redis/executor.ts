@@ -36,7 +36,15 @@ import { isImportCommand } from '../../api/redis/import.ts';
 import { KnownSlots } from './known-slots.ts';
 import type { LiveImport } from './live-import.ts';
 import { scriptCount } from './lua/script-store.ts';
-import { encodeReply, NULL_ARRAY, OK, RedisError, replyBytes, type Reply } from '../../api/redis/reply.ts';
+import {
+  encodeReply,
+  encodeReplyBytes,
+  NULL_ARRAY,
+  OK,
+  RedisError,
+  replyBytes,
+  type Reply,
+} from '../../api/redis/reply.ts';
 import {
   databasePrefix,
   NO_ORIGIN,
@@ -185,8 +193,10 @@ export class RedisExecutor {
     const value =
       reply === OK
         ? OK_BYTES
-        : bytesOf(
-            encodeReply(isAborted ? new RedisError(work.describe(reply)) : reply, request.resp, this.#pulse),
+        : encodeReplyBytes(
+            isAborted ? new RedisError(work.describe(reply)) : reply,
+            request.resp,
+            this.#pulse,
           );
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
     let result = txn.fitsReply(value.length)
