@@ -1,9 +1,16 @@
 // Which test files each tier runs, and under which conditions. CONTRIBUTING.md describes the tiers.
 import { randomInt } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
+
+/** The paths of all compiled test files, relative to the checkout and sorted. */
+export const testFiles = () =>
+  readdirSync(join(root, 'dist'), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && entry.name.endsWith('.test.js'))
+    .map((entry) => relative(root, join(entry.parentPath, entry.name)))
+    .sort();
 
 /** The slow tests that are part of the gate, besides `test/smoke/`. */
 const SLOW_IN_GATE = [

@@ -6,7 +6,6 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
-  readdirSync,
   readFileSync,
   rmSync,
   statfsSync,
@@ -16,7 +15,7 @@ import { basename, delimiter, dirname, join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build, install } from './build.mjs';
 import { setup } from './setup.mjs';
-import { runsAlone, STARTS_FIRST, tiers } from './test-tiers.mjs';
+import { runsAlone, STARTS_FIRST, testFiles, tiers } from './test-tiers.mjs';
 
 const root = join(import.meta.dirname, '..');
 const dist = join(root, 'dist');
@@ -166,11 +165,9 @@ const allowsSkips = values['allow-skips'] ?? (tier.setup === undefined && proces
 if (tier.setup !== undefined && !allowsSkips) await setup(tier.setup);
 install();
 build();
-const selected = readdirSync(dist, { recursive: true, withFileTypes: true })
-  .filter((entry) => entry.isFile() && entry.name.endsWith('.test.js'))
-  .map((entry) => relative(root, join(entry.parentPath, entry.name)))
-  .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
-  .sort();
+const selected = testFiles().filter(
+  (file) => words.length === 0 || words.some((word) => file.includes(word)),
+);
 const passes = wanted.filter(({ includes }) => selected.some(includes));
 if (passes.length === 0) {
   console.error(`no test file matches ${words.join(' ')}`);

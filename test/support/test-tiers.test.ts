@@ -1,18 +1,16 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { parse } from 'yaml';
 import { root } from './root.ts';
 
-const { tiers } = await import(pathToFileURL(join(root, 'scripts', 'test-tiers.mjs')).href);
+const { testFiles, tiers } = await import(pathToFileURL(join(root, 'scripts', 'test-tiers.mjs')).href);
 const passes: { name: string; includes: (file: string) => boolean; env?: object }[] = tiers.full.passes;
 
 test('exactly one pass of the full tier runs each test file with all its cases', () => {
-  const files = readdirSync(join(root, 'dist'), { recursive: true, withFileTypes: true })
-    .filter(({ name }) => name.endsWith('.test.js'))
-    .map(({ parentPath, name }) => relative(root, join(parentPath, name)));
+  const files = testFiles() as string[];
   const complete = passes.filter(({ env = {} }) => 'KVRAFT_TEST_FULL' in env);
   for (const file of files) assert.equal(complete.filter(({ includes }) => includes(file)).length, 1, file);
   for (const { name, includes } of passes) assert.ok(files.some(includes), `${name} has no files`);
