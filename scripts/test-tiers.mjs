@@ -36,6 +36,19 @@ const PRODUCTION_SIZE = [
   'dist/test/third-party/redis/sizes.slow.test.js',
 ];
 
+/** Parts of a layer whose quick tests take long enough for a process of their own. The first match applies. */
+const LARGE_AREAS = [
+  'dist/client/adapters',
+  'dist/server/protocols/etcd',
+  'dist/server/protocols/redis',
+  'dist/server/protocols',
+  'dist/state/redis',
+];
+
+/** The quick tests of a layer share a process. With one for each directory, loading and compiling take a quarter of the time. */
+const areaOf = (file) =>
+  LARGE_AREAS.find((area) => file.startsWith(`${area}/`)) ?? file.split('/', 2).join('/');
+
 const isSlow = (file) => file.endsWith('.slow.test.js');
 const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);
@@ -58,10 +71,11 @@ const everyCase = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' } };
 
 /**
  * Each tier has passes over the files that `includes` accepts. A file fails after `timeoutMinutes`, by default 15.
+ * Tests in `src` share a process if `groupOf` returns the same directory for them, by default their own.
  * `setup` is the scope of scripts/setup.mjs that the tier needs.
  */
 export const tiers = {
-  quick: { passes: [{ name: 'quick', includes: isQuick }] },
+  quick: { passes: [{ name: 'quick', includes: isQuick, groupOf: areaOf }] },
   smoke: { setup: 'gate', passes: [{ name: 'smoke', includes: isInSmokeTier, isOnDisk: true }] },
   long: { setup: 'all', passes: [{ name: 'long', includes: isSlow }] },
   full: {

@@ -24,13 +24,13 @@ const dist = join(root, 'dist');
 const hasOwnProcess = (file) => /^dist\/(test|bench)\//.test(file);
 
 /**
- * Combines each directory's test files into one process, because most tests in `src` take less time than
+ * Combines each group's test files into one process, because most tests in `src` take less time than
  * loading their modules. A first test keeps the run open until all files are loaded: some use top-level
  * await, and would otherwise register their tests after the run has ended.
  */
-function together(files) {
+function together(files, groupOf) {
   const folders = new Map();
-  for (const file of files) folders.set(dirname(file), [...(folders.get(dirname(file)) ?? []), file]);
+  for (const file of files) folders.set(groupOf(file), [...(folders.get(groupOf(file)) ?? []), file]);
   mkdirSync(join(dist, 'test-runs'), { recursive: true });
   return [...folders].map(([folder, members]) => {
     const file = join('dist', 'test-runs', `${relative('dist', folder).replaceAll('/', '-')}.js`);
@@ -78,7 +78,13 @@ function directoryInMemory() {
 
 /** Runs files with Node.js' test runner. Returns whether they passed, and the records of scripts/test-reporter.mjs. */
 function runFiles(files, concurrency, pass) {
-  const { node = process.execPath, env: more = {}, isOnDisk = false, timeoutMinutes = 15 } = pass;
+  const {
+    node = process.execPath,
+    env: more = {},
+    isOnDisk = false,
+    timeoutMinutes = 15,
+    groupOf = dirname,
+  } = pass;
   if (files.length === 0) return { hasPassed: true, records: [] };
   const report = join(dist, 'test-runs', `report-${process.pid}`);
   const env = { ...process.env, ...more, PATH: [dirname(node), process.env['PATH']].join(delimiter) };
@@ -91,7 +97,10 @@ function runFiles(files, concurrency, pass) {
     ...['--test-reporter=./scripts/test-reporter.mjs', `--test-reporter-destination=${report}`],
   ];
   const runs = [
-    ...together(files.filter((file) => !hasOwnProcess(file))),
+    ...together(
+      files.filter((file) => !hasOwnProcess(file)),
+      groupOf,
+    ),
     ...files.filter(hasOwnProcess).map((file) => (STARTS_FIRST.includes(file) ? sortedFirst(file) : file)),
   ];
   const { status, error } = spawnSync(node, ['--test', ...options, ...runs], {
