@@ -82,6 +82,7 @@ const outages: Readonly<Record<string, Outage>> = {
 
 /** The allowance for elections, and for the time that a server needs to notice an outage. */
 const SLACK_MS = 700;
+const OUTAGE_MS = 25_000;
 
 /** No client can renew its lease during an outage that is longer than the lease. */
 function leasesThrough(stage: Stage, outage: Outage): void {
@@ -91,18 +92,23 @@ function leasesThrough(stage: Stage, outage: Outage): void {
   putLeased(stage, 'ended', 1_000);
   stage.run(2_000);
   put(stage, 'with a TTL', { ttlMs: 5_000 });
-  outage(stage, 25_000);
+  outage(stage, OUTAGE_MS);
   const resumedMs = stage.scheduler.nowMs;
   const runUntil = (afterMs: number): void => stage.run(resumedMs + afterMs - stage.scheduler.nowMs);
   stage.expect(!exists(stage, 'ended'), 'a lease that expired before the outage stays expired');
-  // Log time stops if no server keeps running.
-  if (outage !== outages['restart-without-majority'])
-    stage.expect(!exists(stage, 'with a TTL'), 'the outage counts against the TTL of a key');
+  // Log time continues with the new leader's, which has stood still if that server was down.
+  const hasLeaderRun = (stage.leader().process?.clock.monotonicMs() ?? 0) > OUTAGE_MS / 2;
+  stage.expect(
+    exists(stage, 'with a TTL') !== hasLeaderRun,
+    'the outage counts against the TTL of a key exactly if the new leader was running',
+  );
   runUntil(3_000 - SLACK_MS);
   stage.expect(exists(stage, 'abandoned'), 'a client has the whole TTL of a short lease to reconnect');
   stage.expect(execute(stage, { op: 'lease-keep-alive', lease: renewed }).status === 'ok', 'it can renew');
   runUntil(3_000 + SLACK_MS);
   stage.expect(!exists(stage, 'abandoned') && exists(stage, 'renewed'), 'only the abandoned lease expires');
+  runUntil(5_000 + SLACK_MS);
+  stage.expect(!exists(stage, 'with a TTL'), 'a key gets no more than the time that it had left');
   runUntil(18_000 - SLACK_MS);
   stage.expect(exists(stage, 'long'), 'a long lease keeps the time that it had left');
   runUntil(18_000 + SLACK_MS);
