@@ -14,6 +14,9 @@ import {
   textOf,
 } from '#test/support/state/kv.js';
 import type { Reply } from '../../api/replies.ts';
+import { defaultKvOptions } from '../options.ts';
+import { StateHash } from '../state-hash.ts';
+import { Sessions } from './sessions.ts';
 
 const request = (number: number, lowest: number, more: Partial<BatchCommand> = {}): BatchCommand => ({
   command: 'batch',
@@ -46,6 +49,22 @@ test('a recorded reply does not retain a larger buffer than its value', () => {
   const { value } = client.do(0, { op: 'touch', key: 'a', ttlMs: 0 });
   assert.equal(value?.length, 10_000);
   assert.equal(value.buffer.byteLength, 10_000);
+});
+
+test('a large value is recorded without a copy only if it fills its buffer', () => {
+  const sessions = new Sessions(open().storage, new StateHash(), defaultKvOptions);
+  const id = sessions.register(0)!;
+  const whole = Buffer.alloc(2e6, 1);
+  const values = [Buffer.from('first'), whole, Buffer.alloc(4e6, 2).subarray(2e6), Buffer.from('last')];
+  sessions.record(
+    id,
+    1,
+    values.map((value) => ({ status: 'ok', version: 0, value, flags: 0 })),
+  );
+  const recorded = sessions.recorded(id, 1)!.map(({ value }) => value!);
+  assert.ok(values.every((value, at) => value.equals(recorded[at]!)));
+  assert.ok(recorded[1] === whole);
+  assert.equal(recorded[2]!.buffer.byteLength, 2e6 + 'firstlast'.length);
 });
 
 test('the results of failed operations are also recorded', () => {

@@ -292,13 +292,17 @@ export class Sessions {
   }
 }
 
+/** A large value in a buffer of its own, such as a Redis reply, retains nothing else, and a copy would double its memory. */
+const isKept = (value: Uint8Array): boolean =>
+  value.length >= 2 ** 20 && value.length === value.buffer.byteLength;
+
 /**
  * Copies the values of a batch's results into one buffer of their own. A view or a pooled buffer would retain all the memory around
  * it until the client acknowledges the reply.
  */
 function lasting(results: readonly OpResult[]): OpResult[] {
   let bytes = 0;
-  for (const { value } of results) bytes += value?.length ?? 0;
+  for (const { value } of results) if (value !== undefined && !isKept(value)) bytes += value.length;
   let memory: Buffer | undefined;
   let at = 0;
   return results.map((result) => {
@@ -307,9 +311,12 @@ function lasting(results: readonly OpResult[]): OpResult[] {
       return result.accesses === undefined && result.exceedsSpaceQuota === undefined
         ? result
         : failed(status);
-    memory ??= Buffer.allocUnsafeSlow(bytes);
-    const value = memory.subarray(at, (at += result.value.length));
-    value.set(result.value);
+    let { value } = result;
+    if (!isKept(value)) {
+      memory ??= Buffer.allocUnsafeSlow(bytes);
+      memory.set(value, at);
+      value = memory.subarray(at, (at += value.length));
+    }
     // The common case avoids a spread, which would cost more than the rest.
     if (flags !== undefined && expiresAtMs === undefined && marks === undefined)
       return { status, version, value, flags };
