@@ -1,5 +1,5 @@
 import type { SettingName } from './settings.ts';
-import { Packr } from 'msgpackr/pack';
+import { createPacker } from '../base/packer.ts';
 import { isBytes, isUint, isUint32 } from './fields.ts';
 import type { Blocked, KeyAccess } from './redis/request.ts';
 import type { TransactionResult } from './transaction.ts';
@@ -133,7 +133,7 @@ const statuses = new Map<unknown, OpStatus>(
 
 export const statusCode = (status: OpStatus): number => statusCodes[status];
 
-const packr = new Packr({ useRecords: false });
+const packr = createPacker({ useRecords: false });
 
 /** Encodes a result as an array: the status code and version, followed by any other fields at fixed positions. */
 export function resultFields(result: OpResult): unknown[] {

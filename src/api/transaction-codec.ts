@@ -2,7 +2,7 @@
  * The encoding of transactions and their results: MessagePack arrays with a fixed meaning for each position.
  * Keys and values are byte strings, and enumerations are indexes into a list.
  */
-import { Packr } from 'msgpackr/pack';
+import { createPacker } from '../base/packer.ts';
 import { textOf } from '../base/byte-strings.ts';
 import { limits } from '../base/limits.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
@@ -21,7 +21,7 @@ import {
   type TransactionStep,
 } from './transaction.ts';
 
-const packr = new Packr({ useRecords: false });
+const packr = createPacker({ useRecords: false });
 
 /** These codes are stored in logs and must never change. */
 const CODE = { get: 1, put: 2, delete: 3, transaction: 4 } as const;

@@ -1,8 +1,9 @@
-import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack';
+import { RESERVE_START_SPACE } from 'msgpackr/pack';
 import { messageOf, protocolError } from './errors.ts';
 import { limits } from './limits.ts';
+import { createPacker } from './packer.ts';
 
-const packr = new Packr({
+const packr = createPacker({
   useRecords: false,
   variableMapSize: true,
   encodeUndefinedAsNil: true,
@@ -46,7 +47,7 @@ function head(token: number, length: number, size: 2 | 4): Buffer {
 export function unpack(bytes: Buffer): unknown {
   checkPlain(bytes, limits.msgpackDepthMax);
   try {
-    return packr.unpack(bytes) as unknown;
+    return packr.unpack(bytes);
   } catch (cause) {
     throw protocolError(`invalid msgpack: ${messageOf(cause)}`, cause);
   }

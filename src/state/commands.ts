@@ -1,4 +1,4 @@
-import { Packr } from 'msgpackr/pack';
+import { createPacker } from '../base/packer.ts';
 import { RELEASE, supports } from '../base/releases.ts';
 import type { ClockReading, Outage } from '../base/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
@@ -143,7 +143,7 @@ const newInRelease2: ReadonlySet<Command['command']> = new Set([
  * with a fixed meaning for each position. Strings are deliberately excluded: decoders disagree about invalid
  * UTF-8, and replicas must not.
  */
-const packr = new Packr({ useRecords: false });
+const packr = createPacker({ useRecords: false });
 
 export function encodeCommand(command: Command): Uint8Array {
   switch (command.command) {
