@@ -157,6 +157,8 @@ export const limits = {
   frameBytesMax: 64 * MIB,
   /** The size of one snapshot chunk. */
   snapshotChunkBytes: 256 * KIB,
+  /** A frame of a snapshot holds whole entries. The largest entry is the Redis reply that a session has recorded. */
+  snapshotFrameBytesMax: 2_000 * MIB,
 } as const;
 
 assert(limits.keyBytesMax <= limits.keyBytesConfigurableMax, 'default key limit within its ceiling');

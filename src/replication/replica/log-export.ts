@@ -89,8 +89,6 @@ export function* decodePage(bytes: Uint8Array, after: number): Generator<Entry, 
 export class StateExport {
   readonly #held: HeldState;
   readonly #encoder: SnapshotEncoder;
-  /** The unread part of the last frame, which can be larger than a message. */
-  #rest: Uint8Array | null = new Uint8Array();
 
   constructor(held: HeldState) {
     this.#held = held;
@@ -100,9 +98,7 @@ export class StateExport {
 
   /** Returns the next chunk, or null after the last. Throws `SNAPSHOT_EXPIRED`. */
   next(): Uint8Array | null {
-    const frame = this.#rest?.length === 0 ? this.#held.read(() => this.#encoder.next()) : this.#rest;
-    this.#rest = frame?.subarray(PAGE_BYTES) ?? null;
-    return frame?.subarray(0, PAGE_BYTES) ?? null;
+    return this.#held.read(() => this.#encoder.next());
   }
 
   close(): void {

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { limits } from '../../base/limits.ts';
 import { readRecords } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
-import { SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';
+import { CHUNK_BYTES_MAX, SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';
 import { at, bytes } from '#test/support/replication/store/store.js';
 import type { StateKey } from './store.ts';
 
@@ -23,7 +23,7 @@ function decode(chunks: Iterable<Uint8Array>): { pairs: Pair[]; complete: boolea
   const pairs: Pair[] = [];
   for (const chunk of chunks) {
     for (const records of decoder.push(chunk)) {
-      readRecords(records, (key, value) => void pairs.push([key, Uint8Array.from(value ?? [])]));
+      readRecords(records, (key, value) => void pairs.push([key, new Uint8Array(value ?? [])]));
     }
   }
   return { pairs, complete: decoder.complete };
@@ -101,8 +101,22 @@ test('a snapshot for another position, or with unsorted or reserved keys, is rej
 
 test('an oversized frame is rejected before memory is allocated for it', () => {
   const header = Buffer.alloc(8);
-  header.writeUInt32LE(limits.frameBytesMax + 1, 0);
+  header.writeUInt32LE(limits.snapshotFrameBytesMax + 1, 0);
   assert.throws(() => decode([header]), { code: 'PROTOCOL', message: /frame of \d+ bytes/ });
+});
+
+test('an entry of any size, also one that no message holds, is sent in chunks of a bounded size', () => {
+  // The frame of the first entry alone has 17 bytes besides the value.
+  const exact = [CHUNK_BYTES_MAX - 17, 2 * CHUNK_BYTES_MAX - 17];
+  for (const size of [...exact.flatMap((each) => [each - 1, each, each + 1]), limits.frameBytesMax + 1]) {
+    const value = Buffer.alloc(size, 'a pattern of 23 letters');
+    const chunks = encode([['ka', value], pair('kb', 'after')]);
+    for (const { length } of chunks) assert.ok(length > 0 && length <= CHUNK_BYTES_MAX, `${length} bytes`);
+    const { pairs, complete } = decode(chunks);
+    assert.ok(complete);
+    assert.ok(value.equals(pairs[0]![1]), `a value of ${size} bytes`);
+    assert.deepEqual(pairs.slice(1), [pair('kb', 'after')]);
+  }
 });
 
 test('snapshot chunks are close to the requested size for any values', () => {

@@ -25,10 +25,10 @@ const FORMAT = 1;
 const FRAME_HEADER_BYTES = 8;
 const HEADER_PAYLOAD_BYTES = 33;
 const END_PAYLOAD_BYTES = 13;
-/** Enough for one entry of the maximum size plus a chunk of others. */
-const PAYLOAD_BYTES_MAX = limits.frameBytesMax;
+/** A frame with a large entry is split into chunks of this size, because it may not fit into a message. */
+export const CHUNK_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Encodes a state as snapshot frames, one per call. */
+/** Encodes a state as a snapshot, one chunk per call. */
 export class SnapshotEncoder {
   readonly #position: Position;
   readonly #entries: Iterator<[StateKey, Uint8Array]>;
@@ -37,6 +37,8 @@ export class SnapshotEncoder {
   #ended = false;
   #count = 0;
   #crc = 0;
+  /** The part of the current frame that has not been returned yet. */
+  #rest: Uint8Array | null = null;
 
   constructor(position: Position, entries: Iterator<[StateKey, Uint8Array]>, chunkBytes: number) {
     this.#position = position;
@@ -44,8 +46,14 @@ export class SnapshotEncoder {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** Returns the next frame of about `chunkBytes` (more for a large value), or null after the last. */
+  /** Returns the next chunk of about `chunkBytes` (up to `CHUNK_BYTES_MAX` for a large value), or null after the last. */
   next(): Uint8Array | null {
+    const bytes = this.#rest ?? this.#nextFrame();
+    this.#rest = bytes !== null && bytes.length > CHUNK_BYTES_MAX ? bytes.subarray(CHUNK_BYTES_MAX) : null;
+    return bytes?.subarray(0, CHUNK_BYTES_MAX) ?? null;
+  }
+
+  #nextFrame(): Uint8Array | null {
     if (this.#ended) return null;
     if (!this.#started) {
       this.#started = true;
@@ -150,7 +158,8 @@ export class SnapshotDecoder {
     this.#frameHeaderBytes += taken;
     if (this.#frameHeaderBytes < FRAME_HEADER_BYTES) return taken;
     const length = this.#frameHeader.readUInt32LE(0);
-    if (length === 0 || length > PAYLOAD_BYTES_MAX) throw damaged(`invalid frame of ${length} bytes`);
+    if (length === 0 || length > limits.snapshotFrameBytesMax)
+      throw damaged(`invalid frame of ${length} bytes`);
     this.#payload = Buffer.from(new ArrayBuffer(length));
     this.#payloadBytes = 0;
     return taken;

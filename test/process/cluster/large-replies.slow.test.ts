@@ -1,0 +1,55 @@
+/** A session keeps the reply to its last write, so the state can have an entry that is larger than any message. */
+import assert from 'node:assert/strict';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { limits } from '#dist/base/limits.js';
+import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { redisClient } from '../../support/redis-data.ts';
+
+const ELEMENT = Buffer.alloc(1_000_000, 'a pattern of 23 letters');
+const ELEMENTS = Math.ceil(limits.frameBytesMax / ELEMENT.length) + 1;
+const SETTINGS = { diskStallMsMax: 20_000, logBytesMax: 1024 * 1024 };
+
+test('a recorded reply that exceeds a frame reaches a rebuilt server and a continuous backup', async (t) => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, SETTINGS, (id) => ({
+    RedisPort: ports[id],
+  }));
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const rebuilt = cluster.ids.find((id) => id !== leader)!;
+  const redis = redisClient(t, ports[leader]!);
+  await redis.set('kept', 'value');
+  for (let i = 0; i < ELEMENTS; i++) await redis.rpush('jobs', ELEMENT);
+  // Another write through this server would acknowledge the reply, and so remove it.
+  assert.equal((await redis.lpopBuffer('jobs', ELEMENTS))?.length, ELEMENTS);
+
+  await t.test('snapshot', async () => {
+    let laterBytes = 0;
+    const other = redisClient(t, ports[rebuilt]!);
+    await until('the log no longer has the write', async () => {
+      await other.set('filler', ELEMENT);
+      laterBytes += ELEMENT.length;
+      return (await cluster.status(leader))!.logBytes < laterBytes;
+    });
+    other.disconnect();
+    await cluster.kill('SIGKILL', rebuilt);
+    cluster.startRebuild(rebuilt);
+    await until('the rebuilt server is a voter', async () =>
+      (await cluster.status(leader))?.members.includes(65_536 + rebuilt),
+    );
+    await cluster.converged();
+    assert.equal(cluster.running.length, 3, 'no server exited');
+  });
+
+  await t.test('continuous backup', async () => {
+    const location = join(cluster.folder, 'backup');
+    mkdirSync(location);
+    startBackup(cluster, location);
+    await restorable(location, 1);
+    await succeeds('backup', '--verify', location);
+  });
+});
