@@ -28,7 +28,10 @@ export interface KeyEntry {
    * expire. For a key with a lease, this is the remaining time of the lease, which its holder keeps renewing.
    */
   readonly ttl: number | null;
-  /** In a read with `at`, `ttl` is `null`, and this is the time that an expiring value would have left now, or 1 if that has passed. */
+  /**
+   * In a read with `at`, `ttl` is `null`, and this is the time that an expiring value would have left now, or 1 if that has
+   * passed. In a range, it counts from the first page.
+   */
   readonly pastTtl?: number;
   /** The 32-bit flags that memcached clients store with a value. */
   readonly flags: number;

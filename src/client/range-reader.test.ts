@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Client, set } from '#test/support/state/kv.js';
 import { FakeCluster } from '#test/support/client/fake-cluster.js';
+import { RELEASE } from '../base/releases.ts';
 import { RangeReader } from './range-reader.ts';
 import { untraced } from './spans.ts';
 
@@ -72,4 +73,38 @@ test('a range at a past version resumes on another server when its server crashe
     assert.deepEqual(read, reverse ? keys.toReversed() : keys);
     for (const server of cluster.servers) server.isUp = true;
   }
+});
+
+test('the TTLs of a range at a past version count from its first page, however often it resumes', async () => {
+  const cluster = new FakeCluster(2);
+  cluster.machine.upgrade(RELEASE, 0);
+  const core = cluster.connected();
+  const writer = new Client(cluster.machine, cluster.nowMs + 1);
+  const stampMs = cluster.nowMs + 1;
+  const value = 'x'.repeat(600 * 1024);
+  for (let i = 10; i < 30; i++) writer.do(stampMs, { ...set(`k${i}`, value), ttlMs: 1_000_000 });
+  writer.do(stampMs, { ...set('passed', ''), ttlMs: 2_000 });
+  writer.do(stampMs, set('permanent', ''));
+  const { version } = cluster.machine;
+  const query = { start: 'k', end: null, reverse: false, limit: Infinity, stale: false, keysOnly: false };
+  const parts = { core, clock: cluster.process.clock, traced: untraced };
+  const options = { ...query, past: { version }, timeoutMs: 60_000, signal: undefined };
+  const ttls: number[] = [];
+  let isOver = false;
+  const reading = (async () => {
+    for await (const { ttlMs } of new RangeReader(parts, options, (entry) => entry)) {
+      if (ttls.push(ttlMs) % 8 !== 2) continue;
+      cluster.scheduler.runFor(5_000);
+      for (const server of cluster.servers) server.isUp = true;
+      cluster.servers.find(({ pipes }) => pipes.size > 0)?.crash();
+    }
+  })().finally(() => (isOver = true));
+  while (!isOver) {
+    cluster.scheduler.runFor(10);
+    await setImmediate();
+  }
+  await reading;
+  assert.deepEqual(ttls.splice(20), [1, 0]);
+  // The reader gets a page up to one step of the scheduler after it has arrived.
+  for (const ttlMs of ttls) assert.ok(Math.abs(ttlMs - ttls[0]!) <= 10, ttls.join());
 });

@@ -38,6 +38,9 @@ export class RangeReader<Item> implements Range<Item> {
   #left: number;
   /** The last key received, or null before the first. */
   #lastKey: string | null = null;
+  /** When the first page arrived, and how much later the current snapshot's first page did. */
+  #openedMs: number | null = null;
+  #resumedAfterMs = 0;
   #isEnded = false;
   #isPartial = false;
 
@@ -75,7 +78,7 @@ export class RangeReader<Item> implements Range<Item> {
   async *#iterate(): AsyncGenerator<Item> {
     try {
       for (let page = await this.#open(); !this.#isEnded; page = await this.#next()) {
-        for (const entry of page.entries) yield this.#itemOf(entry);
+        for (const entry of page.entries) yield this.#itemOf(this.#asOfFirstPage(entry));
         if (this.#held === null) return;
       }
     } catch (error) {
@@ -86,15 +89,31 @@ export class RangeReader<Item> implements Range<Item> {
     }
   }
 
+  /** A resumed range reports newer TTLs than the first page, so callers could not tell when a key expires. */
+  #asOfFirstPage(entry: RpcRangeEntry): RpcRangeEntry {
+    // A TTL of 0 means none, and 1 means that it has passed.
+    return this.#resumedAfterMs === 0 || entry.ttlMs <= 1
+      ? entry
+      : { ...entry, ttlMs: entry.ttlMs + this.#resumedAfterMs };
+  }
+
   #open(): Promise<RpcRangePage> {
     this.#first ??= this.#begin(this.#options);
     return this.#first;
   }
 
-  #begin({ start, end, past }: Pick<RangeReaderOptions, 'start' | 'end' | 'past'>): Promise<RpcRangePage> {
+  async #begin({
+    start,
+    end,
+    past,
+  }: Pick<RangeReaderOptions, 'start' | 'end' | 'past'>): Promise<RpcRangePage> {
     const { stale, reverse, keysOnly } = this.#options;
     const asked = { stale, start, end, reverse, entriesMax: this.#entriesMax, keysOnly };
-    return this.#ask({ type: 'range', ...asked, ...(past === undefined ? {} : { past }) }, null);
+    const page = await this.#ask({ type: 'range', ...asked, ...(past === undefined ? {} : { past }) }, null);
+    const nowMs = this.#parts.clock.monotonicMs();
+    this.#openedMs ??= nowMs;
+    this.#resumedAfterMs = Math.round(nowMs - this.#openedMs);
+    return page;
   }
 
   async #next(): Promise<RpcRangePage> {
