@@ -139,6 +139,7 @@ async function change(
     voters: up[0]?.voters ?? [],
     variables: joinVariables(found),
     running: up.map(({ id }) => id),
+    refusals: new Map(up.map(({ id, refusal }) => [id, refusal])),
     hasSecret: addresses.some(({ secret }) => secret != null),
     hasTls: addresses.some(({ tls }) => tls != null),
   });

@@ -376,6 +376,7 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
     addresses,
     voters,
     running,
+    refusals: new Map(servers.flatMap((row) => (row.up ? [[row.id, row.refusal]] : []))),
     hasSecret: own?.secret != null,
     hasTls: own?.tls != null,
   });

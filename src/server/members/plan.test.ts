@@ -37,3 +37,25 @@ test('the steps for joining a cluster with TLS name the variables for its files'
   const plan = planChange({ kind: 'add', server: 3, place: endpointsAt(3), copy: false }, members);
   assert.match(plan.done([]), /KVRAFT_TLS_CERT and KVRAFT_TLS_KEY .* for kv-3, and KVRAFT_TLS_CA/);
 });
+
+test('the leadership is not transferred to a server that rejects writes', () => {
+  const refusals = new Map([
+    [1, ''],
+    [2, 'the disk is full'],
+  ]);
+  const members = {
+    addresses,
+    voters: [0, 1, 2],
+    running: [0, 1, 2],
+    refusals,
+    hasSecret: false,
+    hasTls: false,
+  };
+  for (const server of [0, 1])
+    assert.equal(planChange({ kind: 'transfer', server }, members).change.server, server);
+  assert.throws(() => planChange({ kind: 'transfer', server: 2 }, members), {
+    code: 'INVALID_ARGUMENT',
+    message: 'server 2 cannot become the leader while it rejects writes: the disk is full',
+  });
+  assert.equal(planChange({ kind: 'remove', server: 2 }, members).change.kind, 'remove');
+});

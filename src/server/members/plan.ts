@@ -11,6 +11,8 @@ export interface PresentMembers {
   /** The ids of the voters, and of the servers that are running. */
   readonly voters: readonly number[];
   readonly running: readonly number[];
+  /** The reasons for which running servers reject writes, by id. The others have none, or an empty one. */
+  readonly refusals?: ReadonlyMap<number, string>;
   /** True if a server needs the cluster secret to join. */
   readonly hasSecret: boolean;
   /** True if a server needs a certificate to join. */
@@ -70,6 +72,7 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
       };
     }
     case 'transfer':
+      refuseUnwritable(server, members);
       return {
         costs: ['clients will wait a few milliseconds at most'],
         change,
@@ -79,6 +82,14 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
     case 'forget':
       return planRemoval(server, members);
   }
+}
+
+/** As the leader, such a server would refuse the writes of the whole cluster until it has passed the leadership on. */
+function refuseUnwritable(server: number, { refusals }: PresentMembers): void {
+  const refusal = refusals?.get(server) ?? '';
+  if (refusal === '') return;
+  const message = `server ${server} cannot become the leader while it rejects writes: ${refusal}`;
+  throw new KvraftError('INVALID_ARGUMENT', message);
 }
 
 function planRemoval(server: number, { addresses, voters }: PresentMembers): ChangePlan {

@@ -118,6 +118,8 @@ test(
     await until('the full disk is logged', async () => saysFull(cluster));
     const { stdout } = await kvraft('status', '--config', cluster.configFile);
     assert.match(stdout, /^ +server 0 rejects writes: .*the disk is full/m);
+    const transfer = await kvraft('leader', 'transfer', '0', '--config', cluster.configFile);
+    assert.match(transfer.stderr, /server 0 cannot become the leader .*the disk is full/);
     await using client = await connect({ servers: [`127.0.0.1:${cluster.address(0).ClientPort}`] });
     await assert.rejects(client.put('key', 'value', { timeout: 1_000 }), {
       code: 'NO_SPACE',
