@@ -1,3 +1,4 @@
+import { AssertionError } from '../base/assert.ts';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { ClusterConfig } from '../server/config.ts';
@@ -10,7 +11,9 @@ const STOP_MS_MAX = 5_000;
 /** Logs a fatal error and exits. The stack trace is logged only for unexpected errors, which indicate a bug. */
 export function die(logger: Logger, error: unknown): never {
   const stack = error instanceof Error && !(error instanceof KvraftError) ? { stack: error.stack } : {};
-  logger.error({ error: messageOf(error), ...stack }, `stopped: ${messageOf(error)}`);
+  // The message of an assertion states what should have been true.
+  const kind = error instanceof AssertionError ? 'assertion failed: ' : '';
+  logger.error({ error: messageOf(error), ...stack }, `stopped: ${kind}${messageOf(error)}`);
   process.exit(exitCodeOf(error));
 }
 

@@ -5,6 +5,7 @@ import { KvraftError } from '../../base/errors.ts';
 import { isHidden } from '../../base/own-keys.ts';
 import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
+import { lineText } from '../terminal.ts';
 import { copyCollection, redisOf } from './collections.ts';
 import { lossOf, sourceOf } from './past.ts';
 
@@ -113,7 +114,7 @@ async function revertCollection(
   throw new KvraftError(now === null ? 'EXISTS' : 'VERSION_MISMATCH', message);
 }
 
-export const nameOf = (key: Uint8Array): string => JSON.stringify(Buffer.from(key).toString());
+export const nameOf = (key: Uint8Array): string => `"${lineText(key)}"`;
 
 export interface PrefixUndo extends Undo {
   readonly prefix: string;

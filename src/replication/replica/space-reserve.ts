@@ -154,7 +154,11 @@ export class SpaceReserve {
     // Large checkpoints need much temporary space.
     if (slackBytes < 0 && dirtyBytes > reserveBytes / 8) store.checkpoint();
     if (level === this.#level) return;
-    const fields = { freeBytes, pendingBytes, reserveBytes: Math.round(reserveBytes) };
+    const fields = {
+      freeBytes: Math.max(0, freeBytes),
+      pendingBytes,
+      reserveBytes: Math.round(reserveBytes),
+    };
     if (level === 'nearly-full')
       logger.warn(fields, 'the disk is nearly full: remove data or add disk space');
     else if (this.#level === 'nearly-full') logger.info(fields, 'the disk is no longer nearly full');
