@@ -89,7 +89,7 @@ export class RangeReader<Item> implements Range<Item> {
     }
   }
 
-  /** A resumed range reports newer TTLs than the first page, so callers could not tell when a key expires. */
+  /** A resumed range has newer TTLs. Callers need one starting time for all of them to compute when a key expires. */
   #asOfFirstPage(entry: RpcRangeEntry): RpcRangeEntry {
     // A TTL of 0 means none, and 1 means that it has passed.
     return this.#resumedAfterMs === 0 || entry.ttlMs <= 1
