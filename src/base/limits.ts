@@ -157,8 +157,11 @@ export const limits = {
   frameBytesMax: 64 * MIB,
   /** The size of one snapshot chunk. */
   snapshotChunkBytes: 256 * KIB,
-  /** A frame of a snapshot holds whole entries. The largest entry is the Redis reply that a session has recorded. */
-  snapshotFrameBytesMax: 2_000 * MIB,
+  /**
+   * A frame of a snapshot holds whole entries. The largest is a Redis reply that a session recorded at release 3. Its limit of
+   * 64 MiB counts 8 bytes for an integer, which can take three times as many.
+   */
+  snapshotFrameBytesMax: 256 * MIB,
 } as const;
 
 assert(limits.keyBytesMax <= limits.keyBytesConfigurableMax, 'default key limit within its ceiling');

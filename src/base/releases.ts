@@ -123,6 +123,8 @@ const FEATURES = {
   internalErrorReplies: 4,
   /** RENAME, MOVE and COPY give the destination the lease and the memcached flags of the source. */
   transferredAttachments: 4,
+  /** A large reply that a session records is stored in several entries. */
+  splitReplies: 4,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -59,7 +59,7 @@ export function registerCheckStore(program: Command): void {
       if (!nodeVfs.exists(path)) {
         throw new KvraftError(
           'INVALID_ARGUMENT',
-          `${directory} is not a server's data directory: it has no state/`,
+          `${directory} is not a server's data directory: it has no state/. Name a directory such as data/server-0`,
         );
       }
       Identity.checkRelease(nodeVfs, directory);

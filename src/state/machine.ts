@@ -434,7 +434,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (!this.#parts.changes.save(bytesMax) || !this.#parts.redis.pages.save(bytesMax)) return false;
     const { main, redis } = this.#parts.history;
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
-    this.#parts.sessions.save();
+    this.#parts.sessions.save(this.#release);
     this.#parts.quotas.save();
     this.#parts.redis.save(supports(this.#release, 'savedExpiryTotals'));
     this.#parts.redisExecutor.spentMs = 0;

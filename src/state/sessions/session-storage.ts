@@ -1,8 +1,10 @@
 /**
  * The storage format of sessions: one entry per session under its id, followed by one entry per recorded
- * reply under the id and request number. A save therefore writes only what has changed.
+ * reply under the id and request number. A save therefore writes only what has changed. A large reply
+ * continues in further entries, whose keys end with a part number.
  */
 import { KvraftError } from '../../base/errors.ts';
+import { supports } from '../../base/releases.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
@@ -14,9 +16,12 @@ const SESSION_BYTES = 16;
 /** The encoded size of a session with an owner. */
 const OWNED_SESSION_BYTES = 24;
 const SESSION_KEY_LENGTH = 1 + 8;
+const REPLY_KEY_LENGTH = SESSION_KEY_LENGTH + 8;
+/** An entry is read and sent in one step, so a very large one would stall a leader for longer than an election timeout. */
+export const REPLY_PART_BYTES = 1024 * 1024;
 
 export interface SavedSession extends HashedSession {
-  readonly replies: (readonly [number: number, results: readonly OpResult[]])[];
+  readonly replies: (readonly [number: number, results: readonly OpResult[], partCount: number])[];
 }
 
 export function saveSession(
@@ -30,25 +35,34 @@ export function saveSession(
   storage.put(sessionKey(id), bytes);
 }
 
+/** Returns the number of entries that the reply takes. */
 export function saveReply(
   storage: StateStorage,
   id: number,
   number: number,
   results: readonly OpResult[],
-): void {
-  storage.put(replyKey(id, number), encodeResults(results));
+  release: number,
+): number {
+  const bytes = encodeResults(results);
+  const partBytes = supports(release, 'splitReplies') ? REPLY_PART_BYTES : bytes.length;
+  let part = 0;
+  for (let at = 0; at < bytes.length; at += partBytes)
+    storage.put(replyKey(id, number, part++), bytes.subarray(at, at + partBytes));
+  return part;
 }
 
 export const deleteSession = (storage: StateStorage, id: number): void => storage.delete(sessionKey(id));
 
-export const deleteReply = (storage: StateStorage, id: number, number: number): void =>
-  storage.delete(replyKey(id, number));
+export function deleteReply(storage: StateStorage, id: number, number: number, partCount: number): void {
+  for (let part = 0; part < partCount; part++) storage.delete(replyKey(id, number, part));
+}
 
 /** Returns all saved sessions in id order. Throws `STORE_DAMAGED`. */
 export function loadSessions(storage: StateStorage): SavedSession[] {
   const sessions: SavedSession[] = [];
-  for (const [key, bytes] of storage.range(prefixRange(namespaces.session))) {
+  for (const { key, parts } of groupedEntries(storage)) {
     const id = parseSortableNumber(key, 1);
+    const bytes = parts.length === 1 ? parts[0] : Buffer.concat(parts);
     if (key.length === SESSION_KEY_LENGTH && isSession(bytes)) {
       const owner = bytes.length === SESSION_BYTES ? 0 : readUint53(bytes, 16);
       const times = { lastActivityMs: readUint53(bytes, 0), lowest: readUint53(bytes, 8) };
@@ -56,14 +70,33 @@ export function loadSessions(storage: StateStorage): SavedSession[] {
       continue;
     }
     const session = sessions.at(-1);
-    const results = decodeResults(bytes);
+    const results = key.length === REPLY_KEY_LENGTH ? decodeResults(bytes) : null;
     if (session?.id !== id || results === null) {
       const message = `the stored session ${id} is damaged: rebuild this server from the others`;
       throw new KvraftError('STORE_DAMAGED', message);
     }
-    session.replies.push([parseSortableNumber(key, SESSION_KEY_LENGTH), results]);
+    session.replies.push([parseSortableNumber(key, SESSION_KEY_LENGTH), results, parts.length]);
   }
   return sessions;
+}
+
+interface EntryGroup {
+  readonly key: StateKey;
+  readonly parts: [Uint8Array, ...Uint8Array[]];
+}
+
+/** Yields each stored session, and each reply together with its consecutive parts. */
+function* groupedEntries(storage: StateStorage): Generator<EntryGroup, void> {
+  let group: EntryGroup | undefined;
+  for (const [key, bytes] of storage.range(prefixRange(namespaces.session))) {
+    if (group?.key.length === REPLY_KEY_LENGTH && key === group.key + sortableNumber(group.parts.length)) {
+      group.parts.push(bytes);
+      continue;
+    }
+    if (group !== undefined) yield group;
+    group = { key, parts: [bytes] };
+  }
+  if (group !== undefined) yield group;
 }
 
 const isSession = ({ length }: Uint8Array): boolean =>
@@ -71,4 +104,5 @@ const isSession = ({ length }: Uint8Array): boolean =>
 
 const sessionKey = (id: number): StateKey => namespaces.session + sortableNumber(id);
 
-const replyKey = (id: number, number: number): StateKey => sessionKey(id) + sortableNumber(number);
+const replyKey = (id: number, number: number, part: number): StateKey =>
+  sessionKey(id) + sortableNumber(number) + (part === 0 ? '' : sortableNumber(part));

@@ -14,8 +14,10 @@ import {
   textOf,
 } from '#test/support/state/kv.js';
 import type { Reply } from '../../api/replies.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
 import { defaultKvOptions } from '../options.ts';
 import { StateHash } from '../state-hash.ts';
+import { REPLY_PART_BYTES } from './session-storage.ts';
 import { Sessions } from './sessions.ts';
 
 const request = (number: number, lowest: number, more: Partial<BatchCommand> = {}): BatchCommand => ({
@@ -276,4 +278,45 @@ test('an ended session leaves nothing in the storage', () => {
   run(machine, { command: 'end-session', session: 1 }, 0);
   machine.save();
   assert.deepEqual([...storage.range({ start: 's', end: 't' })], []);
+});
+
+const storedSizes = (storage: StateStorage): number[] =>
+  Array.from(storage.range({ start: 's', end: 't' }), ([, { length }]) => length);
+
+/** Saves a session with a reply of this size between two small ones. */
+function savedReplies(release: number, bytes: number) {
+  const { storage } = open();
+  const sessions = new Sessions(storage, new StateHash(), defaultKvOptions);
+  const id = sessions.register(0)!;
+  const values = [1, bytes, 1].map((size) => Buffer.alloc(size, 'a pattern of 23 letters'));
+  for (const [at, value] of values.entries())
+    sessions.record(id, at + 1, [{ status: 'ok', version: 0, value, flags: 0 }]);
+  sessions.save(release);
+  return { storage, sessions, id, values };
+}
+
+test('a reply of any size is stored in bounded entries from release 4, and is loaded and removed whole', () => {
+  // The encoding adds a few bytes, so the sizes near one part include a reply that fills it exactly.
+  const sizes = [...Array.from({ length: 16 }, (_, less) => REPLY_PART_BYTES - less), 3.5 * REPLY_PART_BYTES];
+  for (const release of [3, 4])
+    for (const bytes of sizes)
+      for (const restarts of [false, true]) {
+        const { storage, sessions, id, values } = savedReplies(release, bytes);
+        if (release === 3) assert.equal(storedSizes(storage).length, 4, 'release 3 reads no parts');
+        else assert.ok(Math.max(...storedSizes(storage)) <= REPLY_PART_BYTES);
+        if (restarts) sessions.load(id);
+        for (const [at, value] of values.entries())
+          assert.ok(value.equals(sessions.recorded(id, at + 1)![0]!.value!));
+        sessions.admit(id, 3, 3, 1);
+        sessions.save(4);
+        assert.equal(storedSizes(storage).length, 2, 'the session and its last reply');
+      }
+});
+
+test('a reply with a missing part is reported as damage', () => {
+  for (let missing = 0; missing < 4; missing++) {
+    const { storage, sessions, id } = savedReplies(4, 3.5 * REPLY_PART_BYTES);
+    storage.delete([...storage.range({ start: 's', end: 't' })][2 + missing]![0]);
+    assert.throws(() => sessions.load(id), { code: 'STORE_DAMAGED' }, `part ${missing}`);
+  }
 });

@@ -17,8 +17,8 @@ interface RecordedReply {
   readonly bytes: number;
   /** The reply's share of the state hash. */
   readonly share: Share;
-  /** True once the reply has been written to the storage. */
-  saved: boolean;
+  /** The number of entries that the reply takes in the storage, or 0 until it is written. */
+  savedParts: number;
 }
 
 /** The state of one client's session. */
@@ -159,7 +159,7 @@ export class Sessions {
     );
     const share = this.#hash.shareOfReply(id, number, results);
     const bytes = resultsBytes(results);
-    session.replies.set(number, { results: lasting(results), bytes, share, saved: false });
+    session.replies.set(number, { results: lasting(results), bytes, share, savedParts: 0 });
     session.replyBytes += bytes;
     this.#hash.add(share);
     this.#markDirty(session);
@@ -179,15 +179,13 @@ export class Sessions {
   }
 
   /** Writes the changed sessions to the storage. The caller must save `lastId` separately. */
-  save(): void {
+  save(release: number): void {
     for (const session of this.#dirty) {
       session.dirty = false;
       saveSession(this.#storage, session);
       session.saved = true;
-      for (const [number, reply] of session.replies) {
-        if (!reply.saved) saveReply(this.#storage, session.id, number, reply.results);
-        reply.saved = true;
-      }
+      for (const [number, reply] of session.replies)
+        reply.savedParts ||= saveReply(this.#storage, session.id, number, reply.results, release);
     }
     this.#dirty.clear();
   }
@@ -255,17 +253,17 @@ export class Sessions {
     session.replies.delete(number);
     session.replyBytes -= reply.bytes;
     this.#hash.remove(reply.share);
-    if (reply.saved) deleteReply(this.#storage, session.id, number);
+    deleteReply(this.#storage, session.id, number, reply.savedParts);
   }
 
   #restored({ replies, ...saved }: SavedSession): State {
     const { id } = saved;
     const session = newState(saved);
     session.saved = true;
-    for (const [number, results] of replies) {
+    for (const [number, results, savedParts] of replies) {
       const bytes = resultsBytes(results);
       const share = this.#hash.shareOfReply(id, number, results);
-      session.replies.set(number, { results, bytes, share, saved: true });
+      session.replies.set(number, { results, bytes, share, savedParts });
       session.replyBytes += bytes;
     }
     return session;

@@ -1,4 +1,4 @@
-/** A session keeps the reply to its last write, so the state can have an entry that is larger than any message. */
+/** A session keeps the reply to its last write, which can be larger than any message, in the replicated state. */
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
