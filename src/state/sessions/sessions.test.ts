@@ -320,3 +320,13 @@ test('a reply with a missing part is reported as damage', () => {
     assert.throws(() => sessions.load(id), { code: 'STORE_DAMAGED' }, `part ${missing}`);
   }
 });
+
+test('the parts of a reply have the keys of release 4', () => {
+  const { storage } = savedReplies(4, 2.5 * 2 ** 20);
+  const keyOf = (...numbers: number[]): string =>
+    `s${numbers.map((number) => String.fromCharCode(number).padStart(8, '\0')).join('')}`;
+  assert.deepEqual(
+    Array.from(storage.range({ start: 's', end: 't' }), ([key]) => key),
+    [keyOf(1), keyOf(1, 1), keyOf(1, 2), keyOf(1, 2, 1), keyOf(1, 2, 2), keyOf(1, 3)],
+  );
+});
