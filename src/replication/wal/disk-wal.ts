@@ -212,6 +212,10 @@ export class DiskWal implements Wal {
     if (this.#failed === null && this.#closing === null) this.#reserver.removeSpares();
   }
 
+  releaseNextSegment(): void {
+    if (this.#failed === null && this.#closing === null) this.#reserver.release();
+  }
+
   conserveSpace(isOn: boolean): void {
     if (this.#failed === null && this.#closing === null) this.#reserver.conserveSpace(isOn);
   }

@@ -18,6 +18,8 @@ export const SPARE_SUFFIX = '.spare';
 const SPARES_MAX = 2;
 
 const RETRY_MS = 1_000;
+/** How long the space of a released segment stays free. A failed checkpoint is retried within a second. */
+const RELEASED_MS = 5_000;
 
 /** The first segments grow by this factor up to the full size, so that a rarely written log stays small. */
 const GROWTH = 4;
@@ -111,6 +113,17 @@ export class SegmentReserver {
     // If a file cannot be removed, the next start finds it again.
     for (const path of this.#spares.splice(this.#ready === null && !this.#busy ? 1 : 0))
       this.#attempt(() => this.#vfs.remove(path));
+  }
+
+  /** See `Wal.releaseNextSegment`. */
+  release(): void {
+    if (this.#ready === null) return;
+    const { file, path, sequence } = this.take();
+    file.close();
+    // A file that stays, also after a crash, is an empty segment. It is replaced or adopted.
+    this.#attempt(() => this.#vfs.remove(path));
+    this.#wanted = sequence;
+    this.#retry = this.#options.clock.setTimer(RELEASED_MS, () => this.#create());
   }
 
   /** Takes over a segment that a previous process reserved. */

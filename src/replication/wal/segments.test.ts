@@ -253,3 +253,20 @@ test('the first write to a block covers all of it, and the padding never reaches
     all.map(({ data }) => data.length),
   );
 });
+
+test('the next segment can be released at any time, without losing an entry', () => {
+  for (const every of [1, 7, 40]) {
+    const bench = new WalBench();
+    for (let index = 1; index <= 100; index++) {
+      bench.append([entry(index)]);
+      if (index % every !== 0) continue;
+      bench.rest();
+      const before = segmentFiles(bench);
+      bench.wal.releaseNextSegment();
+      bench.wal.releaseNextSegment();
+      assert.deepEqual(segmentFiles(bench), before.slice(0, -1));
+      assert.equal(summary(bench.powerLost()).entries.length, index);
+    }
+    assert.equal(summary(bench.powerLost()).entries.length, 100);
+  }
+});

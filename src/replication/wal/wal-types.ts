@@ -65,6 +65,8 @@ export interface Wal {
   readonly isCompacting: boolean;
   /** Removes the spare files, except one that will become the next segment. */
   removeSpares(): void;
+  /** Removes the empty segment that is reserved for later entries, and reserves it again after a few seconds. */
+  releaseNextSegment(): void;
   /** While this is on, the log keeps no spare files, and prefers reusing an old segment to creating another. */
   conserveSpace(isOn: boolean): void;
   /** While space is conserved, the index up to which a compaction would free all old segments. Null if none is needed. */

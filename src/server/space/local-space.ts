@@ -14,6 +14,9 @@ const LOG_MS_MAX = 5_000;
 /** On a full disk, a checkpoint can fail while removed files are still being freed. */
 const ATTEMPTS = 3;
 const RETRY_MS = 1_000;
+/** How long a checkpoint can fail for lack of space before the log gives way, and before the compaction gives up. */
+const STUCK_MS = 2_000;
+const STUCK_MS_MAX = 15_000;
 /** Less garbage than this, or than this share of the data, is normal: dense files are not rewritten. */
 const NOTED_BYTES_MIN = 8 * 1024 * 1024;
 const NOTED_SHARE_MIN = 1 / 4;
@@ -101,12 +104,28 @@ export class LocalSpace {
   async #defragment(): Promise<string | null> {
     for (let attempt = 1; ; attempt++) {
       try {
-        await defragment(this.#parts);
-        return null;
+        return await this.#unlessStuck(defragment(this.#parts));
       } catch (error) {
         if (attempt === ATTEMPTS) return `The server could not rewrite its files: ${messageOf(error)}`;
         await this.#until(() => false, RETRY_MS);
       }
+    }
+  }
+
+  /** The store retries a checkpoint on a full disk forever, and only a checkpoint can free the garbage. */
+  async #unlessStuck(work: Promise<void>): Promise<string | null> {
+    const { store, wal } = this.#parts;
+    let isSettled = false;
+    const settle = (): boolean => (isSettled = true);
+    work.then(settle, settle);
+    const isMoving = (): boolean => isSettled || store.checkpointError === null;
+    for (;;) {
+      await this.#until(() => isSettled || store.checkpointError !== null, Infinity);
+      if (isSettled) return work.then(() => null);
+      if (await this.#until(isMoving, STUCK_MS)) continue;
+      wal.releaseNextSegment();
+      if (!(await this.#until(isMoving, STUCK_MS_MAX)))
+        return 'The disk is too full to remove garbage: free some space, and run the command again';
     }
   }
 
