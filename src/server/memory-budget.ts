@@ -52,11 +52,17 @@ export function memoryBudget(bytesMax: number): MemoryBudget {
 /** The replicated settings that bound the memory of one Redis request. A server cannot lower them, because all must agree on the result. */
 const REQUEST_SETTINGS = ['redisScriptBytesMax', 'redisChangesBytesMax', 'redisReplyBytesMax'] as const;
 
-/** Explains how a server with this much memory could run out of it. `settings` is null if the server has no Redis port. */
-export function memoryWarnings(bytesMax: number, settings: SettingValues | null): string[] {
-  const has = `this server can use ${bytesText(bytesMax)} of memory`;
-  if (bytesMax < BYTES_MIN) return [`${has}, but needs ${bytesText(BYTES_MIN)} under load: raise its limit`];
-  if (settings === null) return [];
+const canUse = (bytesMax: number): string => `this server can use ${bytesText(bytesMax)} of memory`;
+
+/** Warns if this much memory is too little for any server. */
+export const memoryWarnings = (bytesMax: number): string[] =>
+  bytesMax < BYTES_MIN
+    ? [`${canUse(bytesMax)}, but needs ${bytesText(BYTES_MIN)} under load: raise its limit`]
+    : [];
+
+/** Warns if the memory is enough for a server, but not for the largest Redis request that the settings allow. */
+export function requestMemoryWarnings(bytesMax: number, settings: SettingValues): string[] {
+  if (bytesMax < BYTES_MIN) return [];
   const requestBytes = REQUEST_SETTINGS.reduce((sum, name) => sum + settings[name], 0);
   const share = (bytesMax - FIXED_BYTES) / requestBytes;
   if (share >= 1) return [];
@@ -64,6 +70,6 @@ export function memoryWarnings(bytesMax: number, settings: SettingValues | null)
     (name) => `kvraft settings set ${name} ${Math.floor((share * settings[name]) / MIB)}MiB`,
   );
   return [
-    `${has}, but one Redis request is allowed to use ${bytesText(requestBytes)}: raise the limit, or run ${commands.join('; ')}`,
+    `${canUse(bytesMax)}, but one Redis request is allowed to use ${bytesText(requestBytes)}: raise the limit, or run ${commands.join('; ')}`,
   ];
 }

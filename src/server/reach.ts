@@ -33,6 +33,8 @@ interface StartingServer {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly reach: () => Reach;
+  /** Further warnings that depend on the replicated state. */
+  readonly warnings?: () => readonly string[];
 }
 
 const POLL_MS = 200;
@@ -42,10 +44,11 @@ const BARRIER_MS_MAX = 10_000;
  * Logs who can connect to a server. Whether clients must authenticate is part of the replicated state, so that is logged
  * only when the server has caught up with its cluster. Returns a function that cancels the wait.
  */
-export function logReach({ replica, isBlank, clock, logger, reach }: StartingServer): () => void {
+export function logReach({ replica, isBlank, clock, logger, reach, warnings }: StartingServer): () => void {
   for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
   let isCancelled = false;
   const log = (): void => {
+    for (const warning of warnings?.() ?? []) logger.warn({}, warning);
     logger.info({}, describeReach(reach()));
     for (const warning of clientPortWarnings(reach())) logger.warn({}, warning);
   };

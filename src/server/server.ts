@@ -32,7 +32,7 @@ import { Listeners } from './listeners.ts';
 import { PasswordThread } from './password-thread.ts';
 import { AuditLog } from './audit-log.ts';
 import { closeMember, handOver, listen } from './lifecycle.ts';
-import { memoryWarnings, type MemoryBudget } from './memory-budget.ts';
+import { memoryWarnings, requestMemoryWarnings, type MemoryBudget } from './memory-budget.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
 import { Admin } from './admin/admin.ts';
 import { statusesOf } from './admin/client.ts';
@@ -438,16 +438,25 @@ class Server implements OpenServer {
     const hasUsers = (): boolean =>
       this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
     const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
-    this.#cancelReachLog = logReach({ replica, isBlank: this.isBlank, clock: nodeClock, logger, reach });
+    const hasRedis = this.#own.listeners.some(({ protocol }) => protocol === 'redis');
+    const warnings = (): string[] => {
+      const { machine } = this.#open;
+      // A new cluster may have no version yet.
+      const settings = supports(machine.release, 'replicatedSettings') ? machine.settings : DEFAULT_SETTINGS;
+      return hasRedis ? requestMemoryWarnings(config.memory.bytesMax, settings) : [];
+    };
+    this.#cancelReachLog = logReach({
+      replica,
+      isBlank: this.isBlank,
+      clock: nodeClock,
+      logger,
+      reach,
+      warnings,
+    });
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');
-    const hasRedis = this.#own.listeners.some(({ protocol }) => protocol === 'redis');
-    const { machine } = this.#open;
-    // A new cluster has no version yet.
-    const settings = supports(machine.release, 'replicatedSettings') ? machine.settings : DEFAULT_SETTINGS;
-    for (const warning of memoryWarnings(config.memory.bytesMax, hasRedis ? settings : null))
-      logger.warn({}, warning);
+    for (const warning of memoryWarnings(config.memory.bytesMax)) logger.warn({}, warning);
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
     if (replica.engine.isReplaced) this.#letClientsGo();

@@ -33,7 +33,8 @@ const anonymousBytes = (pid: number | undefined): number =>
 test('a server reads the limit of its container, and says what it needs', async (t) => {
   const { cluster, redis, ok } = await redisCluster(t);
   const logWith = async (bytes: number): Promise<string> => {
-    await cluster.kill('SIGTERM', 0);
+    // After a crash, the latest settings are only in the log.
+    await cluster.kill('SIGKILL', 0);
     cluster.logs.clear();
     cluster.node = limitedNode(cluster.folder, bytes);
     cluster.start(0);
