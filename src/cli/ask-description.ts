@@ -29,6 +29,8 @@ export const linkOptions = (
   clock: nodeClock,
   clusterId: '',
   credentials: credentials && ((done) => done(credentials)),
+  // These requests work without a quorum, and a busy server can take seconds to check a password.
+  loginLeaderlessTicksMax: 50,
 });
 
 /** Requests a server's status and member list through a client port. Rejects with the cause of the failure. */

@@ -17,11 +17,11 @@ class Opened {
   stream: StreamHandler | null = null;
   readonly link: Link;
 
-  constructor(credentials: CredentialsProvider | null = null) {
-    this.link = this.#open(credentials);
+  constructor(credentials: CredentialsProvider | null = null, loginLeaderlessTicksMax?: number) {
+    this.link = this.#open(credentials, loginLeaderlessTicksMax);
   }
 
-  readonly #open = (credentials: CredentialsProvider | null) =>
+  readonly #open = (credentials: CredentialsProvider | null, loginLeaderlessTicksMax?: number) =>
     new Link({
       server: {
         address: { host: 'far', port: 8000 },
@@ -38,6 +38,7 @@ class Opened {
       clock: nodeClock,
       clusterId: '',
       credentials,
+      loginLeaderlessTicksMax,
       handler: {
         welcomed: () => this.events.push('welcome'),
         closed: (_link, { message }) => this.events.push(message),
@@ -104,6 +105,17 @@ test('the link logs in before it is ready, if the server supports login', async 
   await setImmediate();
   assert.deepEqual(written.at(-1), encodeRequest(1, { type: 'login', ...token }));
   assert.deepEqual(events, []);
+  stream?.received(encodeReply.done(1));
+  assert.deepEqual(events, ['welcome']);
+});
+
+test('a caller that needs no leader can wait for a slow login', () => {
+  const { link, stream, events } = new Opened((done) => done({ token: 'kvraft_1_x' }), 50);
+  stream?.received(welcome(allFeatures, null));
+  for (let tick = 0; tick < 40; tick++) {
+    link.tick();
+    stream?.received(encodeReply.ping(tick + 2, null));
+  }
   stream?.received(encodeReply.done(1));
   assert.deepEqual(events, ['welcome']);
 });

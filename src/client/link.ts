@@ -50,6 +50,8 @@ export interface LinkOptions {
   readonly name?: string | undefined;
   /** Null if the client is anonymous or authenticates with its certificate. */
   readonly credentials: CredentialsProvider | null;
+  /** How long to wait for a login while the server has no leader. Default: as long as for other requests. */
+  readonly loginLeaderlessTicksMax?: number | undefined;
   readonly handler: LinkHandler;
 }
 
@@ -185,7 +187,7 @@ export class Link {
     const diagnosis = this.#liveness.tick(this.#pending);
     if (diagnosis === 'ask') this.#ping();
     else if (diagnosis === 'dead') this.#giveUp('is not responding');
-    this.#login?.tick(this.leaderlessTicks);
+    this.#login?.tick(this.leaderlessTicks, this.#options.loginLeaderlessTicksMax);
   }
 
   /** Sends a ping. The reply names the leader and updates `leaderlessTicks`. */

@@ -51,8 +51,8 @@ export class Login {
   }
 
   /** Checks the login's timeouts. Called every `tickMs`, with the number of ticks that the server has had no leader. */
-  tick(leaderlessTicks: number): void {
-    if (this.#state === 'awaiting-server' && leaderlessTicks > timings.leaderlessTicksMax)
+  tick(leaderlessTicks: number, leaderlessTicksMax: number = timings.leaderlessTicksMax): void {
+    if (this.#state === 'awaiting-server' && leaderlessTicks > leaderlessTicksMax)
       this.#host.giveUp('cannot authenticate this client because it has no leader');
     if (this.#state === 'awaiting-credentials' && ++this.#ticks > timings.credentialsTicksMax)
       this.#host.giveUp('was not sent any credentials: the credentials function timed out');
