@@ -228,7 +228,9 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
       await assert.rejects(namespace.run(0, 'kvraft', 'put', 'a', '1'), /password is missing/);
     };
     await assertClosed();
-    await namespace.kubectl('delete', 'pod', 'kvraft-0');
+    // If a new pod takes the name just as kubectl starts to wait, kubectl waits for the deletion of that one.
+    await namespace.kubectl('delete', 'pod', 'kvraft-0', '--wait=false');
+    await kubelet.until('the pod is replaced', () => kubelet.countOf('secrets', 'kvraft-0') === 2);
     await assertClosed();
 
     await namespace.kubectl(
