@@ -47,14 +47,24 @@ test('status does not blame the credentials of a client for a server that cannot
   await using cluster = await ProcessCluster.create(3, {
     clusterSecret: 's'.repeat(64),
   });
-  cluster.configure(2, { connectionsMax: 1 });
+  const statusWithLeader = (): Promise<string> =>
+    until('the cluster has a leader', async () => {
+      const { code, stdout } = await kvraft(
+        'status',
+        '--servers',
+        `127.0.0.1:${cluster.address(0).ClientPort}`,
+      );
+      return code === 0 && stdout;
+    });
   cluster.startAll();
+  await statusWithLeader();
+  // If server 2 were the leader, the client would see none.
+  await cluster.kill('SIGKILL', 2);
+  await statusWithLeader();
+  cluster.configure(2, { connectionsMax: 1 });
+  cluster.start(2);
   const occupant = await until('server 2 listens', () => cluster.client(2).catch(() => null));
-  const address = `127.0.0.1:${cluster.address(0).ClientPort}`;
-  const shown = await until('the cluster has a leader', async () => {
-    const { code, stdout } = await kvraft('status', '--servers', address);
-    return code === 0 && stdout;
-  });
+  const shown = await statusWithLeader();
   occupant.close();
   assert.match(shown, /server 2 is not responding: it is running, but does not serve this client/);
   assert.doesNotMatch(shown, /secret/);
