@@ -80,7 +80,9 @@ export function electionAnswers(
       };
       return {
         received(request) {
-          name ??= textOf(request.name);
+          // The method takes one request. Another would cost a scan that no rate quota counts.
+          if (name !== null) return;
+          name = textOf(request.name);
           look();
         },
         ended() {
