@@ -1,6 +1,7 @@
 import { memberIdOf, revisionOf, type EtcdBackend, type EtcdCluster } from './protocols/etcd/etcd-backend.ts';
+import { EtcdError } from './protocols/etcd/etcd-error.ts';
 import { endpointsOf } from './configured-address.ts';
-import { bytesInUse, defragment } from './space/disk-usage.ts';
+import { bytesInUse } from './space/disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 
@@ -48,7 +49,10 @@ const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): 
   },
   authorize: (action, caller) => admin.request('authorize', { action }, caller),
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),
-  defragment: () => defragment(measured()),
+  async defragment() {
+    const failure = await admin.space.defragment();
+    if (failure !== null) throw new EtcdError('resourceExhausted', `kvraft: ${failure}`);
+  },
   program: programVersion,
   memberPrefix: config.etcdMemberPrefix,
   clusterId: () => replicator.status().clusterId,

@@ -38,7 +38,7 @@ export interface DiskAnswer {
 
 export type Reclaimed = Pick<CompactedServer, 'after' | 'notes' | 'isComplete'>;
 
-/** This server's part of `kvraft du` and `kvraft compact`. */
+/** This server's part of `kvraft du`, `kvraft compact` and etcd's Defragment. */
 export class LocalSpace {
   readonly #parts: SpaceParts;
   /** The latest runs of `reclaim` by name, each with its outcome once it has one. */
@@ -74,6 +74,22 @@ export class LocalSpace {
     return null;
   }
 
+  /** Returns the unused space in the store's files to the file system. The result is the reason for a failure, or null. */
+  async defragment(): Promise<string | null> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const isDone = await this.#unlessStuck(defragment(this.#parts));
+        return isDone
+          ? null
+          : 'The disk is too full to remove garbage: free some space, and run the command again.';
+      } catch (error) {
+        if (attempt === ATTEMPTS)
+          return `The server could not rewrite its files: ${messageOf(error)}. The unused space in them is reused for new data.`;
+        await this.#until(() => false, RETRY_MS);
+      }
+    }
+  }
+
   stop(): void {
     this.#isStopped = true;
   }
@@ -85,8 +101,8 @@ export class LocalSpace {
       failures.push('The server lags behind and has not compacted its history yet: run the command again.');
     // The spare files of the log go first, because the other steps need space.
     await this.#trimLog();
-    const error = await this.#defragment();
-    if (error !== null) failures.push(`${error}. The unused space in its files is reused for new data.`);
+    const failure = await this.defragment();
+    if (failure !== null) failures.push(failure);
     await this.#trimLog();
     const after = await measureDisk(this.#parts);
     const isMuch = after.garbageBytes > Math.max(NOTED_BYTES_MIN, NOTED_SHARE_MIN * after.liveBytes);
@@ -100,20 +116,11 @@ export class LocalSpace {
     return { after, notes, isComplete: failures.length === 0 };
   }
 
-  /** Returns the reason for a failure, or null. */
-  async #defragment(): Promise<string | null> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.#unlessStuck(defragment(this.#parts));
-      } catch (error) {
-        if (attempt === ATTEMPTS) return `The server could not rewrite its files: ${messageOf(error)}`;
-        await this.#until(() => false, RETRY_MS);
-      }
-    }
-  }
-
-  /** The store retries a checkpoint on a full disk forever, and only a checkpoint can free the garbage. */
-  async #unlessStuck(work: Promise<void>): Promise<string | null> {
+  /**
+   * The store retries a checkpoint on a full disk forever, and only a checkpoint can free the garbage. Returns false if the checkpoint
+   * does not fit even without the log's next segment. The work then continues when there is space.
+   */
+  async #unlessStuck(work: Promise<void>): Promise<boolean> {
     const { store, wal } = this.#parts;
     let isSettled = false;
     const settle = (): boolean => (isSettled = true);
@@ -121,11 +128,10 @@ export class LocalSpace {
     const isMoving = (): boolean => isSettled || store.checkpointError === null;
     for (;;) {
       await this.#until(() => isSettled || store.checkpointError !== null, Infinity);
-      if (isSettled) return work.then(() => null);
+      if (isSettled) return work.then(() => true);
       if (await this.#until(isMoving, STUCK_MS)) continue;
       wal.releaseNextSegment();
-      if (!(await this.#until(isMoving, STUCK_MS_MAX)))
-        return 'The disk is too full to remove garbage: free some space, and run the command again';
+      if (!(await this.#until(isMoving, STUCK_MS_MAX))) return false;
     }
   }
 

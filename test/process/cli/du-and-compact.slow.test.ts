@@ -216,26 +216,37 @@ test('compact keeps the history that a running scan reads, unless it is given a 
   assert.equal((await json<Compaction>(cluster, {}, `compact --to ${later} --yes`)).oldestAfter, later);
 });
 
-test('compact completes a checkpoint that does not fit on the disk', { skip: cannotMount() }, async () => {
-  await using cluster = await startPlain(1);
-  using disk = SmallDisk.mount(directoryOf(cluster, 0), 512);
-  await using client = await cluster.begin();
-  await fill(client, 'small/', 20_000, 100);
-  await json<Compaction>(cluster, {}, 'compact --yes');
-  let deleted = 0;
-  await until('a checkpoint has failed', async () => {
-    disk.fill();
-    // Scattered deletes need new pages, and free none.
-    const keys = Array.from({ length: 200 }, (_, at) => `small/${100 * at + deleted}`);
-    deleted++;
-    await Promise.allSettled(keys.map((key) => client.delete(key, { timeout: 1_000 })));
-    return (await cluster.status(0))?.refusal.includes('cannot write the state');
-  });
-  disk.fill();
-  await json<Compaction>(cluster, {}, 'compact --keep-history');
-  disk.free();
-  await until('writes are accepted', () => client.put('after', 'value').catch(() => null));
-});
+for (const command of ['compact', 'Defragment'])
+  test(
+    `${command} completes a checkpoint that does not fit on the disk`,
+    { skip: cannotMount() },
+    async () => {
+      const [EtcdPort] = await freePorts(1);
+      await using cluster = await startPlain(1, {}, () => ({ EtcdPort }));
+      using disk = SmallDisk.mount(directoryOf(cluster, 0), 512);
+      await using client = await cluster.begin();
+      await fill(client, 'small/', 20_000, 100);
+      await json<Compaction>(cluster, {}, 'compact --yes');
+      let deleted = 0;
+      await until('a checkpoint has failed', async () => {
+        disk.fill();
+        // Scattered deletes need new pages, and free none.
+        const keys = Array.from({ length: 200 }, (_, at) => `small/${100 * at + deleted}`);
+        deleted++;
+        await Promise.allSettled(keys.map((key) => client.delete(key, { timeout: 1_000 })));
+        return (await cluster.status(0))?.refusal.includes('cannot write the state');
+      });
+      disk.fill();
+      if (command === 'compact') await json<Compaction>(cluster, {}, 'compact --keep-history');
+      else {
+        const url = `http://127.0.0.1:${EtcdPort}/v3/maintenance/defragment`;
+        const response = await fetch(url, { method: 'POST', body: '{}' });
+        assert.ok(response.ok, await response.text());
+      }
+      disk.free();
+      await until('writes are accepted', () => client.put('after', 'value').catch(() => null));
+    },
+  );
 
 test('compact frees a disk that another program has filled', { skip: cannotMount() }, async () => {
   await using cluster = await startPlain(1);
