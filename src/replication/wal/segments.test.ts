@@ -270,3 +270,20 @@ test('the next segment can be released at any time, without losing an entry', ()
     assert.equal(summary(bench.powerLost()).entries.length, 100);
   }
 });
+
+test('the log reserves a released segment again, and continues in it', () => {
+  const bench = new WalBench();
+  bench.append([entry(1)]);
+  bench.rest();
+  const before = segmentFiles(bench);
+  bench.wal.releaseNextSegment();
+  bench.rest();
+  assert.deepEqual(segmentFiles(bench), before.slice(0, -1));
+  bench.until(() => segmentFiles(bench).includes(before.at(-1) ?? ''));
+  bench.rest();
+  // These entries need the segment while it is released.
+  bench.wal.releaseNextSegment();
+  for (let index = 2; index <= 300; index++) bench.append([entry(index)]);
+  assert.ok(segmentFiles(bench).length > before.length);
+  assert.equal(summary(bench.powerLost()).entries.length, 300);
+});
