@@ -114,7 +114,7 @@ async function revertCollection(
   throw new KvraftError(now === null ? 'EXISTS' : 'VERSION_MISMATCH', message);
 }
 
-export const nameOf = (key: Uint8Array): string => `"${lineText(key)}"`;
+export const nameOf = (key: Uint8Array): string => `"${lineText(key).replaceAll('"', '\\"')}"`;
 
 export interface PrefixUndo extends Undo {
   readonly prefix: string;
