@@ -61,6 +61,7 @@ test('a server logs whether clients must authenticate only when it has caught up
     clock,
     logger: { ...silentLogger, info: note, warn: note },
     reach: () => ({ ...reachOf({ clusterSecret: SECRET }, hasUsers), isOpenByDefault: true }),
+    warnings: () => [],
   });
   clock.advance(1_000);
   leader = 1;

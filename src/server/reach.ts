@@ -34,7 +34,7 @@ interface StartingServer {
   readonly logger: Logger;
   readonly reach: () => Reach;
   /** Further warnings that depend on the replicated state. */
-  readonly warnings?: () => readonly string[];
+  readonly warnings: () => readonly string[];
 }
 
 const POLL_MS = 200;
@@ -48,7 +48,7 @@ export function logReach({ replica, isBlank, clock, logger, reach, warnings }: S
   for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
   let isCancelled = false;
   const log = (): void => {
-    for (const warning of warnings?.() ?? []) logger.warn({}, warning);
+    for (const warning of warnings()) logger.warn({}, warning);
     logger.info({}, describeReach(reach()));
     for (const warning of clientPortWarnings(reach())) logger.warn({}, warning);
   };
