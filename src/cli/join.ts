@@ -148,7 +148,9 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
 
 async function askServer(address: Address, request: object): Promise<JoinAnswer> {
   const answer = (await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request)) as
-    JoinAnswer | object | null;
+    | JoinAnswer
+    | object
+    | null;
   if (answer === null) return { state: 'not-yet', reason: 'the server is still starting' };
   if ('state' in answer) return answer;
   const message =

@@ -58,7 +58,8 @@ export interface HeldLock extends Held {
 
 /** The result of `Client.tryLock`: the function's result, or `acquired: false` if the function did not run. */
 export type TryLockResult<T> =
-  { readonly acquired: true; readonly value: T } | { readonly acquired: false; readonly value?: undefined };
+  | { readonly acquired: true; readonly value: T }
+  | { readonly acquired: false; readonly value?: undefined };
 
 export interface Leadership extends HeldLock, AsyncDisposable {
   /** Gives up the leadership so that another candidate can win. Rejects like `Lease.revoke`. Idempotent. */

@@ -2,7 +2,8 @@ import { KvraftError } from '../base/errors.ts';
 
 /** The result or error of a call. */
 export type CallOutcome<T> =
-  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: KvraftError };
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly error: KvraftError };
 
 /** The errors after which no server will ever serve this client. */
 export type FinalCode = 'WRONG_CLUSTER' | 'UNSUPPORTED_VERSION' | 'UNAUTHENTICATED';

@@ -179,7 +179,8 @@ export const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): Ne
 
 /** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
 export type StatusRow<Status = ServerStatus> =
-  { readonly id: number; readonly up: false; readonly reason?: string } | ({ readonly up: true } & Status);
+  | { readonly id: number; readonly up: false; readonly reason?: string }
+  | ({ readonly up: true } & Status);
 
 /** Describes why a member returned no status. `what` is `server` or `monitor`. */
 export function absenceOf(

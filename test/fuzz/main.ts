@@ -95,7 +95,8 @@ async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promis
 
 /** Parses the command line. Returns an error message if it is invalid, or an empty string for `--help`. */
 function parse():
-  { readonly protocol: FuzzProtocol; readonly inputs: number; readonly seed: number } | string {
+  | { readonly protocol: FuzzProtocol; readonly inputs: number; readonly seed: number }
+  | string {
   let values;
   try {
     ({ values } = parseArgs({

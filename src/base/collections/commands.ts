@@ -72,7 +72,11 @@ export function parseAnswer(text: string): RedisReply {
 export type JsonBytes = string | { readonly base64: string };
 
 export type JsonRedisReply =
-  null | number | JsonBytes | { readonly error: string } | readonly JsonRedisReply[];
+  | null
+  | number
+  | JsonBytes
+  | { readonly error: string }
+  | readonly JsonRedisReply[];
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const isAscii = (text: string): boolean => !/[\x80-\uffff]/.test(text);

@@ -19,7 +19,8 @@ export type ProposeOutcome<Result> =
 
 /** The outcome of a read barrier. On success, the callback may read the local state at log time `stampMs`. */
 export type ReadOutcome =
-  { readonly ok: true; readonly stampMs: number } | { readonly ok: false; readonly error: KvraftError };
+  | { readonly ok: true; readonly stampMs: number }
+  | { readonly ok: false; readonly error: KvraftError };
 
 /** The client that a request comes from. Read only if the request is traced as slow. */
 export interface Sender {

@@ -65,7 +65,8 @@ export interface StoreBackend {
   readonly freePageBytes?: number;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
   readonly files:
-    (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;
+    | (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number })
+    | null;
   /** See `StateStorage`. */
   readonly prefetcher?: DiskPrefetcher;
   /** Called when the backend has failed permanently. */

@@ -19,7 +19,8 @@ const PENDING_OVERHEAD_BYTES = 512;
  * command may have been executed.
  */
 export type ProposalResult<Result> =
-  { readonly ok: true; readonly result: Result } | { readonly ok: false; readonly error: unknown };
+  | { readonly ok: true; readonly result: Result }
+  | { readonly ok: false; readonly error: unknown };
 
 interface Call<Result> {
   readonly data: Uint8Array;

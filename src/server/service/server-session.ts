@@ -38,7 +38,8 @@ export interface SessionHost {
 }
 
 type SessionState =
-  { readonly state: 'none' | 'registering' } | { readonly state: 'open'; readonly id: number };
+  | { readonly state: 'none' | 'registering' }
+  | { readonly state: 'open'; readonly id: number };
 
 /**
  * Executes the writes of sessionless clients in the server's own session. Writes that arrive in one

@@ -17,7 +17,13 @@ export function expectThat(condition: boolean, message: string): asserts conditi
 
 /** An expected response: a kind of reply, the name of an error, or a value. */
 export type Expected =
-  'ok' | 'deleted' | 'closed' | 'malformed' | 'not-found' | 'version' | { readonly value: Buffer | string };
+  | 'ok'
+  | 'deleted'
+  | 'closed'
+  | 'malformed'
+  | 'not-found'
+  | 'version'
+  | { readonly value: Buffer | string };
 
 /** Throws a `CheckFailure` unless the answer is one of those expected. */
 export function expectAnswer(asked: string, answer: ReplyOrLoss, ...expected: readonly Expected[]): void {

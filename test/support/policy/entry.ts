@@ -6,7 +6,14 @@ export type Rank = (typeof ranks)[number];
 
 /** `quota` is for protocols that have one error for both `rate` and `storage`. `other` is any error that is not from the policy. */
 export type Verdict =
-  'ok' | 'unauthenticated' | 'denied' | 'rate' | 'storage' | 'quota' | 'too-large' | 'other';
+  | 'ok'
+  | 'unauthenticated'
+  | 'denied'
+  | 'rate'
+  | 'storage'
+  | 'quota'
+  | 'too-large'
+  | 'other';
 
 export interface Reply {
   readonly verdict: Verdict;

@@ -14,7 +14,9 @@ export interface Login {
   readonly user: string;
   readonly id: number;
   readonly by:
-    { readonly password: PasswordHash } | { readonly token: string; readonly hash: string } | 'certificate';
+    | { readonly password: PasswordHash }
+    | { readonly token: string; readonly hash: string }
+    | 'certificate';
 }
 
 /** The services that a principal needs from the server. */

@@ -104,7 +104,12 @@ export interface BinaryRefused extends Command<'refused'> {
 
 /** Requests that can modify the store. */
 export type BinaryWrite =
-  BinaryTouch | BinarySet | BinaryAppend | BinaryDelete | BinaryArithmetic | BinaryFlush;
+  | BinaryTouch
+  | BinarySet
+  | BinaryAppend
+  | BinaryDelete
+  | BinaryArithmetic
+  | BinaryFlush;
 
 export type BinaryRequest = BinaryGet | BinaryWrite | BinaryStat | BinaryLogin | BinaryPlain | BinaryRefused;
 
