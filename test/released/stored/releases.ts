@@ -1,4 +1,4 @@
-/** Tests the stored data of releases. Two test files share them, so that they run in parallel. */
+/** Tests the stored data of releases. Several test files share them, so that they run in parallel or in different tiers. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -31,10 +31,14 @@ export const recordedReleases = readdirSync(RELEASED)
   .filter((name) => existsSync(join(RELEASED, name, 'stored')))
   .sort((a, b) => Number(a) - Number(b));
 
-export function testStoredData(release: string): void {
+/** True for an archive that repeats another one on the primary/backup engine. */
+export const isRepetition = (name: string): boolean => name.endsWith('-primary-backup');
+
+export function testStoredData(release: string, includes = (name: string) => !isRepetition(name)): void {
   const folder = join(RELEASED, release, 'stored');
   for (const json of readdirSync(folder).filter((name) => name.endsWith('.json'))) {
     const name = basename(json, '.json');
+    if (!includes(name)) continue;
     const saved = JSON.parse(readFileSync(join(folder, json), 'utf8')) as Saved;
     const unpacked = (): string => {
       const root = mkdtempSync(join(scratch, name));
