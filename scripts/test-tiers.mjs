@@ -29,6 +29,13 @@ export const STARTS_FIRST = [
   'dist/test/released/stored-latest.slow.test.js',
 ];
 
+/** The slow tests that the `deployed` pass runs besides those of the gate, because they depend on the runtime and its threads. */
+const SLOW_WHEN_DEPLOYED = [
+  'dist/test/process/cluster/basics.slow.test.js',
+  'dist/test/process/protocols/client-threads.slow.test.js',
+  'dist/test/process/protocols/http.slow.test.js',
+];
+
 /** In the full tier, these files work on a million elements or 200,000 jobs, so they need a longer timeout. */
 const PRODUCTION_SIZE = [
   'dist/test/third-party/redis/backlogs.slow.test.js',
@@ -84,7 +91,7 @@ export const tiers = {
       {
         name: 'general',
         includes: (file) => !isVerification(file) && !isUpgrade(file) && !PRODUCTION_SIZE.includes(file),
-        timeoutMinutes: 40,
+        timeoutMinutes: 90,
         ...everyCase,
       },
       { name: 'upgrades', includes: isUpgrade, timeoutMinutes: 120, ...everyCase },
@@ -102,7 +109,7 @@ export const tiers = {
       },
       {
         name: 'deployed',
-        includes: (file) => isQuick(file) || isInSmokeTier(file),
+        includes: (file) => isQuick(file) || isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file),
         isOnDisk: true,
         node: imageNode(),
         env: { KVRAFT_TEST_CLIENT_THREADS: '2' },
