@@ -43,6 +43,9 @@ const PRODUCTION_SIZE = [
   'dist/test/third-party/redis/sizes.slow.test.js',
 ];
 
+/** Every file that is named above. A test checks that they exist, because a renamed one would silently leave its pass. */
+export const NAMED_FILES = [...SLOW_IN_GATE, ...STARTS_FIRST, ...SLOW_WHEN_DEPLOYED, ...PRODUCTION_SIZE];
+
 /** Parts of a layer whose quick tests take long enough for a process of their own. The first match applies. */
 const LARGE_AREAS = [
   'dist/client/adapters',

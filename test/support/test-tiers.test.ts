@@ -6,7 +6,9 @@ import { pathToFileURL } from 'node:url';
 import { parse } from 'yaml';
 import { root } from './root.ts';
 
-const { testFiles, tiers } = await import(pathToFileURL(join(root, 'scripts', 'test-tiers.mjs')).href);
+const { NAMED_FILES, testFiles, tiers } = await import(
+  pathToFileURL(join(root, 'scripts', 'test-tiers.mjs')).href
+);
 const passes: { name: string; includes: (file: string) => boolean; env?: object }[] = tiers.full.passes;
 
 test('exactly one pass of the full tier runs each test file with all its cases', () => {
@@ -14,6 +16,14 @@ test('exactly one pass of the full tier runs each test file with all its cases',
   const complete = passes.filter(({ env = {} }) => 'KVRAFT_TEST_FULL' in env);
   for (const file of files) assert.equal(complete.filter(({ includes }) => includes(file)).length, 1, file);
   for (const { name, includes } of passes) assert.ok(files.some(includes), `${name} has no files`);
+});
+
+test('every file that a tier names exists', () => {
+  const files = new Set(testFiles());
+  assert.deepEqual(
+    NAMED_FILES.filter((file: string) => !files.has(file)),
+    [],
+  );
 });
 
 test('the daily workflow runs every pass of the full tier', () => {
