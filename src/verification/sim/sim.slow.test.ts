@@ -16,26 +16,28 @@ test(`${SEEDS} simulations with random faults pass all checks`, () => {
   runSeeds(SEEDS, (seed) => runWorld(seed));
 });
 
-/** Runs simulations with these fault rates and returns how often each fault occurred. */
+/** Runs simulations with these fault rates. `assertCoverage` gets a function that says how often a fault or event occurred. */
 function suffer(
   rates: WorldOptions['rates'],
-  seeds: number,
-  more: Partial<WorldOptions> = {},
-): Map<string, number> {
+  more: Partial<WorldOptions>,
+  assertCoverage: (countOf: (kind: string) => number) => void,
+): void {
   const counts = new Map<string, number>();
-  runSeeds(seeds, (seed) => {
+  const countOf = (kind: string) => counts.get(kind) ?? 0;
+  const run = (seed: number) => {
     const world = { servers: 5, newcomers: 0, hasSecondMachines: false, rates, ...more };
     const result = runWorld(seed, { world });
     for (const [kind, count] of Object.entries({ ...result.details, ...result.faults }))
-      counts.set(kind, (counts.get(kind) ?? 0) + count);
+      counts.set(kind, countOf(kind) + count);
     return result;
-  });
-  return counts;
+  };
+  runSeeds(FEWER_SEEDS, run, () => assertCoverage(countOf));
 }
 
 test('a minority of damaged or wiped disks loses no data, and the cluster heals by rebuilding', () => {
-  const counts = suffer({ damage: 4, wipe: 4, crash: 1, partition: 0.5, 'slow-disk': 1 }, FEWER_SEEDS);
-  for (const kind of ['damage', 'wipe', 'rebuilds']) assert.ok((counts.get(kind) ?? 0) > 2, kind);
+  suffer({ damage: 4, wipe: 4, crash: 1, partition: 0.5, 'slow-disk': 1 }, {}, (countOf) => {
+    for (const kind of ['damage', 'wipe', 'rebuilds']) assert.ok(countOf(kind) > 2, kind);
+  });
 });
 
 test('value files are collected safely during crashes, power failures and snapshots', (context) => {
@@ -46,8 +48,9 @@ test('value files are collected safely during crashes, power failures and snapsh
     kvLimits: { separatedBytesMin: 40, valueFileBytesMin: 300 },
   };
   const world = { ...limits, servers: 3, mixesReleases: false, checkpointBytes: 500, valueBytesMax: 100 };
-  suffer({ crash: 2, 'power-loss': 2, partition: 1, 'full-disk': 0.5 }, FEWER_SEEDS, world);
-  assert.ok(scans.mock.callCount() > 20, `only ${scans.mock.callCount()} files were collected`);
+  suffer({ crash: 2, 'power-loss': 2, partition: 1, 'full-disk': 0.5 }, world, () => {
+    assert.ok(scans.mock.callCount() > 20, `only ${scans.mock.callCount()} files were collected`);
+  });
 });
 
 test('membership changes and leadership transfers are safe during crashes and partitions', () => {
@@ -59,14 +62,17 @@ test('membership changes and leadership transfers are safe during crashes and pa
     partition: 1,
     'isolate-leader': 0.5,
   };
-  const counts = suffer(rates, FEWER_SEEDS);
-  for (const kind of ['reconfigure', 'transfer']) assert.ok((counts.get(kind) ?? 0) >= FEWER_SEEDS, kind);
+  suffer(rates, {}, (countOf) => {
+    for (const kind of ['reconfigure', 'transfer']) assert.ok(countOf(kind) >= FEWER_SEEDS, kind);
+  });
 });
 
 test('servers that move while others are down all find each other eventually', () => {
   const rates = { move: 8, crash: 2, partition: 2, 'power-loss': 1, reconfigure: 2, 'isolate-leader': 1 };
-  const moved = suffer(rates, FEWER_SEEDS).get('servers moved') ?? 0;
-  assert.ok(moved >= FEWER_SEEDS, `${moved} have moved`);
+  suffer(rates, {}, (countOf) => {
+    const moved = countOf('servers moved');
+    assert.ok(moved >= FEWER_SEEDS, `${moved} have moved`);
+  });
 });
 
 test('servers move to a second machine while running, despite crashes, wipes and partitions', () => {
@@ -82,14 +88,18 @@ test('servers move to a second machine while running, despite crashes, wipes and
   // Spread the load, since so long a history on a single key may be too hard to check.
   const clients = { keysPerModel: 5, thinkMsMax: 20 };
   const more = { servers: 3, hasSecondMachines: true, faultMs: 6_000, ...clients };
-  const stopped = suffer(rates, FEWER_SEEDS, more).get('servers moved away') ?? 0;
-  assert.ok(stopped >= FEWER_SEEDS / 2, `${stopped} were stopped at their old addresses`);
+  suffer(rates, more, (countOf) => {
+    const stopped = countOf('servers moved away');
+    assert.ok(stopped >= FEWER_SEEDS / 2, `${stopped} were stopped at their old addresses`);
+  });
 });
 
 test('voters and read replicas are added while other servers crash, move and are removed', () => {
   const rates = { add: 6, move: 2, crash: 2, partition: 1, reconfigure: 2, wipe: 1, 'isolate-leader': 1 };
-  const added = suffer(rates, FEWER_SEEDS, { newcomers: 2 }).get('servers added') ?? 0;
-  assert.ok(added >= FEWER_SEEDS, `${added} were added`);
+  suffer(rates, { newcomers: 2 }, (countOf) => {
+    const added = countOf('servers added');
+    assert.ok(added >= FEWER_SEEDS, `${added} were added`);
+  });
 });
 
 /** Runs each seed twice and compares the full traces. */

@@ -61,7 +61,7 @@ for (const { name, isOneWrong, rates } of CASES)
   for (const [engine, create] of Object.entries(ENGINES))
     test(`${name} with the ${engine} engine`, () => {
       let locks = 0;
-      runSeeds(SEEDS, (seed) => {
+      const run = (seed: number) => {
         const { world, simulation } = create(seed, {
           ...redisWorld,
           redisClients: 0,
@@ -90,6 +90,6 @@ for (const { name, isOneWrong, rates } of CASES)
         const result = simulation.run();
         locks += clients.locksTaken;
         return result;
-      });
-      assert.ok(locks > 2 * SEEDS, `only ${locks} locks were taken`);
+      };
+      runSeeds(SEEDS, run, () => assert.ok(locks > 2 * SEEDS, `only ${locks} locks were taken`));
     });

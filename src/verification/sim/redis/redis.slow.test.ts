@@ -15,12 +15,12 @@ for (const [engine, run] of [
   for (const redisWorkload of ['modelled', 'generated'] as const) {
     test(`${redisWorkload} Redis requests pass all checks with the ${engine} engine`, () => {
       let ok = 0;
-      runSeeds(SEEDS, (seed) => {
+      const runAndCount = (seed: number) => {
         const result = run(seed, { world: { ...redisWorld, redisWorkload } });
         ok += result.operations.ok;
         return result;
-      });
-      assert.ok(ok > 200 * SEEDS, `only ${ok} requests have succeeded`);
+      };
+      runSeeds(SEEDS, runAndCount, () => assert.ok(ok > 200 * SEEDS, `only ${ok} requests have succeeded`));
     });
   }
 }

@@ -7,18 +7,37 @@ const WORLDS_PER_UNDECIDED = 100;
 /** So many failures probably have one cause, and a simulation that times out is slow. */
 const FAILURES_MAX = 20;
 
-/** `npm run test:full` repeats the simulations from a random seed. */
-const FIRST_SEED = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
+/** A run from a random seed may take this many times its number of seeds to reach its coverage. */
+const SEEDS_FACTOR_MAX = 10;
+
+function passes(check: () => void): boolean {
+  try {
+    check();
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 /**
  * Runs the simulations for `seeds` consecutive seeds and asserts that all pass. The error lists every failing seed, and
  * has the transcript of the first.
+ *
+ * `assertCoverage` checks that the simulations have met the events that the test is about. The fixed seeds must satisfy it
+ * as they are. `npm run test:full` also starts at a random seed, and such a run continues until it has met enough events.
  */
-export function runSeeds(seeds: number, run: (seed: number) => RunResult): void {
+export function runSeeds(
+  seeds: number,
+  run: (seed: number) => RunResult,
+  assertCoverage: () => void = () => {},
+): void {
+  const first = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
+  const seedsMax = first === 1 ? seeds : SEEDS_FACTOR_MAX * seeds;
   const failures: string[] = [];
   let details = '';
   let undecided = 0;
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++) {
+  for (let count = 0; count < seedsMax && (count < seeds || !passes(assertCoverage)); count++) {
+    const seed = first + count;
     const { failure, stack, transcript, operations } = run(seed);
     undecided += operations.undecided;
     if (failure === null) continue;
@@ -31,4 +50,5 @@ export function runSeeds(seeds: number, run: (seed: number) => RunResult): void 
   }
   assert.ok(failures.length === 0, [...failures, details].join('\n'));
   assert.ok(undecided <= seeds / WORLDS_PER_UNDECIDED, `${undecided} histories were not decided`);
+  assertCoverage();
 }
