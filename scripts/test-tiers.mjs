@@ -65,10 +65,10 @@ const isQuick = (file) => !isSlow(file) && !isSmoke(file);
 const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
 const isVerification = (file) => file.startsWith('dist/verification/');
 const isUpgrade = (file) => file.startsWith('dist/test/released/mixed/');
-const calls = (file, name) => readFileSync(join(root, file), 'utf8').includes(`${name}(`);
+const contains = (file, text) => readFileSync(join(root, file), 'utf8').includes(text);
 
 /** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
-export const runsAlone = (file) => calls(file, 'useProductionTimeouts');
+export const runsAlone = (file) => contains(file, 'useProductionTimeouts(');
 
 function imageNode() {
   const [, major] = /^FROM node:(\d+)/m.exec(readFileSync(join(root, 'deploy', 'Dockerfile'), 'utf8'));
@@ -107,7 +107,7 @@ export const tiers = {
       { name: 'simulations', includes: isVerification, timeoutMinutes: 240, ...everyCase },
       {
         name: 'fresh-seeds',
-        includes: (file) => calls(file, 'runSeeds'),
+        includes: (file) => contains(file, 'runSeeds(') || contains(file, 'KVRAFT_FIRST_SEED'),
         env: { KVRAFT_FIRST_SEED: firstSeed },
       },
       {
