@@ -34,13 +34,20 @@ export class RpcConnection {
   }
 
   async #read(bytes: number): Promise<Buffer> {
-    for (;;) {
-      const read = this.#socket.read(bytes) as Buffer | null;
-      if (read !== null) return read;
+    const pieces: Buffer[] = [];
+    for (let left = bytes; left > 0;) {
+      // Take what has arrived: while the socket holds any bytes, it emits `readable` at once instead of waiting for more.
+      const piece = this.#socket.read(Math.min(left, this.#socket.readableLength || left)) as Buffer | null;
+      if (piece !== null) {
+        pieces.push(piece);
+        left -= piece.length;
+        continue;
+      }
       // The socket emits a final `readable` event when it ends.
       if (this.#socket.readableEnded) throw new Error('the server has closed the connection');
       await once(this.#socket, 'readable');
     }
+    return Buffer.concat(pieces);
   }
 
   close(): void {
