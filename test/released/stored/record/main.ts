@@ -23,6 +23,7 @@ import {
 } from './collections.ts';
 import { recordExport, recordHistories } from './files.ts';
 import { recordFlushBegun, recordFlushedKeys, recordFlushHalfDone } from './flushes.ts';
+import { recordLargeReply } from './large-reply.ts';
 import { recordLibrary } from './library.ts';
 import { recordPrimaryBackup } from './primary-backup.ts';
 import { recordSnapshotHalfReceived, recordSnapshotSwitched } from './snapshots.ts';
@@ -42,6 +43,7 @@ const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   copies: recordCopies,
   'cluster-state': recordClusterState,
   'pending-trims': recordPendingTrims,
+  'large-reply': recordLargeReply,
   'history-shares': recordHistoryShares,
   'history-discarded': recordHistoryDiscarded,
   recovered: recordRecovered,
