@@ -657,9 +657,13 @@ function requestOf(command: ClientCommand): AccessRequest {
   }
 }
 
-/** A full disk refuses a write before it reaches the state machine, so there is no result to record. */
-function noteFullDisk({ code }: KvraftError, [first]: readonly Op[], principal: Principal): void {
-  if (code === 'NO_SPACE' && first !== undefined) principal.refused('diskSpace', describeOp(first));
+/**
+ * A full disk refuses a write before it reaches the state machine, so there is no result to record. If it has refused only a
+ * repetition, the write may have been executed.
+ */
+function noteFullDisk({ code, outcome }: KvraftError, [first]: readonly Op[], principal: Principal): void {
+  if (code === 'NO_SPACE' && outcome !== 'unknown' && first !== undefined)
+    principal.refused('diskSpace', describeOp(first));
 }
 
 const isLargeRedis = (op: Op): boolean =>

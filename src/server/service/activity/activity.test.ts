@@ -2,12 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../base/errors.ts';
-import { nodeClock } from '../../../base/node-clock.ts';
 import type { Op } from '../../../api/ops.ts';
 import { Traces } from '../../../replication/replica/traces/traces.ts';
-import { KvStateMachine } from '../../../state/machine.ts';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
-import { TestService } from '#test/support/server/service/service.js';
+import { opened } from '#test/support/server/service/server-session.js';
 import { Activity } from './activity.ts';
 import { argumentsOf, type Caller } from './executed.ts';
 
@@ -66,13 +63,24 @@ test('the arguments of an unknown Redis command are not shown', () => {
   assert.deepEqual(argumentsOf({ database: 0, resp: 2, commands: [['AUTH', 'secret']] }, ''), ['AUTH']);
 });
 
-test('a write that a full disk refuses is listed with its client', async () => {
-  const error = new KvraftError('NO_SPACE', 'the disk is full');
-  const service = new TestService(nodeClock, new KvStateMachine(new MemoryStorage()), {
-    propose: (_command, _deadlineMs, done) => nodeClock.defer(() => done({ ok: false, error })),
-  });
+/** Returns the refusals that are listed after a write has failed with this error. */
+function refusalsAfter(error: KvraftError) {
+  const bench = opened();
+  const { service } = bench;
   const principal = service.gate.principal({ address: '10.0.0.1', certificate: null }, 'http');
-  await new Promise((done) => service.write([remove('a')], Infinity, done, principal));
-  const [{ reason, address, protocol, key } = {}] = service.gate.refusals.clients.recent;
+  service.write([remove('a')], Infinity, () => undefined, principal);
+  bench.pass(1);
+  bench.fail(error);
+  return service.gate.refusals.clients.recent;
+}
+
+test('a write that may have been executed is not listed as refused', () => {
+  const error = new KvraftError('NO_SPACE', 'the disk is full', { outcome: 'unknown' });
+  assert.deepEqual(refusalsAfter(error), []);
+});
+
+test('a write that a full disk refuses is listed with its client', () => {
+  const error = new KvraftError('NO_SPACE', 'the disk is full');
+  const [{ reason, address, protocol, key } = {}] = refusalsAfter(error);
   assert.deepEqual([reason, address, protocol, key], ['diskSpace', '10.0.0.1', 'http', 'a']);
 });
