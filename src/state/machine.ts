@@ -376,6 +376,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.sessions.preview(session, number, lowest);
   }
 
+  /** True if the session holds as many bytes of replies as it may. */
+  isSessionFull(session: number): boolean {
+    return this.#parts.sessions.isFull(session);
+  }
+
   /** Returns the results of an executed batch until its client acknowledges them, and null otherwise. */
   recordedResults(session: number, number: number): readonly OpResult[] | null {
     return this.#parts.sessions.recorded(session, number);
@@ -428,6 +433,10 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   get replayMs(): number {
     return this.#parts.redisExecutor.spentMs;
+  }
+
+  get hasTransientState(): boolean {
+    return this.#parts.sessions.hasLargeUnsaved;
   }
 
   save(bytesMax = Infinity): boolean {

@@ -33,6 +33,7 @@ import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
 import { isFull, Unapplied } from './unapplied.ts';
+import { afterTransientState } from './transient-state.ts';
 
 /**
  * A follower normally learns of a commit with the next entry, and acknowledges that entry only after it has applied the committed one.
@@ -137,10 +138,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
     const save = store.beforeFreeze;
-    store.beforeFreeze = (bytesMax) => {
+    store.beforeFreeze = afterTransientState(parts, (bytesMax) => {
       this.#requests.save();
       return save(bytesMax);
-    };
+    });
     this.#unapplied = new Unapplied(parts, (entry) => {
       this.#execute(entry);
       this.hashes.applied(entry.index);

@@ -55,15 +55,15 @@ export class Unapplied {
   }
 }
 
-interface StoreParts {
+export interface StoreParts {
   readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex'>;
   readonly store: Store;
   readonly options: ReplicaOptions;
 }
 
-/** Whether the store is so far behind that no proposals are accepted until it catches up. */
-export function isFull({ node, store, options }: StoreParts): boolean {
-  return store.dirtyBytes > options.dirtyBytesMax || node.logBytes > 4 * options.logBytesMax;
+/** Whether the store is so far behind that no proposals are accepted until it catches up, or has come this `share` of the way. */
+export function isFull({ node, store, options }: StoreParts, share = 1): boolean {
+  return store.dirtyBytes > share * options.dirtyBytesMax || node.logBytes > share * 4 * options.logBytesMax;
 }
 
 /**

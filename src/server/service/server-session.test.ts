@@ -388,3 +388,47 @@ test('a batch is resent, and runs once, if the replies to earlier ones have fill
   );
   assert.deepEqual(bench.get('b')?.value.length, 1);
 });
+
+const SMALL_WINDOW = { sessionReplyBytesMax: 500, longValueBytes: 1_000 };
+
+test('replies that fill the session are acknowledged without another write, once none is in flight', () => {
+  const bench = opened(SMALL_WINDOW);
+  bench.machine.upgrade(2, 0);
+  const swap = (key: string, bytes: number): void => {
+    bench.service.write([{ op: 'getset', key, value: Buffer.alloc(bytes) }], 500, ({ ok }) => assert.ok(ok));
+    bench.pass(1);
+  };
+  for (const key of ['a', 'b']) swap(key, 600);
+  for (let i = 0; i < 2; i++) bench.nextBatch();
+  assert.equal(bench.proposed.length, 0, 'small replies wait for the next write');
+  assert.equal(bench.machine.hasTransientState, false);
+
+  swap('a', 1);
+  swap('b', 1);
+  bench.nextBatch();
+  assert.equal(bench.proposed.length, 1, 'a batch is still in flight');
+  assert.equal(bench.machine.hasTransientState, true);
+  while (bench.last().ops.length > 0) bench.nextBatch();
+  assert.equal(bench.machine.hasTransientState, true);
+  bench.nextBatch();
+  assert.equal(bench.machine.hasTransientState, false);
+  assert.equal(bench.proposed.length, 0);
+});
+
+test('an acknowledgment that fails is left to the next write', () => {
+  const bench = opened(SMALL_WINDOW);
+  bench.machine.upgrade(2, 0);
+  for (const bytes of [600, 0]) {
+    bench.service.write([{ op: 'getset', key: 'a', value: Buffer.alloc(bytes) }], 500, () => undefined);
+    bench.pass(1);
+    bench.nextBatch();
+  }
+  assert.deepEqual(bench.last().ops, []);
+  bench.fail(new KvraftError('NO_SPACE', 'the disk is full', { outcome: 'unknown' }));
+  assert.equal(bench.proposed.length, 0);
+  const outcomes = bench.write('a');
+  bench.pass(1);
+  bench.nextBatch();
+  assert.equal(outcomes[0]?.ok, true);
+  assert.equal(bench.machine.hasTransientState, false);
+});

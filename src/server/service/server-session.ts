@@ -21,6 +21,9 @@ const OPS_IN_FLIGHT_MAX = 64 * 1024;
 const BATCH_OPS_MAX = 4_096;
 const BATCH_BYTES_MAX = 128 * 1024;
 
+/** An acknowledgment outlasts a failover. If it fails, the next batch takes its place. */
+const ACKNOWLEDGE_MS = 30_000;
+
 export interface SessionHost {
   propose(
     command: Command,
@@ -145,7 +148,7 @@ export class ServerSession {
       ...(fence !== undefined && { fence }),
       ...(version > 0 && { access: { user: SERVER, version } }),
     };
-    let deadlineMs = 0;
+    let deadlineMs = calls.length > 0 ? 0 : sentMs + ACKNOWLEDGE_MS;
     for (const call of calls) deadlineMs = Math.max(deadlineMs, call.deadlineMs);
     const ended = (outcome: ProposeOutcome<Reply>): void => {
       // The large replies to earlier batches have filled the session. Acknowledge them, and keep the number, which is still undecided.
@@ -155,13 +158,20 @@ export class ServerSession {
       this.#opsInFlight -= ops.length;
       if (!outcome.ok && outcome.error.outcome === 'unknown')
         this.#openNumber = Math.max(this.#openNumber, number);
+      if (calls.length > 0 && outcome.ok && outcome.result.status === 'ok') this.#acknowledgeIfFull(session);
       // Some clients send their next request from inside the callback.
       const waiting = this.#waiting.shortCount;
       this.#ended(session, batch, outcome);
-      if (!batch.isLong) this.#pace.answered(calls.length, waiting, sentMs);
+      if (!batch.isLong && calls.length > 0) this.#pace.answered(calls.length, waiting, sentMs);
       if (this.#waiting.peek() !== undefined) this.#scheduleSend('nextTurn');
     };
     this.#host.propose(command, deadlineMs, ended, calls[0]?.beganMs, calls[0]?.principal);
+  }
+
+  /** An empty batch acknowledges large replies at once, so that the servers drop them before a checkpoint stores them. */
+  #acknowledgeIfFull(session: number): void {
+    if (this.#inFlight.size === 0 && this.#machine.isSessionFull(session))
+      this.#submit(session, { calls: [], isLong: false });
   }
 
   #ended(session: number, batch: Batch, outcome: ProposeOutcome<Reply>): void {

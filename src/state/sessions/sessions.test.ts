@@ -330,3 +330,24 @@ test('the parts of a reply have the keys of release 4', () => {
     [keyOf(1), keyOf(1, 1), keyOf(1, 2), keyOf(1, 2, 1), keyOf(1, 2, 2), keyOf(1, 3)],
   );
 });
+
+test('large replies count as unsaved until they are saved, acknowledged or gone', () => {
+  const endings: Record<string, (sessions: Sessions, id: number) => unknown> = {
+    saved: (sessions) => sessions.save(4),
+    acknowledged: (sessions, id) => sessions.admit(id, 3, 3, 1),
+    ended: (sessions, id) => sessions.end(id),
+    replaced: (sessions, id) => sessions.load(id),
+  };
+  for (const [name, end] of Object.entries(endings)) {
+    const options = { ...defaultKvOptions, sessionReplyBytesMax: 1_000 };
+    const sessions = new Sessions(open().storage, new StateHash(), options);
+    const id = sessions.register(0)!;
+    for (const number of [1, 2]) {
+      assert.equal(sessions.hasLargeUnsaved, false);
+      sessions.record(id, number, [{ status: 'ok', version: 0, value: Buffer.alloc(600), flags: 0 }]);
+    }
+    assert.equal(sessions.hasLargeUnsaved, true);
+    end(sessions, id);
+    assert.equal(sessions.hasLargeUnsaved, false, name);
+  }
+});

@@ -52,6 +52,8 @@ export class Sessions {
   /** Ordered by last activity, so the oldest session is the first to expire. */
   #byActivity = new RecencyList<State>();
   readonly #dirty = new Set<State>();
+  /** The sessions whose replies have reached `sessionReplyBytesMax` since the last save. */
+  readonly #filled = new Set<State>();
   #lastId = 0;
 
   constructor(storage: StateStorage, hash: StateHash, options: SessionOptions) {
@@ -67,6 +69,16 @@ export class Sessions {
   /** The most recently assigned id. Ids are never reused. */
   get lastId(): number {
     return this.#lastId;
+  }
+
+  /** True if the next save would write large replies that their client has not acknowledged yet. */
+  get hasLargeUnsaved(): boolean {
+    return this.#filled.size > 0;
+  }
+
+  /** True if the session's replies have reached `sessionReplyBytesMax`. */
+  isFull(id: number): boolean {
+    return (this.#sessions.get(id)?.replyBytes ?? 0) >= this.#options.sessionReplyBytesMax;
   }
 
   /** Makes new ids continue above this one. */
@@ -161,6 +173,7 @@ export class Sessions {
     const bytes = resultsBytes(results);
     session.replies.set(number, { results: lasting(results), bytes, share, savedParts: 0 });
     session.replyBytes += bytes;
+    if (session.replyBytes >= this.#options.sessionReplyBytesMax) this.#filled.add(session);
     this.#hash.add(share);
     this.#markDirty(session);
   }
@@ -188,11 +201,13 @@ export class Sessions {
         reply.savedParts ||= saveReply(this.#storage, session.id, number, reply.results, release);
     }
     this.#dirty.clear();
+    this.#filled.clear();
   }
 
   load(lastId: number): void {
     this.#lastId = lastId;
     this.#dirty.clear();
+    this.#filled.clear();
     this.#sessions.clear();
     this.#byActivity = new RecencyList();
     const saved = loadSessions(this.#storage);
@@ -252,6 +267,8 @@ export class Sessions {
     if (reply === undefined) return;
     session.replies.delete(number);
     session.replyBytes -= reply.bytes;
+    if (this.hasLargeUnsaved && session.replyBytes < this.#options.sessionReplyBytesMax)
+      this.#filled.delete(session);
     this.#hash.remove(reply.share);
     deleteReply(this.#storage, session.id, number, reply.savedParts);
   }

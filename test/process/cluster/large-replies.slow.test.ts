@@ -1,9 +1,11 @@
-/** A session keeps the reply to its last write, which can be larger than any message, in the replicated state. */
+/** A session keeps an unacknowledged reply, which can be larger than any message, in the replicated state. */
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { limits } from '#dist/base/limits.js';
+import { connect } from '#dist/client/index.js';
+import { redisOf } from '#dist/cli/client/collections.js';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -24,8 +26,10 @@ test('a recorded reply that exceeds a frame reaches a rebuilt server and a conti
   const redis = redisClient(t, ports[leader]!);
   await redis.set('kept', 'value');
   for (let i = 0; i < ELEMENTS; i++) await redis.rpush('jobs', ELEMENT);
-  // Another write through this server would acknowledge the reply, and so remove it.
-  assert.equal((await redis.lpopBuffer('jobs', ELEMENTS))?.length, ELEMENTS);
+  // A server acknowledges a large reply at once, but a typed client only with its next write.
+  await using client = await connect({ servers: `127.0.0.1:${cluster.address(leader).ClientPort}` });
+  const pop = redisOf(client, t.signal, {}).send(0, [['LPOP', 'jobs', `${ELEMENTS}`]]);
+  await assert.rejects(pop, /executed, but the reply exceeds/);
 
   await t.test('snapshot', async () => {
     let laterBytes = 0;
@@ -43,6 +47,9 @@ test('a recorded reply that exceeds a frame reaches a rebuilt server and a conti
     );
     await cluster.converged();
     assert.equal(cluster.running.length, 3, 'no server exited');
+    const { servers } = JSON.parse(await succeeds('du', '--json', '--config', cluster.configFile));
+    const { liveBytes } = servers.find(({ server }: { server: number }) => server === rebuilt);
+    assert.ok(liveBytes > limits.frameBytesMax, 'the rebuilt server has the reply');
   });
 
   await t.test('continuous backup', async () => {

@@ -7,6 +7,7 @@ import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
+import { redisClient } from '../../support/redis-data.ts';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 import { TextClient } from '../../support/text-client.ts';
@@ -110,6 +111,34 @@ test('data that has filled the disk can be removed, and its space is used again'
   }
   assert.ok(disk.freeBytes > 0);
   assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
+});
+
+test('a full queue can be drained with replies that exceed the reserve', { skip }, async (t) => {
+  const [RedisPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
+  using _disk = mountFor(cluster, 0);
+  cluster.startAll();
+  await cluster.leader();
+  const redis = redisClient(t, RedisPort);
+  const jobs = times(2_048, () => Buffer.alloc(512, 'job'));
+  const push = () => isAccepted(redis.rpush('jobs', ...jobs));
+  const isCheckpointed = async () => (await cluster.status(0))?.unflushedBytes === 0;
+  await until('the queue has filled the disk', async () => {
+    if (!(await isCheckpointed())) return false;
+    if (!(await push())) return true;
+    while (await push());
+    return false;
+  });
+  const length = await redis.llen('jobs');
+  assert.ok(length * 512 > DATA_MIB_MIN * MIB);
+  for (const count of [Math.ceil(length / 2), Math.floor(length / 2)]) {
+    assert.equal((await redis.lpopBuffer('jobs', count))?.length, count);
+    await until('a checkpoint follows the reply', async () => {
+      assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
+      return isCheckpointed();
+    });
+  }
+  await until('writes resume', push);
 });
 
 /** Fills a disk until less than the reserve is left, beside the space that the log needs. */
