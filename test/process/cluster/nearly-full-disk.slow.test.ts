@@ -116,7 +116,7 @@ test('data that has filled the disk can be removed, and its space is used again'
 test('a full queue can be drained with replies that exceed the reserve', { skip }, async (t) => {
   const [RedisPort = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
-  using _disk = mountFor(cluster, 0);
+  using disk = mountFor(cluster, 0);
   cluster.startAll();
   await cluster.leader();
   const redis = redisClient(t, RedisPort);
@@ -139,6 +139,7 @@ test('a full queue can be drained with replies that exceed the reserve', { skip 
     });
   }
   await until('writes resume', push);
+  assert.ok(disk.freeBytes > 0);
 });
 
 /** Fills a disk until less than the reserve is left, beside the space that the log needs. */
