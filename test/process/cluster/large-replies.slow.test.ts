@@ -13,6 +13,8 @@ import { redisClient } from '../../support/redis-data.ts';
 
 const ELEMENT = Buffer.alloc(1_000_000, 'a pattern of 23 letters');
 const ELEMENTS = Math.ceil(limits.frameBytesMax / ELEMENT.length) + 1;
+/** The transfer takes 7 s on an idle machine, and several times as long beside other tests. */
+const SNAPSHOT_MS_MAX = 180_000;
 const SETTINGS = { diskStallMsMax: 20_000, logBytesMax: 1024 * 1024 };
 
 test('a recorded reply that exceeds a frame reaches a rebuilt server and a continuous backup', async (t) => {
@@ -42,8 +44,10 @@ test('a recorded reply that exceeds a frame reaches a rebuilt server and a conti
     other.disconnect();
     await cluster.kill('SIGKILL', rebuilt);
     cluster.startRebuild(rebuilt);
-    await until('the rebuilt server is a voter', async () =>
-      (await cluster.status(leader))?.members.includes(65_536 + rebuilt),
+    await until(
+      'the rebuilt server is a voter',
+      async () => (await cluster.status(leader))?.members.includes(65_536 + rebuilt),
+      SNAPSHOT_MS_MAX,
     );
     await cluster.converged();
     assert.equal(cluster.running.length, 3, 'no server exited');
