@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { full } from '#test/support/full.js';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { KvStateMachine } from '../../state/machine.ts';
+import { Txn } from '../../state/txn/txn.ts';
 import { runPrimaryBackupWorld } from './primary-backup/world.ts';
 import { runWorld } from './world.ts';
 
@@ -13,6 +14,8 @@ const world = { mixesReleases: false, kvLimits: { sessionReplyBytesMax: 200 } };
 for (const [engine, run] of Object.entries({ Raft: runWorld, 'primary-backup': runPrimaryBackupWorld }))
   test(`full sessions neither lose a reply nor stop the writes with the ${engine} engine`, (context) => {
     const { mock } = context.mock.method(KvStateMachine.prototype, 'isSessionFull');
+    // The same limit applies to the reply of one batch, and the simulated clients do not expect to exceed it.
+    context.mock.method(Txn.prototype, 'fitsReply', () => true);
     let acknowledged = 0;
     const runAndCount = (seed: number) => {
       const result = run(seed, { world });
