@@ -13,11 +13,11 @@ import { redisClient } from '../../support/redis-data.ts';
 
 const ELEMENT = Buffer.alloc(1_000_000, 'a pattern of 23 letters');
 const ELEMENTS = Math.ceil(limits.frameBytesMax / ELEMENT.length) + 1;
-/** The transfer takes 7 s on an idle machine, and several times as long beside other tests. */
+/** The transfer takes about 7 s, and several times as long on a busy machine. */
 const SNAPSHOT_MS_MAX = 180_000;
 const SETTINGS = { diskStallMsMax: 20_000, logBytesMax: 1024 * 1024 };
 
-test('a recorded reply that exceeds a frame reaches a rebuilt server and a continuous backup', async (t) => {
+test('a recorded reply that exceeds a frame reaches its client, a rebuilt server and a continuous backup', async (t) => {
   const ports = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, SETTINGS, (id) => ({
     RedisPort: ports[id],
@@ -27,7 +27,16 @@ test('a recorded reply that exceeds a frame reaches a rebuilt server and a conti
   const rebuilt = cluster.ids.find((id) => id !== leader)!;
   const redis = redisClient(t, ports[leader]!);
   await redis.set('kept', 'value');
-  for (let i = 0; i < ELEMENTS; i++) await redis.rpush('jobs', ELEMENT);
+  const fill = async (list: string) => {
+    for (let i = 0; i < ELEMENTS; i++) await redis.rpush(list, ELEMENT);
+  };
+  await t.test('Redis port', async () => {
+    await fill('popped');
+    const popped = await redis.lpopBuffer('popped', ELEMENTS);
+    assert.equal(popped?.filter((element) => element.equals(ELEMENT)).length, ELEMENTS);
+  });
+
+  await fill('jobs');
   // A server acknowledges a large reply at once, but a typed client only with its next write.
   await using client = await connect({ servers: `127.0.0.1:${cluster.address(leader).ClientPort}` });
   const pop = redisOf(client, t.signal, {}).send(0, [['LPOP', 'jobs', `${ELEMENTS}`]]);
