@@ -15,12 +15,13 @@ for (const [engine, run] of Object.entries({ Raft: runWorld, 'primary-backup': r
   test(`full sessions neither lose a reply nor stop the writes with the ${engine} engine`, (context) => {
     const { mock } = context.mock.method(KvStateMachine.prototype, 'isSessionFull');
     // The same limit applies to the reply of one batch, and the simulated clients do not expect to exceed it.
-    context.mock.method(Txn.prototype, 'fitsReply', () => true);
+    const fitsReply = context.mock.method(Txn.prototype, 'fitsReply', () => true);
     let acknowledged = 0;
     const runAndCount = (seed: number) => {
       const result = run(seed, { world });
       acknowledged += mock.calls.filter((call) => call.result).length;
       mock.resetCalls();
+      fitsReply.mock.resetCalls();
       return result;
     };
     runSeeds(SEEDS, runAndCount, () => assert.ok(acknowledged > SEEDS, `only ${acknowledged} were full`));
