@@ -32,6 +32,15 @@ test('waitingBytes counts appended data until it is written, or its file is remo
   }
 });
 
+test('the free space is known before the first file is written', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
+  try {
+    assert.ok(Number.isFinite(filesIn(directory).freeBytes()));
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
 test('freeBytes anticipates the appends and removals in progress', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
   try {

@@ -1,3 +1,4 @@
+import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { damageOfRead, type Scrub } from '../../base/damage.ts';
@@ -141,7 +142,8 @@ export class VfsFiles implements StateFiles {
 
   freeBytes(): number {
     try {
-      return freeIn(this.#path) + this.#freeingBytes - this.waitingBytes;
+      // The directory itself does not exist until the first file is written.
+      return freeIn(dirname(this.#path)) + this.#freeingBytes - this.waitingBytes;
     } catch {
       // The space is unknown, so only a failed write can show that the disk is full.
       return Infinity;
