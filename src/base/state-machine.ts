@@ -72,6 +72,8 @@ export interface StateMachine<Result = unknown> {
   readonly replayMs?: number;
   /** True while `save` would write much data that the next commands are likely to remove. Default: false. */
   readonly hasTransientState?: boolean;
+  /** If the transient state exceeds `bytesMax`, returns commands that discard the parts not used after log time `usedMsMax`. */
+  discardCommands?(bytesMax: number, usedMsMax: number): readonly Uint8Array[];
   /** The last entry that a continuous backup has stored. Later entries stay in the log for as long as they fit into its limit. */
   readonly archived?: { readonly index: number } | null;
   readonly space?: SpaceUser;

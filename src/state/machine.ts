@@ -6,7 +6,7 @@ import type { ClockReading, Outage, StateMachine } from '../base/state-machine.t
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
-import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from './commands.ts';
+import { decodeCommand, encodeCommand, SERVER, type Command, type ManagingCommand } from './commands.ts';
 import { describeCommand } from './describe.ts';
 import type { HistoryLimits } from './history/history.ts';
 import type { ChangesQuery } from './history/changes.ts';
@@ -437,6 +437,15 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   get hasTransientState(): boolean {
     return this.#parts.sessions.hasLargeUnsaved;
+  }
+
+  discardCommands(bytesMax: number, usedMsMax: number): readonly Uint8Array[] {
+    const { sessions, access } = this.#parts;
+    return sessions
+      .abandoned(bytesMax, usedMsMax)
+      .map(({ id, owner }) =>
+        encodeCommand({ command: 'end-session', session: id, ...(access.isOn && { user: owner || SERVER }) }),
+      );
   }
 
   save(bytesMax = Infinity): boolean {

@@ -138,7 +138,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
     const save = store.beforeFreeze;
-    store.beforeFreeze = afterTransientState(parts, (bytesMax) => {
+    const propose = (command: Uint8Array, deadlineMs: number): void =>
+      this.propose(command, deadlineMs, () => undefined);
+    store.beforeFreeze = afterTransientState({ ...parts, logTime, propose }, (bytesMax) => {
       this.#requests.save();
       return save(bytesMax);
     });

@@ -1,18 +1,22 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { afterTransientState, TRANSIENT_WAIT_MS_MAX } from './transient-state.ts';
+import { ABANDONED_AFTER_MS, afterTransientState, TRANSIENT_WAIT_MS_MAX } from './transient-state.ts';
 
 function open() {
   const state = { hasTransientState: true, dirtyBytes: 0, logBytes: 0, nowMs: 0, isComplete: true };
   const clock = { monotonicMs: () => state.nowMs };
+  const proposed: unknown[] = [];
   const parts = {
-    machine: state,
-    store: state,
+    machine: Object.assign(state, { discardCommands: (...limits: number[]) => [limits] }),
+    store: Object.assign(state, { files: { freeBytes: () => 400 } }),
+    logTime: { nowMs: () => 50_000 + state.nowMs },
+    logger: { warn: () => undefined },
+    propose: (command: unknown) => proposed.push(command),
     node: state,
     clock,
     options: { dirtyBytesMax: 100, logBytesMax: 25 },
   };
-  return { state, save: afterTransientState(parts as never, () => state.isComplete) };
+  return { state, proposed, save: afterTransientState(parts as never, () => state.isComplete) };
 }
 
 test('a checkpoint waits until the transient state is gone', () => {
@@ -46,4 +50,15 @@ test('each checkpoint waits for a limited time, even if transient state keeps re
     state.nowMs++;
     assert.equal(save(1), true);
   }
+});
+
+test('a waiting checkpoint leaves the owner time, and then proposes once per second to discard the state', () => {
+  const { state, proposed, save } = open();
+  for (; state.nowMs < ABANDONED_AFTER_MS; state.nowMs++) save(1);
+  assert.deepEqual(proposed, []);
+  for (; state.nowMs < ABANDONED_AFTER_MS + 2_000; state.nowMs++) assert.equal(save(1), false);
+  assert.deepEqual(proposed, [
+    [100, 50_000],
+    [100, 51_000],
+  ]);
 });

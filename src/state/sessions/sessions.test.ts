@@ -351,3 +351,16 @@ test('large replies count as unsaved until they are saved, acknowledged or gone'
     assert.equal(sessions.hasLargeUnsaved, false, name);
   }
 });
+
+test('only idle sessions with large replies are abandoned, and only if all large replies exceed the limit', () => {
+  const options = { ...defaultKvOptions, sessionReplyBytesMax: 1_000 };
+  const sessions = new Sessions(open().storage, new StateHash(), options);
+  const [, idle] = [100, 2_000, 2_000].map((bytes, stampMs) => {
+    const id = sessions.register(stampMs)!;
+    sessions.record(id, 1, [{ status: 'ok', version: 0, value: Buffer.alloc(bytes), flags: 0 }]);
+    return id;
+  });
+  const abandoned = (bytesMax: number) => sessions.abandoned(bytesMax, 1).map(({ id }) => id);
+  assert.deepEqual(abandoned(3_000), [idle]);
+  assert.deepEqual(abandoned(5_000), []);
+});

@@ -76,6 +76,13 @@ export class Sessions {
     return this.#filled.size > 0;
   }
 
+  /** If the large unsaved replies exceed `bytesMax`, returns those of their sessions that were not used after `usedMsMax`. */
+  abandoned(bytesMax: number, usedMsMax: number): readonly Pick<State, 'id' | 'owner'>[] {
+    const filled = [...this.#filled];
+    const bytes = filled.reduce((sum, { replyBytes }) => sum + replyBytes, 0);
+    return bytes > bytesMax ? filled.filter(({ lastActivityMs }) => lastActivityMs <= usedMsMax) : [];
+  }
+
   /** True if the session's replies have reached `sessionReplyBytesMax`. */
   isFull(id: number): boolean {
     return (this.#sessions.get(id)?.replyBytes ?? 0) >= this.#options.sessionReplyBytesMax;

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
+import { redisOf } from '#dist/cli/client/collections.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
@@ -113,34 +114,47 @@ test('data that has filled the disk can be removed, and its space is used again'
   assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
 });
 
-test('a full queue can be drained with replies that exceed the reserve', { skip }, async (t) => {
-  const [RedisPort = 0] = await freePorts(1);
-  await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
-  using disk = mountFor(cluster, 0);
-  cluster.startAll();
-  await cluster.leader();
-  const redis = redisClient(t, RedisPort);
-  const jobs = times(2_048, () => Buffer.alloc(512, 'job'));
-  const push = () => isAccepted(redis.rpush('jobs', ...jobs));
-  const isCheckpointed = async () => (await cluster.status(0))?.unflushedBytes === 0;
-  await until('the queue has filled the disk', async () => {
-    if (!(await isCheckpointed())) return false;
-    if (!(await push())) return true;
-    while (await push());
-    return false;
-  });
-  const length = await redis.llen('jobs');
-  assert.ok(length * 512 > DATA_MIB_MIN * MIB);
-  for (const count of [Math.ceil(length / 2), Math.floor(length / 2)]) {
-    assert.equal((await redis.lpopBuffer('jobs', count))?.length, count);
-    await until('a checkpoint follows the reply', async () => {
-      assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
-      return isCheckpointed();
+// A server acknowledges a reply at once. An idle typed client never does, like a server that has crashed.
+for (const replies of ['acknowledged', 'unacknowledged'])
+  test(`a full queue can be drained with ${replies} replies that exceed the reserve`, { skip }, async (t) => {
+    const [RedisPort = 0] = await freePorts(1);
+    await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
+    using disk = mountFor(cluster, 0);
+    cluster.startAll();
+    await cluster.leader();
+    const redis = redisClient(t, RedisPort);
+    const jobs = times(2_048, () => Buffer.alloc(512, 'job'));
+    const push = () => isAccepted(redis.rpush('jobs', ...jobs));
+    const isCheckpointed = async () => (await cluster.status(0))?.unflushedBytes === 0;
+    // A refusal outlasts the checkpoint that ends it, until the server has measured its disk again.
+    for (let stored = 0; stored <= DATA_MIB_MIN; stored++)
+      await until(`there is space after ${stored} MiB`, push);
+    await until('the queue has filled the disk', async () => {
+      if (!(await isCheckpointed())) return false;
+      if (!(await push())) return true;
+      while (await push());
+      return false;
     });
-  }
-  await until('writes resume', push);
-  assert.ok(disk.freeBytes > 0);
-});
+    await using client = await clientOf(cluster, 0);
+    const pop = async (count: number) => {
+      if (replies === 'acknowledged')
+        return assert.equal((await redis.lpopBuffer('jobs', count))?.length, count);
+      const sent = redisOf(client, t.signal, {}).send(0, [['LPOP', 'jobs', `${count}`]]);
+      await assert.rejects(sent, /executed, but the reply exceeds/);
+    };
+    const length = await redis.llen('jobs');
+    assert.ok(length * 512 > DATA_MIB_MIN * MIB);
+    for (const count of [Math.ceil(length / 2), Math.floor(length / 2)]) {
+      await pop(count);
+      await until('a checkpoint follows the reply', async () => {
+        assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
+        return isCheckpointed();
+      });
+    }
+    assert.equal(await redis.llen('jobs'), 0);
+    await until('writes resume', push);
+    assert.ok(disk.freeBytes > 0);
+  });
 
 /** Fills a disk until less than the reserve is left, beside the space that the log needs. */
 async function nearlyFill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
