@@ -17,7 +17,7 @@ export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 /** The commit of release 3, version 0.3.0. */
 export const RELEASE_3 = '9266c9b9e255957700542f84e1d2e1af544550b5';
 /** The commit of release 4, version 0.4.0. */
-export const RELEASE_4 = '74fc8842211c5dbae15c01b6f0d5980abaa46a0c';
+export const RELEASE_4 = '87091c0b1bcf03aeae19c2d1e48a037db12f743e';
 
 export interface Released {
   readonly release: number;
