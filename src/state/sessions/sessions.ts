@@ -85,7 +85,8 @@ export class Sessions {
 
   /** True if the session's replies have reached `sessionReplyBytesMax`. */
   isFull(id: number): boolean {
-    return (this.#sessions.get(id)?.replyBytes ?? 0) >= this.#options.sessionReplyBytesMax;
+    const session = this.#sessions.get(id);
+    return session !== undefined && this.#isFull(session);
   }
 
   /** Makes new ids continue above this one. */
@@ -180,7 +181,7 @@ export class Sessions {
     const bytes = resultsBytes(results);
     session.replies.set(number, { results: lasting(results), bytes, share, savedParts: 0 });
     session.replyBytes += bytes;
-    if (session.replyBytes >= this.#options.sessionReplyBytesMax) this.#filled.add(session);
+    if (this.#isFull(session)) this.#filled.add(session);
     this.#hash.add(share);
     this.#markDirty(session);
   }
@@ -231,17 +232,20 @@ export class Sessions {
     }
   }
 
+  #isFull({ replyBytes }: State): boolean {
+    return replyBytes >= this.#options.sessionReplyBytesMax;
+  }
+
   #judge(session: State | undefined, number: number, lowest: number): SessionVerdict {
     if (session === undefined) return { verdict: 'session-expired' };
     if (number < session.lowest) return { verdict: 'stale' };
     const reply = session.replies.get(number);
     if (reply !== undefined) return { verdict: 'repeated', results: reply.results };
     // Limit by distance, because a count would depend on the order in which in-flight requests arrive.
-    const { sessionRepliesMax, sessionReplyBytesMax } = this.#options;
     const first = Math.max(lowest, session.lowest);
-    const far = number >= first + sessionRepliesMax;
+    const far = number >= first + this.#options.sessionRepliesMax;
     // The lowest number is always accepted: later replies may fill the window, and only its own reply frees them.
-    const full = session.replyBytes >= sessionReplyBytesMax && number > first;
+    const full = this.#isFull(session) && number > first;
     return { verdict: far || full ? 'window-full' : 'execute' };
   }
 
@@ -274,8 +278,7 @@ export class Sessions {
     if (reply === undefined) return;
     session.replies.delete(number);
     session.replyBytes -= reply.bytes;
-    if (this.hasLargeUnsaved && session.replyBytes < this.#options.sessionReplyBytesMax)
-      this.#filled.delete(session);
+    if (this.hasLargeUnsaved && !this.#isFull(session)) this.#filled.delete(session);
     this.#hash.remove(reply.share);
     deleteReply(this.#storage, session.id, number, reply.savedParts);
   }
