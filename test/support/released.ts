@@ -15,9 +15,9 @@ export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
 /** The commit of release 2, version 0.2.0. */
 export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 /** The commit of release 3, version 0.3.0. */
-export const RELEASE_3 = '9266c9b9e255957700542f84e1d2e1af544550b5';
+export const RELEASE_3 = '902d3cc00a9fe853d841389a07a2bdfa82829817';
 /** The commit of release 4, version 0.4.0. */
-export const RELEASE_4 = '87091c0b1bcf03aeae19c2d1e48a037db12f743e';
+export const RELEASE_4 = 'd9ddd4d1ad15e6c66c1d22bcc07c6956ebc0e0cd';
 
 export interface Released {
   readonly release: number;
