@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
+import { packageRoot } from '../base/package-root.ts';
 import { KvraftError } from '../base/errors.ts';
 import { checkState } from '../state/check-state.ts';
 import { Identity } from '../replication/replica/members/identity.ts';
@@ -12,7 +13,7 @@ import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 
-const KVRAFT = join(import.meta.dirname, '..', '..', 'bin', 'kvraft.js');
+const KVRAFT = join(packageRoot, 'bin', 'kvraft.js');
 
 interface CheckOptions {
   readonly json?: true;

@@ -2,6 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { packageRoot } from '../base/package-root.ts';
 import { listenerName } from '../server/config-listeners.ts';
 import { readConfig, type ClusterConfig, type ServerConfig } from '../server/config.ts';
 import { openClusterKeys } from '../server/cluster-secret.ts';
@@ -24,7 +25,7 @@ const PATIENCE_MS = 10_000;
 /** The delay before restarting a server that has exited. */
 const RESTART_MS = 1_000;
 const IS_WINDOWS = process.platform === 'win32';
-const KVRAFT = join(import.meta.dirname, '..', '..', 'bin', 'kvraft.js');
+const KVRAFT = join(packageRoot, 'bin', 'kvraft.js');
 
 export function registerCluster(program: Command): void {
   withExitCodes(program.command('cluster'), serverExitCodes)

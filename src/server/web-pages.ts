@@ -3,12 +3,13 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
+import { packageRoot } from '../base/package-root.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { HttpExchange } from './protocols/http/http-exchange.ts';
 import { route, type HttpRoute } from './protocols/http/http-route.ts';
 
 /** The build output of `src/web/console`, next to the directory or bundle that this file is compiled into. */
-const CONSOLE_DIRECTORY = join(import.meta.dirname, '..', 'console');
+const CONSOLE_DIRECTORY = join(packageRoot, 'dist', 'console');
 
 /** The page may run only its own scripts and connect only to this server. `blob:` images preview stored values. */
 const consolePolicy = [
@@ -70,7 +71,7 @@ export function consolePage(): readonly HttpRoute[] {
 }
 
 /** The build output of `src/web/lab`, next to the directory or bundle that this file is compiled into. */
-const LAB_FILE = join(import.meta.dirname, '..', 'lab', 'index.html');
+const LAB_FILE = join(packageRoot, 'dist', 'lab', 'index.html');
 
 /**
  * The page carries its own content security policy with the hash of its script. Only `frame-ancestors` must
